@@ -13,7 +13,7 @@ use crate::session::Session;
 pub const HELP: &str = "\
 Without a name: one line for each incident, oldest first. A failure is a lost node or a failed resource or disk, a planned \
 incident is an administrator's action that has interrupted a service, and a minor one has disturbed nothing.
-last, or the beginning of an ID: the first cause, the timeline, how long each service was down or ran twice, why the new \
+last, the beginning of an ID, or a resource or node for its newest failure: the first cause, the timeline, how long each service was down or ran twice, why the new \
 node was chosen, what is still to be done, and what is unknown. 'last' skips minor incidents.
 availability: the outages, the downtime and the mean time to recovery of each service.
 --since, --until: a period, as in 'history limit': '2026-11-20 14:30', '14:30', yesterday, 2h, 3d.

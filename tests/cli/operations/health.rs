@@ -38,7 +38,7 @@ fn a_service_that_failed_everywhere_is_an_outage_with_a_short_reason() {
     assert_eq!(codes(&cluster), ["resource-stopped nginx", "operation-failed nginx"]);
     let problems = agreed(&cluster);
     assert_eq!(problems[0]["text"], "nginx does not run: its start failed on n1, n2, n3");
-    assert!(problems[1]["help"].as_str().unwrap().contains("'crm history agents nginx' on n"));
+    assert!(problems[1]["help"].as_str().unwrap().contains("'crm incident nginx'"));
     let why = cluster.run("why web").text;
     assert!(why.starts_with("web: nginx does not run; the rest runs on n1\n"), "{why}");
     assert!(Layout::web().cluster().run("why web").text.starts_with("web: it runs on n1\n"));

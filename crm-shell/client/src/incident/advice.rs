@@ -69,7 +69,7 @@ fn prevention(incident: &Incident) -> Option<String> {
         Cause::NodeLost { how: Loss::CutOff | Loss::Partitioned, .. } | Cause::Silence { how: Loss::CutOff | Loss::Partitioned, .. } => {
             "A second link on a separate network survives the failure of one: see 'crm corosync link'.".into()
         }
-        Cause::NodeLost { how: Loss::Paused, node, .. } | Cause::Silence { how: Loss::Paused, node, .. } => {
+        Cause::NodeLost { how: Loss::Paused | Loss::Frozen, node, .. } | Cause::Silence { how: Loss::Paused, node, .. } => {
             format!("Look for snapshots, migrations or overload on the host of {node}. A totem.token above the longest pause in cluster.conf tolerates them.")
         }
         Cause::QuorumLost => "Check the quorum device and the network to it: 'crm corosync status'.".into(),

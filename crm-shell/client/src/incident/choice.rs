@@ -4,7 +4,7 @@ use crm_core::Score;
 use crm_core::cib::{Element, upgrade};
 use crm_core::explain::{self, Contribution, NodeScore, Verdict};
 use crm_core::rules::Moment;
-use crm_core::scheduler::model::{Role, RscIx};
+use crm_core::scheduler::model::{Role, RscIx, Variant};
 use crm_core::scheduler::{self, Input, Plan};
 
 use super::types::Placement;
@@ -60,7 +60,14 @@ pub fn explain(plan: &Plan, placement: &Placement) -> Option<String> {
     let instances: Vec<RscIx> =
         plan.all_resources().filter(|it| *plan[*it].xml_id == *placement.resource).collect();
     let chosen = instances.iter().copied().find(is_there)?;
-    let report = explain::resource(plan, chosen);
+    // The other members of a group follow the first.
+    let group = plan[chosen]
+        .parent
+        .filter(|it| matches!(plan[*it].variant, Variant::Group(_)) && !placement.promoted);
+    let report = explain::resource(
+        plan,
+        group.and_then(|it| plan[it].children.first().copied()).unwrap_or(chosen),
+    );
     if placement.promoted {
         let promotion = report.promotion.filter(|_| plan[chosen].next_role == Role::Promoted)?;
         let rivals = instances
@@ -72,8 +79,8 @@ pub fn explain(plan: &Plan, placement: &Placement) -> Option<String> {
         return Some(match rivals.is_empty() {
             true => "it had the only instance left".into(),
             false => format!(
-                "its promotion score was {}; {}",
-                scored(promotion.score, &promotion.own),
+                "no promotion score was higher than its {}; {}",
+                promotion.score,
                 some(rivals)
             ),
         });

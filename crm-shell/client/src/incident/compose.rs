@@ -24,7 +24,7 @@ fn id(fact: &Fact<'_>) -> String {
     format!("{:08x}", (fact.id >> 16) & 0xffff_ffff)
 }
 
-/// All incidents, oldest first. A thread that is no failure and has disturbed nothing is none.
+/// All incidents, oldest first. A commit or a join that has disturbed nothing is none.
 pub fn incidents(
     log: &Log<'_>,
     catalog: &Catalog,
@@ -44,7 +44,15 @@ pub fn incidents(
         let found = outages.remove(&thread).unwrap_or_default();
         let is_fencing =
             |at: &usize| matches!(log.facts[*at].what, Some(Code::Fenced | Code::FencingFailed));
-        if threads.is_failure(thread) || !found.is_empty() || events.iter().any(is_fencing) {
+        let is_departure = matches!(
+            log.facts[threads.get(thread).root].what,
+            Some(Code::StopRequested | Code::RestartAnnounced)
+        );
+        if threads.is_failure(thread)
+            || is_departure
+            || !found.is_empty()
+            || events.iter().any(is_fencing)
+        {
             let parts =
                 Parts { log, catalog, threads, thread, events, verdict: verdicts.get(&thread) };
             all.push(parts.compose(found));
@@ -200,6 +208,11 @@ impl<'a> Parts<'_, 'a> {
             }
             Cause::OperationFailed { .. } if is_degraded && !has_outage => Class::Minor,
             Cause::Attribute { name, .. } if !COMMANDS.contains(&name.as_str()) => Class::Failure,
+            Cause::CleanStop { .. } | Cause::Restart { .. }
+                if !has_outage && !self.facts().any(|it| it.is(Code::FencingNeeded)) =>
+            {
+                Class::Minor
+            }
             Cause::Unknown => Class::Failure,
             _ if self.threads.is_failure(self.thread) => Class::Failure,
             _ => Class::Planned,
@@ -218,6 +231,7 @@ impl<'a> Parts<'_, 'a> {
                         | Code::DiskFailed
                         | Code::Left
                         | Code::StopRequested
+                        | Code::RestartAnnounced
                 )
             )
         };

@@ -5,12 +5,14 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use crm_api::event::Code;
+use crm_api::event::{Code, PreviousEnd};
 
-use super::log::{Fact, LATENCY_MS};
+use super::log::Fact;
 
 /// A suspicion that has neither ended nor led to a loss this long after its timeout is from a daemon that died.
 const STALE_MS: u64 = 10_000;
+/// A daemon that is replaced this soon after a pause or a stall is replaced because of it.
+pub const REPLACEMENT_MS: u64 = 5000;
 /// How long after its start a daemon's first views may come.
 const FIRST_VIEWS_MS: u64 = 30_000;
 
@@ -48,7 +50,7 @@ impl<'a> Contacts<'a> {
 
     /// For a suspicion or a loss.
     pub fn of_silence(&self, fact: &Fact<'a>) -> Vec<usize> {
-        let (node, began) = (fact.subject(), fact.began());
+        let (node, began) = (fact.subject(), fact.onset());
         let same =
             self.gaps_of(node).filter(|(_, it)| !it.is_lost && !it.is_over && it.until >= began);
         let mut threads: Vec<usize> = same.map(|(_, gap)| gap.thread).collect();
@@ -59,26 +61,40 @@ impl<'a> Contacts<'a> {
             threads.extend(reverse.filter(is_answer).map(|gap| gap.thread));
         }
         // A new daemon replaces its predecessor in the ring only after it has tried to form a ring of its own.
-        let since = if fact.is(Code::Lost) { began.saturating_sub(fact.interval) } else { began };
+        let since_start =
+            fact.began().saturating_sub(if fact.is(Code::Lost) { fact.interval } else { 0 });
+        let since = if self.has_just_started(node) { since_start } else { began };
         let account = self.accounts.get(node).filter(|(_, time)| *time >= since);
-        threads.extend(account.map(|(thread, _)| *thread));
+        // A node misses the others while it does not run itself.
+        let recorders = fact.recorders.iter().filter(|it| !self.has_just_started(it));
+        let pauses = recorders
+            .filter_map(|it| self.accounts.get(it.as_str()))
+            .filter(|(_, time)| *time >= began);
+        threads.extend(account.into_iter().chain(pauses).map(|(thread, _)| *thread));
         threads
+    }
+
+    /// Whether the newest account of a node is a start.
+    fn has_just_started(&self, node: &str) -> bool {
+        self.accounts.get(node) == self.starts.get(node)
     }
 
     /// For a node's own report of a pause, a stall or a start.
     pub fn of_account(&self, fact: &Fact<'a>) -> Vec<usize> {
-        let (node, began) = (fact.subject(), fact.began());
+        let (node, began) = (fact.subject(), fact.onset());
         // A node that has kept its quorum has a life of its own, although the other side still misses it.
         let is_apart = |gap: &Gap| gap.is_mutual && !self.without_quorum.contains(node);
         let gaps = self.gaps_of(node).filter(|(_, gap)| gap.until >= began && !is_apart(gap));
         let is_start = fact.is(Code::Started);
         let gaps = gaps.filter(|(_, gap)| !(gap.is_over && gap.is_final));
         let fencing = self.fencing.get(node).filter(|_| is_start).map(|(thread, _)| *thread);
-        // The supervisor replaces a daemon right after it has reported a stall.
-        let earlier = self.accounts.get(node).filter(|(thread, time)| {
-            let is_earlier_start = self.starts.get(node) == Some(&(*thread, *time));
-            !is_earlier_start && time + if is_start { FIRST_VIEWS_MS } else { 0 } >= began
-        });
+        // The supervisor replaces a daemon right after a stall or a pause.
+        let is_replacement = is_start && PreviousEnd::named(&fact.action) == PreviousEnd::Hang;
+        let since = began.saturating_sub(if is_replacement { REPLACEMENT_MS } else { 0 });
+        let earlier = self
+            .accounts
+            .get(node)
+            .filter(|(_, time)| *time >= since && !self.has_just_started(node));
         let gaps = gaps.map(|(_, gap)| gap.thread);
         gaps.chain(fencing).chain(earlier.map(|(thread, _)| *thread)).collect()
     }
@@ -173,14 +189,14 @@ impl<'a> Contacts<'a> {
     fn close(&mut self, node: &str, fact: &Fact<'a>, is_meant: impl Fn(&str, &Gap) -> bool) {
         for (observer, gap) in self.gaps.get_mut(node).into_iter().flatten() {
             if !gap.is_over && is_meant(observer, gap) {
-                (gap.is_over, gap.until) = (true, gap.until.min(fact.latest() + LATENCY_MS));
+                (gap.is_over, gap.until) = (true, gap.until.min(fact.latest()));
             }
         }
     }
 
     /// A pause or a stall that the node has survived does not explain a later start.
     fn forget_account(&mut self, node: &str) {
-        if self.accounts.get(node) != self.starts.get(node) {
+        if !self.has_just_started(node) {
             self.accounts.remove(node);
         }
     }

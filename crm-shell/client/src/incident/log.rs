@@ -56,6 +56,16 @@ impl<'a> Fact<'a> {
         self.time.saturating_sub(self.duration + self.error + LATENCY_MS)
     }
 
+    /// A time shortly after the beginning of a silence, pause or stall. What has ended before it is another fault.
+    pub fn onset(&self) -> u64 {
+        self.time.saturating_sub(self.duration + self.error) + (self.duration / 2).min(200)
+    }
+
+    /// For a fencing order: the earliest time at which its device may have acted.
+    pub fn due(&self) -> u64 {
+        (self.time + self.duration).saturating_sub(self.error + LATENCY_MS)
+    }
+
     pub fn is_recorded_by(&self, node: &str) -> bool {
         self.recorders.iter().any(|it| it == node)
     }

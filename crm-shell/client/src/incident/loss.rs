@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::event::{Code, PreviousEnd};
 
+use super::contact::REPLACEMENT_MS;
 use super::log::{Fact, LATENCY_MS, Log};
 use super::threads::{Kind, Threads};
 use super::types::{Cause, Loss};
@@ -11,6 +12,8 @@ use super::words::{clock, duration, some};
 
 /// How long a remote node may be silent before it is lost: the default interval and timeout of its connection's monitor.
 const REMOTE_TIMEOUT_MS: u64 = 90_000;
+/// Within this time after its last heartbeat, a daemon that runs or a supervisor that misses it has written that to its disk.
+const ACCOUNT_MS: u64 = 2500;
 /// The most events of one thread that are weighed. The first ones decide.
 const MAX_EVIDENCE: usize = 4096;
 
@@ -176,7 +179,8 @@ impl<'a> Case<'_, 'a> {
                 && matches!(fate, UNKNOWN | Fate::Node(Loss::CutOff | Loss::Partitioned)));
         verdict.is_harmless = !matches!(fate, Fate::Node(_)) || (is_symmetric && kept_quorum);
         verdict.dead_by =
-            matches!(fate, Fate::Node(Loss::Crashed | Loss::PoweredOff)).then_some(silent_by);
+            matches!(fate, Fate::Node(Loss::Crashed | Loss::PoweredOff | Loss::Frozen))
+                .then_some(silent_by);
         if fate == UNKNOWN {
             verdict.unknown.push(self.doubt(&lost, &others, had_power, verdict.is_one_sided));
         }
@@ -232,9 +236,18 @@ impl<'a> Case<'_, 'a> {
             |it: &&Fact<'a>| it.began() <= loss.latest() && it.latest() >= verdict.began;
         // It has to explain most of the silence.
         let least = if loss.is(Code::Lost) { loss.interval / 2 } else { loss.duration / 2 };
-        let pause =
-            self.about(Code::Paused, node).filter(is_in_time).find(|it| it.duration >= least);
+        // The supervisor cannot trust a daemon after a pause of both, and may replace it.
+        let is_fatal = |pause: &Fact<'_>| {
+            start.is_some_and(|it| {
+                end == Some(PreviousEnd::Hang) && it.time <= pause.latest() + REPLACEMENT_MS
+            })
+        };
+        let pause = self
+            .about(Code::Paused, node)
+            .filter(is_in_time)
+            .find(|it| it.duration >= least || is_fatal(it));
         let stall = self.about(Code::Stalled, node).filter(is_in_time).max_by_key(|it| it.duration);
+        let began = verdict.began;
         let mut quote = |text: String| verdict.evidence.push(text);
         let stalled = |it: &Fact<'_>| {
             format!(
@@ -296,11 +309,29 @@ impl<'a> Case<'_, 'a> {
                 ));
                 return Fate::Node(Loss::Crashed);
             }
+            if self.power(node) == Some(true) && self.would_have_recorded(node, loss, began) {
+                quote(format!(
+                    "A fence device found {node} on, but neither its daemon nor its supervisor ran until it was fenced."
+                ));
+                verdict.unknown.push(format!("Whether {node} was paused, or its kernel hung or crashed. 'journalctl -b -1' there, or the log of its hypervisor or BMC, may tell."));
+                return Fate::Node(Loss::Frozen);
+            }
             quote(format!("{node} recorded nothing between its last heartbeat and its fencing."));
         }
         let devices = self.about(Code::PowerOn, node).chain(self.about(Code::PowerUnknown, node));
         verdict.evidence.extend(devices.take(1).map(|it| format!("{}.", it.text)));
         UNKNOWN
+    }
+
+    /// Whether the history would have a suspicion or a stall from `node` if anything had run there until `loss`.
+    fn would_have_recorded(&self, node: &str, loss: &Fact<'a>, began: u64) -> bool {
+        // A disk that cannot be written is reported every 10 s.
+        let facts = &self.log.facts;
+        let recent = &facts[facts.partition_point(|it| it.time + 30_000 < began)..];
+        let mut recent = recent.iter().take_while(|it| it.time <= loss.time);
+        loss.time >= began + LATENCY_MS + ACCOUNT_MS
+            && self.log.knows(node)
+            && !recent.any(|it| it.is(Code::DiskFailed) && it.node == node)
     }
 
     /// The nodes of the other side that `node` has missed while they missed it, which shows that its daemon ran.

@@ -69,7 +69,8 @@ impl Analysis {
         Analysis { incidents, notes: notes(&log, cib.is_some()), coverage }
     }
 
-    /// The incident with an ID that begins with `name`. `last` is the newest one that is not minor, if there is one.
+    /// The incident with an ID that begins with `name`, or the newest failure of the resource or node with that name.
+    /// `last` is the newest incident that is not minor. Both fall back to less serious ones.
     ///
     /// # Errors
     /// There is none, or there are several.
@@ -79,6 +80,10 @@ impl Analysis {
             let last = all.iter().rfind(|it| it.class != Class::Minor).or(all.last());
             return last.ok_or_else(|| Reason::new("the history has no incident").into());
         }
+        let own = all.iter().filter(|it| it.resources.iter().chain(&it.nodes).any(|it| it == name));
+        if let Some(newest) = own.max_by_key(|it| it.class) {
+            return Ok(newest);
+        }
         let prefix = name.to_ascii_lowercase();
         let fits = |id: &String| !prefix.is_empty() && id.starts_with(&prefix);
         let mut found: Vec<&Incident> = all.iter().filter(|it| fits(&it.id)).collect();
@@ -87,8 +92,10 @@ impl Analysis {
         }
         let reason = match found[..] {
             [one] => return Ok(one),
-            [] => Reason::new(format!("there is no incident '{name}'"))
-                .help("'crm incident' lists them with their IDs"),
+            [] => Reason::new(format!(
+                "no incident has the ID '{name}', or concerns a resource or node of that name"
+            ))
+            .help("'crm incident' lists them with their IDs"),
             _ => Reason::new(format!("'{name}' is the beginning of {} IDs", found.len()))
                 .help(format!("choose one: {}", words::some(found.iter().map(|it| &it.id)))),
         };

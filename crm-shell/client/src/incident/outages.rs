@@ -194,7 +194,7 @@ fn overlaps<'a>(lives: &[&Life<'a>], limit: usize) -> Vec<(usize, Window<'a>)> {
     if certain.is_empty() {
         return Vec::new();
     }
-    let widest = spans::crowded(lives.iter().map(|it| possible(it)), limit);
+    let widest = spans::crowded(lives.iter().map(|it| (it.active_from, possible(it).1)), limit);
     let window = |(from, until): Span| {
         let older = &lives[..lives.partition_point(|it| it.up.latest_ms < until)];
         let rivals = || older.iter().filter(|it| active(it).1 > from);

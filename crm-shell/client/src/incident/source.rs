@@ -10,7 +10,7 @@ use super::{Analysis, choice};
 use crate::access::Access;
 use crate::error::Result;
 use crate::history::{History, Source, report};
-use crate::problems::{self, Assessment, Problem, Scope};
+use crate::problems::{self, Assessment, Code, Problem, Scope};
 
 /// The most transition inputs that are fetched and replayed for one incident.
 const MAX_INPUTS: usize = 4;
@@ -100,6 +100,8 @@ fn current_problems(
 fn to_do(incident: &Incident, problems: &[Problem]) -> Vec<String> {
     let is_own = |problem: &&Problem| match (problem.scope, &problem.subject) {
         (Scope::Node, Some(node)) => incident.nodes.contains(node),
+        // It is left from another incident.
+        _ if problem.code == Code::OperationFailed && incident.class == Class::Planned => false,
         (Scope::Resource, Some(resource)) => {
             incident.resources.iter().any(|it| it == base(resource))
         }

@@ -117,7 +117,7 @@ fn draft<'a>(
             Draft::named("", node, " fell silent", at)
         }
         Code::HeardAgain if is_failed_node => Draft::named("", node, " was heard again", at),
-        Code::Lost if is_failed_node => Draft::named("", node, " left the ring without notice", at),
+        Code::Lost if is_failed_node => Draft::named("", node, " declared lost", at),
         Code::Left => Draft::named("", node, " left the cluster", at),
         Code::Joined if nodes.contains(node) && fact.is_witnessed() => {
             Draft::named("", node, " rejoined", at)

@@ -49,7 +49,7 @@ pub struct Incident {
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "IncidentClass")]
 pub enum Class {
-    /// A short silence, a degraded resource, or a problem of a daemon that has disturbed nothing.
+    /// A short silence, a degraded resource, or the end of a daemon that has disturbed nothing.
     Minor,
     /// An administrator's action has interrupted a service, or fenced a node.
     Planned,
@@ -193,6 +193,8 @@ pub enum Loss {
     Crashed,
     /// The whole machine did not run for a while.
     Paused,
+    /// It had power, but nothing ran there until it was fenced: it was paused, or its kernel hung.
+    Frozen,
     /// It kept running, but could not reach any of the other nodes, which stayed together.
     CutOff,
     /// Both sides kept running. Several nodes were lost, or only one remained.

@@ -144,6 +144,7 @@ pub fn title(cause: &Cause) -> String {
                 Loss::PoweredOff => format!("{names} lost power or {was} powered off"),
                 Loss::Crashed => format!("{names} crashed or lost power"),
                 Loss::Paused => format!("{names} {was} paused"),
+                Loss::Frozen => format!("{names} froze or {was} paused"),
                 Loss::CutOff => format!("{names} {was} cut off from the other nodes"),
                 Loss::Partitioned => {
                     format!("the network was partitioned between {} and {names}", some(others))

@@ -382,9 +382,8 @@ fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
     for (history, op) in describe::failed_operations(&it.cluster) {
         let name = failed_resource(op);
         let (node, id) = (&it.cluster[history.node].name, base(name));
-        let help = format!(
-            "'crm incident' shows the agent's output; fix the cause, then 'crm resource cleanup {id}'"
-        );
+        let help =
+            format!("see 'crm incident {id}'; fix the cause, then 'crm resource cleanup {id}'");
         let text = describe::failure_text(&it.cluster, op, node);
         all.push(Problem::new(Code::OperationFailed, name, text, help));
     }

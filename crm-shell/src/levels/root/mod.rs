@@ -164,7 +164,7 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "incident",
-        "incident [list | last | <id> | availability] [--since <time>] [--until <time>] [--markdown] [--from <report>]",
+        "incident [list | last | <id> | <rsc> | <node> | availability] [--since <time>] [--until <time>] [--markdown] [--from <report>]",
         "what has happened, why, and for how long services were down",
         (0, None),
         &[Argument::OneOf(&["last", "list", "availability", "--since", "--until", "--markdown", "--from"])],

@@ -1,52 +1,19 @@
-//! Assigns each event to a *thread*: a first cause with everything that has followed from it.
-//!
-//! A transition answers everything that has made it due, so it may continue several threads. Each of its actions goes to
-//! the thread that concerns its service or node most closely.
+//! The pass over a log that finds the thread of each event.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 
 use crm_api::event::{Code, PreviousEnd};
 
-use super::contact::Contacts;
-use super::log::{Fact, Log};
-use super::services::Catalog;
+use super::{Kind, Thread, Threads};
+use crate::incident::contact::Contacts;
+use crate::incident::log::{Fact, Log};
+use crate::incident::services::Catalog;
 
 /// The most threads that one transition continues. Further ones replace the least important.
 const MAX_ORIGINS: usize = 16;
 /// Events without a known cause, and the reports of a failed disk, form one thread while they are at most this far apart.
 const REPETITION_MS: u64 = 60_000;
-
-/// What has begun a thread, from the least to the most important.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
-    /// Something that the history does not have.
-    Unknown,
-    /// An attribute, an orderly start or a join.
-    Routine,
-    /// An administrator or another client.
-    Request,
-    /// The failure of an operation, a disk or the quorum device.
-    Failure,
-    /// The silence or the end of a daemon.
-    Node,
-}
-
-/// See the module.
-pub struct Thread<'a> {
-    /// Its first event.
-    pub root: usize,
-    pub kind: Kind,
-    /// For a failed operation: the unrelated thread that has ordered it.
-    pub ordered_by: Option<usize>,
-    /// The earlier thread with which it has turned out to be identical, or else itself.
-    same_as: usize,
-    /// An earlier thread to whose incident it belongs, like the return of a lost node. Its failures are incidents of their own.
-    sequel_of: Option<usize>,
-    nodes: BTreeSet<&'a str>,
-    services: BTreeSet<usize>,
-    circles: BTreeSet<usize>,
-}
 
 /// How closely a thread concerns an action.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,15 +24,6 @@ enum Relation {
     SameNode,
     ConnectedService,
     SameService,
-}
-
-/// All threads of a log.
-#[derive(Default)]
-pub struct Threads<'a> {
-    all: Vec<Thread<'a>>,
-    of_event: Vec<Option<usize>>,
-    /// The threads that each transition continues.
-    origins: HashMap<usize, Vec<usize>>,
 }
 
 impl<'a> Threads<'a> {
@@ -89,63 +47,6 @@ impl<'a> Threads<'a> {
         (0..threads.all.len())
             .for_each(|at| threads.all[at].same_as = threads.all[threads.all[at].same_as].same_as);
         threads
-    }
-
-    pub fn get(&self, thread: usize) -> &Thread<'a> {
-        &self.all[self.resolve(thread)]
-    }
-
-    /// The number that all identical threads share.
-    pub fn resolve(&self, mut thread: usize) -> usize {
-        while self.all[thread].same_as != thread {
-            thread = self.all[thread].same_as;
-        }
-        thread
-    }
-
-    pub fn of_event(&self, at: usize) -> Option<usize> {
-        self.of_event.get(at).copied().flatten().map(|thread| self.resolve(thread))
-    }
-
-    /// The first thread of the incident to which a thread belongs.
-    pub fn incident(&self, thread: usize) -> usize {
-        let mut thread = self.resolve(thread);
-        while let Some(earlier) = self.all[thread].sequel_of {
-            thread = self.resolve(earlier);
-        }
-        thread
-    }
-
-    pub fn is_failure(&self, thread: usize) -> bool {
-        self.get(thread).kind >= Kind::Failure
-    }
-
-    pub fn reassign(&mut self, at: usize, thread: usize) {
-        self.of_event[at] = Some(thread);
-    }
-
-    /// Makes a thread part of the incident of an earlier one.
-    pub fn append(&mut self, thread: usize, to: usize) {
-        let (thread, to) = (self.resolve(thread), self.incident(to));
-        if to < thread {
-            self.all[thread].sequel_of = Some(to);
-        }
-    }
-
-    fn unite(&mut self, one: usize, other: usize) -> usize {
-        let (one, other) = (self.resolve(one), self.resolve(other));
-        let (first, second) = (one.min(other), one.max(other));
-        if let [kept, .., gone] = &mut self.all[first..=second] {
-            gone.same_as = first;
-            kept.nodes.append(&mut gone.nodes);
-            kept.services.append(&mut gone.services);
-            kept.circles.append(&mut gone.circles);
-            // A node can fail right after an orderly start.
-            if kept.kind < Kind::Request {
-                kept.kind = kept.kind.max(gone.kind);
-            }
-        }
-        first
     }
 }
 
@@ -184,7 +85,13 @@ impl<'a> Tracer<'_, 'a> {
                         PreviousEnd::named(&fact.action),
                         PreviousEnd::Orderly | PreviousEnd::Unknown
                     );
-                let related = self.contacts.of_account(fact);
+                let mut related = self.contacts.of_account(fact);
+                // A stall that its daemon could not report any more has lasted until the watchdog reset the node.
+                let stall = self.log.cause(at, Code::Stalled).filter(|it| {
+                    !self.log.facts[*it].is_witnessed()
+                        && PreviousEnd::named(&fact.action) == PreviousEnd::Reset
+                });
+                related.extend(stall.and_then(|it| self.threads.of_event(it)));
                 self.join(at, related, if is_orderly { Kind::Routine } else { Kind::Node })
             }
             Code::Joined => {

@@ -1,0 +1,296 @@
+//! Each kind of first cause, and the evidence that it needs.
+
+use super::*;
+
+fn how(incident: &Incident) -> (String, Loss) {
+    match &incident.cause {
+        Cause::NodeLost { nodes, how, .. } => (nodes.join(" "), *how),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_first_start_is_no_incident() {
+    assert_eq!(Story::new().analyze().incidents, []);
+}
+
+#[test]
+fn a_reset_by_fencing_is_no_crash_and_the_id_survives_the_return() {
+    let (mut story, loss) = Story::failover();
+    let before = story.only();
+    assert_eq!(how(&before), ("n1".into(), Loss::Unknown));
+    assert!(before.unknown[0].contains("when it returns"), "{:?}", before.unknown);
+    story.start(90_000, "n1", "reset");
+    story.by(ALL).add(91_000, Code::Joined, "n1", &[loss]);
+    let after = story.only();
+    assert_eq!((how(&after), &after.id), (how(&before), &before.id));
+    assert!(after.unknown[0].contains("journalctl -b -1"), "{:?}", after.unknown);
+}
+
+#[test]
+fn evidence_refines_a_lost_node() {
+    let refined = |add: &dyn Fn(&mut Story)| {
+        let (mut story, _) = Story::failover();
+        let id = story.only().id;
+        add(&mut story);
+        story.start(90_000, "n1", "reset");
+        let incident = story.only();
+        assert_eq!(incident.id, id);
+        incident
+    };
+    let power = |story: &mut Story, code| {
+        let suspicion = story
+            .entries
+            .iter()
+            .find(|it| it.event.code() == Some(Code::Suspected))
+            .unwrap()
+            .event
+            .id;
+        story.add(60_700, code, "n1", &[suspicion]);
+    };
+    assert_eq!(how(&refined(&|it| power(it, Code::PowerOff))).1, Loss::PoweredOff);
+    assert_eq!(how(&refined(&|it| power(it, Code::PowerOn))).1, Loss::Frozen);
+    let unheard = refined(&|it| {
+        power(it, Code::PowerOn);
+        it.missing = "n1";
+    });
+    assert_eq!(how(&unheard).1, Loss::Unknown);
+    let hang = refined(&|it| it.by("n1").add(64_000, Code::Stalled, "n1", &[]).duration_ms = 4000);
+    assert_eq!(hang.cause, Cause::DaemonHang { node: "n1".into() });
+    let cut = refined(&|it| {
+        let loss = it.by("n1").lose(60_010, "n2 n3");
+        it.lose_quorum(63_010, loss);
+    });
+    assert_eq!(how(&cut), ("n1".into(), Loss::CutOff));
+}
+
+#[test]
+fn a_node_that_boots_without_a_fencing_has_crashed() {
+    let mut story = Story::new();
+    story.by("n1 n2").lose(60_000, "n3");
+    story.start(120_000, "n3", "reset");
+    assert_eq!(how(&story.only()), ("n3".into(), Loss::Crashed));
+}
+
+#[test]
+fn a_paused_node_is_not_cut_off_although_it_misses_the_others() {
+    let mut story = Story::new();
+    story.by("n1 n2").lose(60_000, "n3");
+    let pause = story.by("n3").add(80_000, Code::Paused, "n3", &[]);
+    (pause.duration_ms, pause.interval_ms) = (20_000, TIMEOUT);
+    let pause = pause.id;
+    ["n1", "n2"]
+        .into_iter()
+        .for_each(|node| story.add(80_050, Code::Suspected, node, &[]).duration_ms = 2500);
+    ["n1", "n2"]
+        .into_iter()
+        .for_each(|node| story.add(80_100, Code::Lost, node, &[pause]).interval_ms = TIMEOUT);
+    assert_eq!(how(&story.only()), ("n3".into(), Loss::Paused));
+    story.entries.retain(|it| it.recorded_by.len() != 2);
+    assert_eq!(how(&story.only()), ("n3".into(), Loss::Paused), "with only its own account");
+}
+
+#[test]
+fn a_daemon_that_is_replaced_after_a_short_pause_has_not_hung() {
+    let mut story = Story::new();
+    story.by("n3").add(61_200, Code::Paused, "n3", &[]).duration_ms = 1200;
+    story.start(61_400, "n3", "hang");
+    story.by("n1 n2").add(61_500, Code::Lost, "n3", &[]).interval_ms = TIMEOUT;
+    assert_eq!(how(&story.only()), ("n3".into(), Loss::Paused));
+}
+
+#[test]
+fn the_side_without_quorum_does_not_blame_the_others_and_its_id_stays_valid() {
+    let mut alone = Story { missing: "n2 n3", ..Story::new() };
+    let loss = alone.by("n1").lose(60_010, "n2 n3");
+    let quorum = alone.lose_quorum(63_010, loss);
+    alone.op(63_200, "stop", "app", "n1", quorum);
+    let seen = alone.only();
+    assert_eq!((how(&seen).1, seen.title.as_str()), (Loss::Unknown, "n1 lost contact with n2, n3"));
+    assert!(
+        seen.outages.iter().all(|it| it.at_least_ms == 0)
+            && seen.unknown[0].contains("n1 was cut off or"),
+        "{}",
+        text(&seen)
+    );
+
+    let (mut healed, _) = Story::failover();
+    healed.entries.extend(alone.entries.into_iter().filter(|it| it.recorded_by.len() == 1));
+    assert_eq!(how(&healed.only()), ("n1".into(), Loss::CutOff));
+    assert_eq!(healed.analyze().find(&seen.id).unwrap().id, healed.only().id);
+}
+
+#[test]
+fn of_two_nodes_neither_is_the_one_that_was_cut_off() {
+    let mut story = Story::new();
+    let loss = story.by("n2").lose(60_000, "n1");
+    story.fence(63_000, "n1", loss);
+    story.by("n1").lose(60_020, "n2");
+    assert_eq!(how(&story.only()), ("n1".into(), Loss::Partitioned));
+}
+
+#[test]
+fn a_daemon_crash_that_disturbs_nothing_is_minor_and_not_the_last_incident() {
+    let (mut story, _) = Story::failover();
+    story.start(200_000, "n2", "crash");
+    let loss = story.by("n3").add(200_100, Code::Lost, "n2", &[]);
+    loss.interval_ms = TIMEOUT;
+    let loss = loss.id;
+    let join = story.by("n2 n3").add(200_100, Code::Joined, "n2", &[loss]).id;
+    let plan = story.plan(200_200, &[loss, join]);
+    ["ip", "app", "mail"]
+        .into_iter()
+        .for_each(|it| _ = story.op(200_400, "monitor", it, "n2", plan));
+    let analysis = story.analyze();
+    let [first, crash] = &analysis.incidents[..] else { panic!("{:?}", analysis.incidents) };
+    assert_eq!(
+        (&crash.cause, crash.class),
+        (&Cause::DaemonCrash { node: "n2".into() }, Class::Minor)
+    );
+    assert_eq!(analysis.find("last").unwrap(), first);
+    assert_eq!(analysis.find(&crash.id[..5]).unwrap(), crash);
+    assert_eq!(analysis.find("web").unwrap(), first);
+    assert!(analysis.find("zz").is_err() && analysis.find("").is_err());
+}
+
+#[test]
+fn the_suspicions_of_all_members_are_one_minor_silence() {
+    let mut story = Story::new();
+    for observer in ["n1", "n2"] {
+        let suspicion = story.by(observer).add(60_500, Code::Suspected, "n3", &[]);
+        (suspicion.duration_ms, suspicion.interval_ms) = (500, TIMEOUT);
+        let suspicion = suspicion.id;
+        story.add(61_500, Code::HeardAgain, "n3", &[suspicion]).duration_ms = 1500;
+    }
+    let silence = |how| Cause::Silence { node: "n3".into(), duration_ms: 1500, how };
+    assert_eq!((story.only().cause, story.only().class), (silence(Loss::Unknown), Class::Minor));
+    story.by("n3").add(61_490, Code::Paused, "n3", &[]).duration_ms = 1400;
+    assert_eq!(story.only().cause, silence(Loss::Paused));
+}
+
+#[test]
+fn requests_that_interrupt_a_service_are_planned() {
+    let node = || "n2".to_string();
+    let empty = String::new;
+    for (code, cause) in [
+        (
+            Code::Commit,
+            Cause::Commit {
+                node: node(),
+                author: "ann".into(),
+                command: empty(),
+                reason: empty(),
+                revision: empty(),
+            },
+        ),
+        (Code::StopRequested, Cause::CleanStop { node: node() }),
+        (Code::FencingRequested, Cause::RequestedFencing { node: node(), author: "ann".into() }),
+        (Code::Cleanup, Cause::Cleanup { resource: empty() }),
+        (Code::TicketChanged, Cause::Ticket),
+        (Code::Joined, Cause::NodeJoined { node: node() }),
+    ] {
+        let mut story = Story::new();
+        let request = story.add(60_000, code, "n2", &[]);
+        request.author = "ann".into();
+        let request = request.id;
+        let plan = story.plan(60_010, &[request]);
+        story.op(60_200, "stop", "mail", "n2", plan);
+        story.op(60_900, "start", "mail", "n3", plan);
+        assert_eq!((story.only().cause, story.only().class), (cause, Class::Planned));
+    }
+}
+
+#[test]
+fn a_disk_that_keeps_failing_is_one_incident() {
+    let mut story = Story::new();
+    (6..20).for_each(|n| {
+        story.add(n * 10_000, Code::DiskFailed, "n2", &[]).reason = "no space".into()
+    });
+    assert_eq!(
+        story.only().cause,
+        Cause::DiskFailed { node: "n2".into(), reason: "no space".into() }
+    );
+    assert_eq!(story.only().steps.len(), 1);
+}
+
+#[test]
+fn a_failed_stop_is_the_cause_of_its_fencing_and_takes_over_the_planned_outage() {
+    let mut story = Story::new();
+    let commit = story.add(60_000, Code::Commit, "n2", &[]).id;
+    let first = story.plan(60_010, &[commit]);
+    story.op(60_200, "stop", "app", "n1", first);
+    let failure = story.fail(60_400, "stop", "ip", "n1", first);
+    story.add(60_450, Code::Output, "n1", &[failure]).detail = "busy\nstill busy".into();
+    let plan = story.fence(60_500, "n1", failure);
+    let order = story.entries[story.entries.len() - 2].event.id;
+    story.by("n2 n3").add(63_600, Code::Lost, "n1", &[order]);
+    story.recover(64_000, plan);
+    story.start(90_000, "n1", "reset");
+    let incident = story.only();
+    assert!(
+        matches!(&incident.cause, Cause::OperationFailed { action, output, .. } if action == "stop" && output.len() == 2)
+    );
+    assert!(
+        outage(&incident, "web").began.earliest_ms < T0 + 60_100
+            && incident.evidence[0].contains("changed the configuration")
+    );
+    assert_eq!(outage(&incident, "vm").to, ["n2"]);
+}
+
+#[test]
+fn independent_failures_in_one_transition_are_separate_incidents() {
+    let mut story = Story::new();
+    let causes = [
+        story.fail(60_000, "monitor", "app", "n1", 0),
+        story.fail(60_005, "monitor", "mail", "n2", 0),
+    ];
+    let plan = story.plan(60_010, &causes);
+    story.op(60_200, "stop", "ip", "n1", plan);
+    story.fail(60_400, "start", "mail", "n2", plan);
+    ["ip", "app"].into_iter().for_each(|it| _ = story.op(60_500, "start", it, "n3", plan));
+    let all = story.analyze().incidents;
+    assert_eq!(
+        all.iter().map(|it| it.resources.join(" ")).collect::<Vec<_>>(),
+        ["app ip web", "mail"]
+    );
+    assert!(all[0].ended_ms.is_some() && all[1].ended_ms.is_none());
+}
+
+#[test]
+fn a_cause_that_is_missing_is_unknown_and_older_events_are_named() {
+    let mut story = Story::new();
+    story.entries.insert(
+        0,
+        Entry { event: Event { time_ms: T0 - 5, ..Event::default() }, ..Entry::default() },
+    );
+    story.op(60_200, "stop", "mail", "n2", 77);
+    story.op(60_900, "start", "mail", "n3", 77);
+    assert_eq!(story.only().cause, Cause::Unknown);
+    assert!(story.analyze().notes[0].contains("without causes"));
+}
+
+#[test]
+fn a_crash_right_after_a_stall_is_another_incident() {
+    let mut story = Story::new();
+    let stall = story.add(60_000, Code::Stalled, "n2", &[]);
+    stall.duration_ms = 1500;
+    let stall = stall.id;
+    story.by("n2").add(60_200, Code::Started, "n2", &[stall]).action = "crash".into();
+    story.by("n1 n3").add(60_300, Code::Lost, "n2", &[]).interval_ms = TIMEOUT;
+    let causes: Vec<Cause> = story.analyze().incidents.into_iter().map(|it| it.cause).collect();
+    assert_eq!(
+        causes,
+        [Cause::DaemonHang { node: "n2".into() }, Cause::DaemonCrash { node: "n2".into() }]
+    );
+}
+
+#[test]
+fn a_restart_that_disturbs_nothing_is_minor() {
+    let mut story = Story::new();
+    let restart = story.add(60_000, Code::RestartAnnounced, "n2", &[]).id;
+    story.by("n1 n3").add(60_100, Code::Left, "n2", &[restart]);
+    assert_eq!(
+        (story.only().cause, story.only().class),
+        (Cause::Restart { node: "n2".into() }, Class::Minor)
+    );
+}

@@ -1,0 +1,131 @@
+//! The bounds and phases of outages, and the availability that follows from them.
+
+use super::*;
+
+fn services(incident: &Incident) -> Vec<&str> {
+    incident.outages.iter().map(|it| it.service.as_str()).collect()
+}
+
+#[test]
+fn a_failover_is_divided_into_phases_and_spares_clones_and_devices() {
+    let incident = Story::failover().0.only();
+    assert_eq!(services(&incident), ["web", "db-clone", "vm"]);
+    let web = outage(&incident, "web");
+    // It may have failed with its last heartbeat, or have run until it was fenced.
+    assert_eq!((web.began.earliest_ms, web.began.latest_ms), (T0 + 59_500, T0 + 65_000));
+    assert_eq!((web.at_least_ms, web.at_most_ms), (500, 6500));
+    assert_eq!(
+        web.phases,
+        Phases { detection_ms: 3500, fencing_ms: 2000, start_ms: 1000, ..Phases::default() }
+    );
+    assert_eq!((&web.from[..], &web.to[..]), (&names("n1")[..], &names("n2")[..]));
+    assert_eq!(
+        (incident.placements[0].resource.as_str(), incident.placements[1].promoted),
+        ("ip", true)
+    );
+}
+
+#[test]
+fn a_history_that_lacks_the_starts_gives_the_same_outages() {
+    let (mut story, _) = Story::failover();
+    let whole = story.only();
+    story.entries.retain(|it| it.event.time_ms > T0 + 1000);
+    assert_eq!(outage(&story.only(), "web"), outage(&whole, "web"));
+    assert_eq!(outage(&story.only(), "db-clone"), outage(&whole, "db-clone"));
+}
+
+#[test]
+fn a_monitor_may_be_one_interval_late_and_a_cleanup_ends_the_same_incident() {
+    let mut story = Story::new();
+    let failure = story.fail(60_000, "monitor", "mail", "n2", 0);
+    let plan = story.plan(60_010, &[failure]);
+    story.fail(60_400, "start", "mail", "n2", plan);
+    let open = story.only();
+    assert!(open.ended_ms.is_none() && open.impact.contains("STILL DOWN"), "{}", open.impact);
+    assert_eq!(open.outages[0].at_least_ms, 940_000);
+    for (time, succeeds) in [(100_000, false), (200_000, true)] {
+        let cleanup = story.add(time, Code::Cleanup, "", &[]).id;
+        let plan = story.plan(time, &[cleanup]);
+        story.op(time + 100, "start", "mail", "n2", plan).failed = !succeeds;
+    }
+    let mail = &story.only().outages[0];
+    assert!(
+        (49_000..50_000).contains(&(mail.began.earliest_ms - T0))
+            && mail.began.latest_ms == T0 + 60_000
+    );
+    assert!(mail.phases.waiting_ms > 139_000, "{mail:?}");
+    assert_eq!(mail.phases.named().iter().map(|it| it.1).sum::<u64>(), mail.at_most_ms);
+}
+
+#[test]
+fn a_live_migration_and_an_unpromoted_instance_are_no_outage() {
+    let mut story = Story::new();
+    let commit = story.add(60_000, Code::Commit, "n2", &[]).id;
+    let plan = story.plan(60_010, &[commit]);
+    story.op(65_000, "migrate_to", "vm", "n1", plan);
+    story.op(65_200, "migrate_from", "vm", "n2", plan);
+    story.op(65_400, "stop", "vm", "n1", plan);
+    assert_eq!(story.analyze().incidents, []);
+    story.fail(70_000, "monitor", "db", "n3", 0);
+    assert_eq!(story.only().outages, []);
+}
+
+#[test]
+fn a_healed_split_brain_shows_how_long_the_service_ran_twice() {
+    let mut story = Story::new();
+    let loss = story.by("n2 n3").lose(60_000, "n1");
+    let lease = story.add(64_000, Code::LeaseExpired, "n1", &[loss]).id;
+    let plan = story.plan(64_000, &[lease]);
+    story.recover(64_000, plan);
+    story.by("n1").lose(60_010, "n2 n3");
+    let join = story.by(ALL).add(100_000, Code::Joined, "n1", &[loss]).id;
+    story.add(100_100, Code::MultiplyActive, "n2", &[join]).resource = "vm".into();
+    let plan = story.plan(100_100, &[join]);
+    ["n1", "n2"].into_iter().for_each(|node| _ = story.op(100_300, "stop", "vm", node, plan));
+    story.op(100_500, "start", "vm", "n1", plan);
+    let incident = story.only();
+    let twice = outage(&incident, "vm");
+    assert_eq!((twice.kind, &twice.from), (OutageKind::RanTwice, &names("n1 n2")));
+    assert!(
+        twice.at_least_ms > 35_000 && twice.at_most_ms < 37_000 && twice.ended.is_some(),
+        "{twice:?}"
+    );
+    assert!(
+        incident.impact.contains("STILL ACTIVE TWICE") && incident.advice[0].contains("Fencing"),
+        "{}",
+        text(&incident)
+    );
+}
+
+#[test]
+fn availability_separates_planned_downtime_and_skips_what_nobody_observed() {
+    let (mut story, _) = Story::failover();
+    story.missing = "n1";
+    let commit = story.add(100_000, Code::Commit, "n2", &[]).id;
+    let plan = story.plan(100_050, &[commit]);
+    story.op(100_100, "stop", "old", "n3", plan);
+    ["n2", "n3"]
+        .into_iter()
+        .for_each(|node| _ = story.by(node).add(500_000, Code::Stopped, node, &[]));
+    story.start(900_000, "n2", "orderly");
+    let analysis = story.analyze();
+    assert_eq!(
+        (analysis.incidents[1].outages[0].kind, analysis.incidents[1].ended_ms.is_some()),
+        (OutageKind::Disabled, true)
+    );
+    let all = analysis.availability(None, None);
+    assert_eq!((all.to_ms - all.from_ms, all.observed_ms), (1_000_000, 600_000));
+    let of =
+        |all: &Availability, name: &str| all.services.iter().find(|it| it.service == name).cloned();
+    let (web, old) = (of(&all, "web").unwrap(), of(&all, "old").unwrap());
+    assert_eq!(
+        (web.outages, web.unplanned_ms, web.planned_ms, web.mean_recovery_ms),
+        (1, 6500, 0, Some(6500))
+    );
+    assert_eq!((old.outages, old.planned_ms, old.ratio), (0, 500_000, Some(1.0)));
+    assert_eq!(of(&all, "power"), None);
+    assert_eq!(
+        of(&analysis.availability(Some(T0 + 65_000), None), "web").unwrap().unplanned_ms,
+        1000
+    );
+}

@@ -91,6 +91,8 @@ fn only_the_injected_cause_on_its_node_is_right() {
 #[test]
 fn a_vague_answer_must_still_be_true() {
     assert_eq!(graded(Kind::Pause, &[lost("a", "unknown")]), Grade::Unknown);
+    assert_eq!(graded(Kind::Pause, &[lost("a", "frozen")]), Grade::Right);
+    assert_eq!(graded(Kind::HangDaemon, &[lost("a", "frozen")]), Grade::Wrong);
     assert_eq!(graded(Kind::Move, &[lost("a", "unknown")]), Grade::Wrong);
     let off = json!({"kind": "node-lost", "node": "a", "how": "unknown", "had_power": false});
     assert_eq!(graded(Kind::Pause, &[off]), Grade::Wrong);
@@ -101,7 +103,8 @@ fn of_two_nodes_either_is_cut_off_but_only_one_has_lost_its_cable() {
     let mirrored =
         |kind, how| grade(&fault(kind, &["b"]), &around(), &[incident(0, &lost("b", how))]);
     assert_eq!(mirrored(Kind::Partition, "cut-off"), Grade::Right);
-    assert_eq!(mirrored(Kind::Cable, "cut-off"), Grade::Unknown);
+    assert_eq!(mirrored(Kind::Cable, "cut-off"), Grade::Wrong);
+    assert_eq!(mirrored(Kind::Cable, "partitioned"), Grade::Right);
     assert_eq!(mirrored(Kind::Pause, "unknown"), Grade::Wrong);
 }
 

@@ -134,10 +134,11 @@ fn grade_loss(fault: &Injected, cause: &Cause) -> Grade {
         return Grade::Wrong;
     }
     match (fault.kind, &*cause.how) {
-        (Kind::Cable, "cut-off" | "partitioned") if is_mirrored => Grade::Unknown,
+        // A partition blames neither side. This blames the one whose cable is in place.
+        (Kind::Cable, "cut-off") if is_mirrored => Grade::Wrong,
         (Kind::Crash, "powered-off" | "crashed")
         | (Kind::Cable | Kind::Partition, "cut-off" | "partitioned")
-        | (Kind::Pause, "paused") => Grade::Right,
+        | (Kind::Pause, "paused" | "frozen") => Grade::Right,
         (kind, "unknown") if kind.has_length() || kind == Kind::KillDaemon => Grade::Unknown,
         _ => Grade::Wrong,
     }

@@ -370,6 +370,11 @@ pub const TABLE: &[Try] = &[
     good("cib cibstatus run", ""),
     good("cib cibstatus simulate", "Revised"),
     // === history ===
+    good("incident", ""),
+    good("incident availability --since 1h --markdown", "| d |"),
+    bad("incident nosuch", "no incident has the ID"),
+    bad("incident --since soon", "is not a time"),
+    bad("incident last --from /nonexistent", "no report"),
     good("history info", "c1"),
     good("history latest", ""),
     good("history events", "start"),

@@ -95,7 +95,7 @@ impl Analysis {
             [] => Reason::new(format!(
                 "no incident has the ID '{name}', or concerns a resource or node of that name"
             ))
-            .help("'crm incident' lists them with their IDs"),
+            .help("'crm incident' lists the incidents, and 'crm history events' also shows what an older release has recorded"),
             _ => Reason::new(format!("'{name}' is the beginning of {} IDs", found.len()))
                 .help(format!("choose one: {}", words::some(found.iter().map(|it| &it.id)))),
         };

@@ -15,14 +15,16 @@ use crate::failures::Unnoticed;
 use crate::protocol::{Fencing, HeldRole, NodeStatus, Rehearsal, Setup, Status};
 use crate::{Result, changes, lock, node};
 
-/// The size of a node's state directory. It is a file system of its own, so that chaos can fill it.
-const STATE_DISK: u64 = 64 << 20;
+/// The size of a node's state directory. It is a file system of its own, so that chaos can fill it. A daemon keeps
+/// scheduler inputs only while 64 MiB are free.
+const STATE_DISK: u64 = 128 << 20;
 /// The machine's own cluster settings, such as its SBD disks, which nodes must not see.
 const HIDDEN: [&str; 4] = ["etc/default", "etc/sysconfig", "etc/corosync", "etc/pacemaker"];
 /// How long a command on a node may take, in seconds.
 pub const COMMAND_LIMIT: u32 = 120;
 /// How long the cluster may take to settle, in seconds.
 pub const SETTLE_LIMIT: u64 = 300;
+const DEFAULT_TOKEN: u32 = 3300;
 /// How often a wait reports progress.
 const PROGRESS: Duration = Duration::from_secs(10);
 
@@ -50,6 +52,8 @@ impl Cluster {
         let lab = layout.build(&[node::BOOT], |_, switch| {
             vec![
                 (node::BOOT.into(), 0o755, include_bytes!("files/boot.sh").to_vec()),
+                // This gives the node its own /usr/sbin, for the stand-ins of fence agents.
+                ("/usr/sbin/.keep".into(), 0o644, Vec::new()),
                 ("/opt/lab/switch".into(), 0o644, switch.to_string().into_bytes()),
                 ("/opt/lab/nodes".into(), 0o644, (nodes.join("\n") + "\n").into_bytes()),
             ]
@@ -75,6 +79,11 @@ impl Cluster {
 
     pub fn nodes(&self) -> impl Iterator<Item = &str> {
         self.setup.nodes.iter().map(String::as_str)
+    }
+
+    /// The failure detection timeout.
+    pub fn token(&self) -> Duration {
+        Duration::from_millis(self.setup.token.unwrap_or(DEFAULT_TOKEN).into())
     }
 
     /// Fails unless all of `names` are nodes of the lab.

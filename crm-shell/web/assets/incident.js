@@ -55,13 +55,16 @@ function causeCard({ cause, title, evidence }) {
 }
 
 /** @param {Incident} incident */
-function stepCard({ steps, began_ms }) {
+function stepCard({ cause, steps, began_ms }) {
+  const shown = new Set(["", cause.kind === "operation-failed" ? cause.output.join("\n") : ""]);
+  /** The same output appears once. @param {string} text */
+  const outputView = (text) => !shown.has(text) && shown.add(text) && code(text);
   const items = steps.map(({ time_ms, text, failed, output }) =>
     h(
       "li",
       { class: failed && "bad" },
       h("time", { datetime: new Date(time_ms).toISOString() }, `+${duration(Math.max(0, time_ms - began_ms))}`),
-      div("", failed && span("hidden-label", "Failed: "), text, output.length > 0 && code(output.join("\n"))),
+      div("", failed && span("hidden-label", "Failed: "), text, outputView(output.join("\n"))),
     ),
   );
   return steps.length > 0 && card("What the cluster did", h("ol", { class: "events steps" }, items));

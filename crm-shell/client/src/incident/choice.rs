@@ -96,7 +96,7 @@ pub fn explain(plan: &Plan, placement: &Placement) -> Option<String> {
         .collect();
     Some(match others.first() {
         _ if report.verdict == Verdict::AmongEquals && !equals.is_empty() => {
-            let rule = match report.active.iter().any(|it| **it == *placement.node) {
+            let rule = match matches!(&report.active[..], [only] if **only == *placement.node) {
                 true => "it was active there",
                 false => "the node with fewer resources wins, and then the first by name",
             };

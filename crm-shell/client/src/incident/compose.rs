@@ -181,7 +181,7 @@ impl<'a> Parts<'_, 'a> {
             Some(
                 Code::Lost | Code::Unresponsive | Code::Aborted | Code::Started | Code::Paused,
             ) => true,
-            Some(Code::Suspected | Code::Stalled) => !has_loss,
+            Some(Code::Suspected | Code::Stalled | Code::HeardAgain) => !has_loss,
             _ => false,
         });
         candidates

@@ -13,6 +13,8 @@ use super::log::Fact;
 const STALE_MS: u64 = 10_000;
 /// A daemon that is replaced this soon after a pause or a stall is replaced because of it.
 pub const REPLACEMENT_MS: u64 = 5000;
+/// Nodes whose last heartbeats are at most this far apart have fallen silent together.
+const TOGETHER_MS: u64 = 250;
 /// How long after its start a daemon's first views may come.
 const FIRST_VIEWS_MS: u64 = 30_000;
 
@@ -20,6 +22,7 @@ const FIRST_VIEWS_MS: u64 = 30_000;
 #[derive(Clone, Copy)]
 struct Gap {
     thread: usize,
+    onset: u64,
     is_lost: bool,
     /// When it has ended, or becomes stale.
     until: u64,
@@ -55,6 +58,9 @@ impl<'a> Contacts<'a> {
             self.gaps_of(node).filter(|(_, it)| !it.is_lost && !it.is_over && it.until >= began);
         let mut threads: Vec<usize> = same.map(|(_, gap)| gap.thread).collect();
         for recorder in fact.recorders {
+            let own = self.gaps.values().filter_map(|all| all.get(recorder.as_str()));
+            let together = own.filter(|it| !it.is_lost && !it.is_over && it.onset.abs_diff(began) <= TOGETHER_MS);
+            threads.extend(together.map(|gap| gap.thread));
             let reverse = self.gaps.get(recorder.as_str()).and_then(|all| all.get(node));
             let is_answer =
                 |it: &&Gap| it.until >= began && !it.is_final && !(it.is_over && it.is_mutual);
@@ -174,8 +180,7 @@ impl<'a> Contacts<'a> {
             let reverse = reverse
                 .filter(|it| is_lost && it.is_lost && !it.is_final && it.until >= fact.began());
             let is_mutual = reverse.map(|gap| gap.is_mutual = true).is_some();
-            let gap = Gap {
-                thread,
+            let gap = Gap { thread, onset: fact.onset(),
                 is_lost,
                 until,
                 is_over: false,

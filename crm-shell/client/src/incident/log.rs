@@ -70,6 +70,12 @@ impl<'a> Fact<'a> {
         self.recorders.iter().any(|it| it == node)
     }
 
+    /// The node that has missed the subject, if only one has recorded that.
+    pub fn observer(&self) -> Option<&'a str> {
+        let [only] = self.recorders else { return None };
+        Some(only)
+    }
+
     /// Whether a node other than its subject has recorded it.
     pub fn is_witnessed(&self) -> bool {
         self.recorders.iter().any(|it| *it != self.node)

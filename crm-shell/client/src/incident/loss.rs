@@ -336,9 +336,9 @@ impl<'a> Case<'_, 'a> {
 
     /// The nodes of the other side that `node` has missed while they missed it, which shows that its daemon ran.
     fn missed(&self, node: &str, loss: &Fact<'a>, start: Option<&Fact<'a>>) -> BTreeSet<&'a str> {
-        let own = self.all(Code::Suspected).chain(self.all(Code::Lost)).map(|(_, fact)| fact);
-        let own = own
-            .filter(|it| it.is_recorded_by(node) && start.is_none_or(|start| it.time < start.time));
+        let last = if loss.is(Code::Lost) { Code::Lost } else { Code::HeardAgain };
+        let own = self.all(Code::Suspected).chain(self.all(last)).map(|(_, fact)| fact);
+        let own = own.filter(|it| it.is_recorded_by(node) && it.node != node && start.is_none_or(|start| it.time < start.time));
         let has_ended = |it: &Fact<'_>| {
             let mut ends =
                 self.all(Code::HeardAgain).filter(|(_, end)| end.causes.contains(&it.id));
@@ -430,19 +430,23 @@ impl<'a> Case<'_, 'a> {
 
     /// A silence that has ended within the failure timeout, or has not ended yet.
     fn of_silence(&self) -> Option<Verdict<'a>> {
-        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-        self.all(Code::Suspected).for_each(|(_, it)| *counts.entry(it.subject()).or_default() += 1);
+        let silences = || self.all(Code::Suspected).chain(self.all(Code::HeardAgain));
+        // For each node, those that it has missed or that have missed it.
+        let mut strangers: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+        for (_, fact) in silences() {
+            let Some(observer) = fact.observer() else { continue };
+            strangers.entry(observer).or_default().insert(fact.subject());
+            strangers.entry(fact.subject()).or_default().insert(observer);
+        }
+        let is_silent = |node: &str| silences().any(|(_, it)| it.node == node);
         let own = || self.all(Code::Paused).chain(self.all(Code::Stalled));
         let node = match own().max_by_key(|(_, it)| it.duration) {
             Some((_, longest)) => longest.subject(),
-            None => counts.iter().max_by_key(|(_, count)| **count).map(|(node, _)| *node)?,
+            None => *strangers.iter().max_by_key(|(node, all)| (all.len(), is_silent(node)))?.0,
         };
-        let reports = || {
-            own()
-                .chain(self.all(Code::Suspected))
-                .chain(self.all(Code::HeardAgain))
-                .filter(|(_, it)| it.node == node)
-        };
+        // A node that has missed several others at once may have only its own reports.
+        let has_reports = own().chain(silences()).any(|(_, it)| it.node == node);
+        let reports = || own().chain(silences()).filter(|(_, it)| it.node == node || !has_reports);
         let (anchor, _) = reports().min_by_key(|(_, it)| (!it.is(Code::Suspected), it.id))?;
         let (_, longest) = reports().max_by_key(|(_, it)| it.duration)?;
         let mut verdict = self.blank(anchor, Vec::new());
@@ -451,7 +455,7 @@ impl<'a> Case<'_, 'a> {
         verdict.cause = match fate {
             Fate::DaemonCrash => Cause::DaemonCrash { node },
             Fate::DaemonHang => Cause::DaemonHang { node },
-            Fate::Node(Loss::CutOff) if counts.len() == 2 => {
+            Fate::Node(Loss::CutOff) if strangers.len() == 2 => {
                 Cause::Silence { node, duration_ms: longest.duration, how: Loss::Partitioned }
             }
             Fate::Node(how) => Cause::Silence { node, duration_ms: longest.duration, how },

@@ -74,7 +74,7 @@ pub fn find(
             windows.entry((threads.incident(thread), service, kind)).or_default().push(window);
         }
         for (thread, window) in
-            catalog.limit(part).into_iter().flat_map(|limit| overlaps(&lives, limit))
+            catalog.limit(part).into_iter().flat_map(|limit| overlaps(&lives, limit, threads))
         {
             windows
                 .entry((threads.incident(thread), service, OutageKind::RanTwice))
@@ -187,7 +187,7 @@ fn pass_to_setback<'a>(
 }
 
 /// When more than `limit` instances were certainly active.
-fn overlaps<'a>(lives: &[&Life<'a>], limit: usize) -> Vec<(usize, Window<'a>)> {
+fn overlaps<'a>(lives: &[&Life<'a>], limit: usize, threads: &Threads<'_>) -> Vec<(usize, Window<'a>)> {
     let active =
         |life: &Life<'_>| (life.up.latest_ms, life.end.map_or(OPEN, |end| end.active_until));
     let certain = spans::crowded(lives.iter().map(|it| active(it)), limit);
@@ -198,8 +198,11 @@ fn overlaps<'a>(lives: &[&Life<'a>], limit: usize) -> Vec<(usize, Window<'a>)> {
     let window = |(from, until): Span| {
         let older = &lives[..lives.partition_point(|it| it.up.latest_ms < until)];
         let rivals = || older.iter().filter(|it| active(it).1 > from);
+        let exposures = rivals().flat_map(|it| &it.exposures).filter(|(time, _)| *time < until);
+        // The last one before the overlap, or else the first one within it.
+        let exposure = exposures.min_by_key(|(time, _)| (*time > from, time.abs_diff(from)));
         // Without a cause, the configuration was different then.
-        let thread = rivals().filter_map(|it| it.rival).next_back()?;
+        let thread = rivals().filter_map(|it| it.duplicate_in).next_back().filter(|_| exposure.is_none_or(|it| !threads.is_failure(it.1))).or(exposure.map(|it| it.1))?;
         let around =
             widest.get(widest.partition_point(|it| it.1 < until)).filter(|it| it.0 <= from);
         let resumed = rivals().map(|it| it.resumed).max().unwrap_or(0);

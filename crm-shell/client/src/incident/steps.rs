@@ -131,7 +131,8 @@ fn draft<'a>(
             if fact.action == "off" { " fenced (powered off)" } else { " fenced (rebooted)" },
             at,
         ),
-        Code::LeaseExpired => Draft::named("the lease of ", node, " expired", at),
+        Code::MultiplyActive => Draft::named("found ", &fact.event.resource, " active on several nodes", at),
+Code::LeaseExpired if is_failed_node => Draft::named("the lease of ", node, " expired", at),
         Code::ConfirmedOff => {
             Draft::new(format!("{} confirmed that {node} is off", fact.author), at)
         }
@@ -146,7 +147,6 @@ fn draft<'a>(
         | Code::StopRequested
         | Code::RestartAnnounced
         | Code::LeaseOverrun
-        | Code::MultiplyActive
         | Code::DiskFailed
         | Code::Cleanup
         | Code::TicketChanged => Draft::new(&fact.text, at),

@@ -122,7 +122,7 @@ fn offline(it: &Assessment, name: &str, daemon: Option<&Daemon>) -> Problem {
         let text =
             format!("{name} is offline: it was fenced or confirmed as off, and has not rejoined");
         let help = format!(
-            "'crm history events' shows why; power {name} on, and run 'crm cluster start' there unless it starts at boot"
+            "'crm incident {name}' shows why; power {name} on, and run 'crm cluster start' there unless it starts at boot"
         );
         return Problem::new(Code::NodeOffline, name, text, help);
     }

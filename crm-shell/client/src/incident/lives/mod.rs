@@ -30,8 +30,10 @@ pub struct Life<'a> {
     /// The start or promotion.
     pub begun_by: Option<usize>,
     pub end: Option<End>,
-    /// The thread through which it may have run beside another instance.
-    pub rival: Option<usize>,
+    /// Since when which threads may have let it run beside another instance.
+    pub exposures: Vec<(u64, usize)>,
+    /// The thread in which the coordinator has found it beside another instance.
+    pub duplicate_in: Option<usize>,
     /// It was frozen by a pause of its node until then.
     pub resumed: u64,
     doubt: Option<Doubt>,
@@ -175,7 +177,7 @@ impl<'a> Player<'_, 'a> {
             active_from: up.earliest_ms,
             begun_by: None,
             end: None,
-            rival: None,
+            exposures: Vec::new(), duplicate_in: None,
             resumed: 0,
             doubt: None,
             seen,
@@ -202,7 +204,7 @@ impl<'a> Player<'_, 'a> {
         // A failure of the resource itself outweighs a harmless one of its daemon.
         if life.end.is_none() && life.doubt.is_none_or(|it| it.is_harmless && !doubt.is_of_node) {
             life.doubt = Some(doubt);
-            life.rival = doubt.is_of_node.then_some(doubt.thread).or(life.rival);
+            life.exposures.extend(doubt.is_of_node.then_some((doubt.from, doubt.thread)));
             self.parts[life.part].disturbed_by = Some(doubt.thread);
         }
     }
@@ -250,10 +252,10 @@ impl<'a> Player<'_, 'a> {
             return;
         };
         life.doubt = Some(Doubt { presumed: None, awaits_probe: false, ..doubt });
-        let (node, resource, part, rival) = (life.node, life.resource, life.part, life.rival);
+        let (node, resource, part) = (life.node, life.resource, life.part);
         self.close(number, (time, time), true, doubt.thread);
         let next = self.open(node, resource, part, Bounds { earliest_ms: time, latest_ms: time });
-        self.replay.lives[next].rival = rival;
+        self.replay.lives[next].exposures.push((time, doubt.thread));
     }
 
     fn finish(mut self) -> Replay<'a> {

@@ -40,7 +40,7 @@ impl Player<'_, '_> {
                 let Some(part) = self.catalog.part_of(&fact.resource) else { return };
                 for number in self.parts[part].open.clone() {
                     let life = &mut self.replay.lives[number];
-                    life.rival = Some(thread);
+                    life.duplicate_in = Some(thread);
                     let (node, resource) = (life.node, life.resource);
                     self.instance(node, resource).blame = Some(thread);
                 }

@@ -117,7 +117,7 @@ impl Player<'_, '_> {
                 let is_takeover = self.threads.get(thread).kind == Kind::Node;
                 self.replay.lives[life].active_from = began;
                 self.replay.lives[life].begun_by = Some(at);
-                self.replay.lives[life].rival = is_takeover.then_some(thread);
+                self.replay.lives[life].exposures.extend(is_takeover.then_some((began, thread)));
             }
             "migrate_to" => {
                 let life = self.implied(node, resource, part);
@@ -137,7 +137,7 @@ impl Player<'_, '_> {
                 (Some(true), Some(life)) => self.confirm(life, fact.time),
                 (Some(true), None) => {
                     let life = self.discover(at, part);
-                    self.replay.lives[life].rival = Some(thread);
+                    self.replay.lives[life].exposures.push((fact.time, thread));
                 }
                 (Some(false), _) => self.set_inactive(at, thread),
                 (None, _) => {}

@@ -294,3 +294,19 @@ fn a_restart_that_disturbs_nothing_is_minor() {
         (Cause::Restart { node: "n2".into() }, Class::Minor)
     );
 }
+
+#[test]
+fn a_node_that_misses_all_others_for_a_moment_does_not_blame_them() {
+    let mut story = Story::new();
+    let silence = |story: &mut Story, observer, node| {
+        let suspicion = story.by(observer).add(60_500, Code::Suspected, node, &[]);
+        suspicion.duration_ms = 500;
+        let suspicion = suspicion.id;
+        story.add(61_500, Code::HeardAgain, node, &[suspicion]).duration_ms = 1500;
+    };
+    ["n2", "n3"].into_iter().for_each(|node| silence(&mut story, "n1", node));
+    let cause = |how| Cause::Silence { node: "n1".into(), duration_ms: 1500, how };
+    assert_eq!(story.only().cause, cause(Loss::Unknown));
+    silence(&mut story, "n2", "n1");
+    assert_eq!(story.only().cause, cause(Loss::CutOff));
+}

@@ -35,6 +35,8 @@ pub enum Argument {
     Node,
     /// One of these words.
     OneOf(&'static [&'static str]),
+    /// One of these words, a resource or a node.
+    NameOr(&'static [&'static str]),
     /// A file.
     File,
     /// An agent.

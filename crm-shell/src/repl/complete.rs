@@ -115,6 +115,10 @@ fn argument(
         }
         Argument::Node => facts.nodes.iter().map(plain).collect(),
         Argument::OneOf(words) => words.iter().map(|w| plain(*w)).collect(),
+        Argument::NameOr(words) => {
+            let names = facts.resources().map(plain).chain(facts.nodes.iter().map(plain));
+            words.iter().map(|w| plain(*w)).chain(names).collect()
+        }
         Argument::File => files(prefix),
         Argument::Agent => agents(prefix, facts),
         Argument::Class => CLASSES.iter().map(|c| plain(*c)).collect(),

@@ -59,7 +59,8 @@ impl<'a> Contacts<'a> {
         let mut threads: Vec<usize> = same.map(|(_, gap)| gap.thread).collect();
         for recorder in fact.recorders {
             let own = self.gaps.values().filter_map(|all| all.get(recorder.as_str()));
-            let together = own.filter(|it| !it.is_lost && !it.is_over && it.onset.abs_diff(began) <= TOGETHER_MS);
+            let together = own
+                .filter(|it| !it.is_lost && !it.is_over && it.onset.abs_diff(began) <= TOGETHER_MS);
             threads.extend(together.map(|gap| gap.thread));
             let reverse = self.gaps.get(recorder.as_str()).and_then(|all| all.get(node));
             let is_answer =
@@ -180,7 +181,9 @@ impl<'a> Contacts<'a> {
             let reverse = reverse
                 .filter(|it| is_lost && it.is_lost && !it.is_final && it.until >= fact.began());
             let is_mutual = reverse.map(|gap| gap.is_mutual = true).is_some();
-            let gap = Gap { thread, onset: fact.onset(),
+            let gap = Gap {
+                thread,
+                onset: fact.onset(),
                 is_lost,
                 until,
                 is_over: false,

@@ -338,7 +338,11 @@ impl<'a> Case<'_, 'a> {
     fn missed(&self, node: &str, loss: &Fact<'a>, start: Option<&Fact<'a>>) -> BTreeSet<&'a str> {
         let last = if loss.is(Code::Lost) { Code::Lost } else { Code::HeardAgain };
         let own = self.all(Code::Suspected).chain(self.all(last)).map(|(_, fact)| fact);
-        let own = own.filter(|it| it.is_recorded_by(node) && it.node != node && start.is_none_or(|start| it.time < start.time));
+        let own = own.filter(|it| {
+            it.is_recorded_by(node)
+                && it.node != node
+                && start.is_none_or(|start| it.time < start.time)
+        });
         let has_ended = |it: &Fact<'_>| {
             let mut ends =
                 self.all(Code::HeardAgain).filter(|(_, end)| end.causes.contains(&it.id));

@@ -187,7 +187,11 @@ fn pass_to_setback<'a>(
 }
 
 /// When more than `limit` instances were certainly active.
-fn overlaps<'a>(lives: &[&Life<'a>], limit: usize, threads: &Threads<'_>) -> Vec<(usize, Window<'a>)> {
+fn overlaps<'a>(
+    lives: &[&Life<'a>],
+    limit: usize,
+    threads: &Threads<'_>,
+) -> Vec<(usize, Window<'a>)> {
     let active =
         |life: &Life<'_>| (life.up.latest_ms, life.end.map_or(OPEN, |end| end.active_until));
     let certain = spans::crowded(lives.iter().map(|it| active(it)), limit);
@@ -202,7 +206,11 @@ fn overlaps<'a>(lives: &[&Life<'a>], limit: usize, threads: &Threads<'_>) -> Vec
         // The last one before the overlap, or else the first one within it.
         let exposure = exposures.min_by_key(|(time, _)| (*time > from, time.abs_diff(from)));
         // Without a cause, the configuration was different then.
-        let thread = rivals().filter_map(|it| it.duplicate_in).next_back().filter(|_| exposure.is_none_or(|it| !threads.is_failure(it.1))).or(exposure.map(|it| it.1))?;
+        let thread = rivals()
+            .filter_map(|it| it.duplicate_in)
+            .next_back()
+            .filter(|_| exposure.is_none_or(|it| !threads.is_failure(it.1)))
+            .or(exposure.map(|it| it.1))?;
         let around =
             widest.get(widest.partition_point(|it| it.1 < until)).filter(|it| it.0 <= from);
         let resumed = rivals().map(|it| it.resumed).max().unwrap_or(0);

@@ -99,10 +99,7 @@ fn wrap(text: &str) -> Vec<String> {
     {
         let indent = if lines.is_empty() { "" } else { "  " };
         if lines.len() + 1 == ITEM_ROWS {
-            lines.push(format!(
-                "{indent}{}...",
-                &rest[..rest.floor_char_boundary(limit.saturating_sub(3))]
-            ));
+            lines.push(format!("{indent}{}...", rest.chars().take(width - 5).collect::<String>()));
             return lines;
         }
         let end = rest[..limit].rfind(' ').filter(|at| *at > limit / 2).unwrap_or(limit);

@@ -131,8 +131,10 @@ fn draft<'a>(
             if fact.action == "off" { " fenced (powered off)" } else { " fenced (rebooted)" },
             at,
         ),
-        Code::MultiplyActive => Draft::named("found ", &fact.event.resource, " active on several nodes", at),
-Code::LeaseExpired if is_failed_node => Draft::named("the lease of ", node, " expired", at),
+        Code::MultiplyActive => {
+            Draft::named("found ", &fact.event.resource, " active on several nodes", at)
+        }
+        Code::LeaseExpired if is_failed_node => Draft::named("the lease of ", node, " expired", at),
         Code::ConfirmedOff => {
             Draft::new(format!("{} confirmed that {node} is off", fact.author), at)
         }

@@ -167,7 +167,7 @@ pub const COMMANDS: &[Command] = &[
         "incident [list | last | <id> | <rsc> | <node> | availability] [--since <time>] [--until <time>] [--markdown] [--from <report>]",
         "what has happened, why, and for how long services were down",
         (0, None),
-        &[Argument::OneOf(&["last", "list", "availability", "--since", "--until", "--markdown", "--from"])],
+        &[Argument::NameOr(&["last", "list", "availability", "--since", "--until", "--markdown", "--from"])],
         Action::Run(crate::incident::incident),
     )
     .aliases(&["incidents"])

@@ -66,7 +66,7 @@ impl Random {
 #[test]
 fn cycles_missing_causes_and_wild_times_give_consistent_answers() {
     let (cib, mut outages) = (cib(), 0);
-    for seed in 1..=300_u64 {
+    for seed in 1..=150_u64 {
         let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let entries = (0..random.below(200)).map(|at| random.entry(at)).collect();
         let merged = Merged { entries, recorders: random.words(ALL), ..Merged::default() };

@@ -38,7 +38,8 @@ fn the_choice_of_a_node_names_the_decisive_constraint() {
         )
     };
     let input = format!(
-        "<cib validate-with='pacemaker-3.9' have-quorum='1' execution-date='1800000000'><configuration><crm_config/>\
+        "<cib validate-with='pacemaker-3.9' have-quorum='1' execution-date='1800000000'><configuration><crm_config>\
+         <cluster_property_set id='s'><nvpair id='f' name='stonith-enabled' value='false'/></cluster_property_set></crm_config>\
          <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources><group id='web'>\
          <primitive id='ip' class='lsb' type='x'/><primitive id='app' class='lsb' type='x'/></group></resources>\
          <constraints><rsc_location id='near' rsc='web' node='n2' score='50'/></constraints></configuration>\

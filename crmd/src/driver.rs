@@ -227,7 +227,10 @@ impl Driver {
             }
             GroupInput::Event(Event::Message { from, data }) => Some(Input::Message { from, data }),
             GroupInput::Event(Event::Gap) => Some(Input::Gap),
-            GroupInput::Event(Event::Silence(silence)) => Some(Input::Silence(silence)),
+            GroupInput::Event(Event::Silence(silence)) => {
+                self.parts.fetch.on_silence(&silence);
+                Some(Input::Silence(silence))
+            }
             GroupInput::Event(Event::Counts(list)) => {
                 self.parts.configuration.list_in_force(list);
                 None

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crm_api::history_query::{Events, Part};
 use crm_api::proto::StateReply;
 use crm_api::topic::{self, Topic};
-use crm_messaging::group::{NodeId, View};
+use crm_messaging::group::{NodeId, Silence, View};
 use crmd_core::controller::{Reply, Request};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
@@ -55,6 +55,13 @@ impl HistoryFetch {
         if view.joined.iter().any(|node| *node != self.local) {
             // With so many views waiting, these members are among them.
             let _ = self.joined.try_send(view.joined.clone());
+        }
+    }
+
+    /// Notes a member that is heard again without a new view. Only it knows whether it was paused or cut off.
+    pub fn on_silence(&self, silence: &Silence) {
+        if let Silence::Ended { node, .. } = silence {
+            let _ = self.joined.try_send(BTreeSet::from([*node]));
         }
     }
 }

@@ -67,9 +67,17 @@ pub(super) fn known(events: &[Event], other: &str) -> Vec<u64> {
 pub(super) fn select(events: &[Event], local: &str, wanted: &Missed) -> Events {
     let own_account = |event: &Event| {
         let is_own = event.node == local && (event.kind == "daemon" || is_pause(event));
-        is_own.then_some(Rank::Essential)
+        let is_silence = matches!(event.code(), Some(Code::Suspected | Code::HeardAgain));
+        is_own.then_some(Rank::Essential).or(is_silence.then_some(Rank::Notable))
     };
     let mut ranks: Vec<Option<Rank>> = events.iter().map(own_account).collect();
+    // A silence that has ended without a new view is no separation, but also needs events for the comparison of clocks.
+    if let Some(end) =
+        events.iter().rposition(|it| is_pause(it) || it.code() == Some(Code::HeardAgain))
+    {
+        let shared = (0..end).rev().filter(|at| events[*at].kind != "suspicion");
+        shared.take(OVERLAP).for_each(|at| ranks[at] = Some(Rank::Essential));
+    }
     for apart in separations(events, &wanted.node) {
         let known = (apart.start.saturating_sub(LONGEST_LEAD)..apart.start)
             .rfind(|at| wanted.known.contains(&events[*at].id));
@@ -157,6 +165,13 @@ mod tests {
         assert_eq!(ids(&events, again), [0; 0]);
         let brief = Missed { known: vec![500], is_brief: true, ..Missed::default() };
         assert_eq!(ids(&events, brief), Vec::from_iter((489..=501).chain(511..=523)));
+    }
+
+    #[test]
+    fn a_silence_without_a_new_view_is_sent_with_the_events_before_it() {
+        let events =
+            history(&[(100, Some(Code::Suspected)), (0, Some(Code::HeardAgain)), (50, None)]);
+        assert_eq!(ids(&events, Missed::default()), Vec::from_iter(89..=102));
     }
 
     #[test]

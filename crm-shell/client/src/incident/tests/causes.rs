@@ -310,3 +310,19 @@ fn a_node_that_misses_all_others_for_a_moment_does_not_blame_them() {
     silence(&mut story, "n2", "n1");
     assert_eq!(story.only().cause, cause(Loss::CutOff));
 }
+
+#[test]
+fn what_a_node_aborts_without_quorum_is_no_failure_of_its_own() {
+    let mut story = Story::new();
+    let loss = story.by("n1 n2").lose(60_000, "n3");
+    story.start(63_100, "n3", "hang");
+    let alone = story.add(63_110, Code::Joined, "n3", &[]).id;
+    story.add(63_110, Code::QuorumLost, "", &[alone]);
+    let plan = story.plan(63_200, &[alone]);
+    story.add(65_000, Code::QuorumGained, "", &[]);
+    story.by(ALL).add(65_010, Code::Joined, "n3", &[loss]);
+    let probe = story.op(65_100, "monitor", "db", "n3", plan);
+    (probe.failed, probe.timed_out) = (true, true);
+    story.op(65_200, "stop", "old", "n3", 0);
+    assert_eq!(story.only().cause, Cause::DaemonHang { node: "n3".into() });
+}

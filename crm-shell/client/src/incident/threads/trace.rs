@@ -37,10 +37,12 @@ impl<'a> Threads<'a> {
             unknown: None,
             disks: HashMap::new(),
             failures: HashMap::new(),
+            quorum: HashMap::new(),
         };
         for (at, fact) in log.facts.iter().enumerate() {
             let thread = fact.what.and_then(|code| tracer.assign(at, code));
             thread.into_iter().for_each(|thread| tracer.contacts.note(fact, thread));
+            thread.into_iter().for_each(|thread| tracer.note_quorum(fact, thread));
             tracer.threads.of_event.push(thread);
         }
         let mut threads = tracer.threads;
@@ -61,6 +63,8 @@ struct Tracer<'l, 'a> {
     disks: HashMap<&'a str, (usize, u64)>,
     /// The newest failure of each resource.
     failures: HashMap<&'a str, usize>,
+    /// The thread in which each node has last lost quorum, and until when.
+    quorum: HashMap<&'a str, (usize, u64)>,
 }
 
 impl<'a> Tracer<'_, 'a> {
@@ -155,6 +159,33 @@ impl<'a> Tracer<'_, 'a> {
             | Code::PowerUnknown
             | Code::LeaseOverrun => inherited?,
         })
+    }
+
+    fn note_quorum(&mut self, fact: &Fact<'a>, thread: usize) {
+        for node in fact.recorders.iter().map(String::as_str) {
+            match fact.what {
+                Some(Code::QuorumLost) => _ = self.quorum.insert(node, (thread, u64::MAX)),
+                Some(Code::QuorumGained) => {
+                    self.quorum
+                        .entry(node)
+                        .and_modify(|(_, until)| *until = fact.latest().min(*until));
+                }
+                _ => return,
+            }
+        }
+    }
+
+    /// The thread of a quorum loss for which a node has aborted an operation, or stopped a resource by itself. The result
+    /// may arrive only when quorum is back.
+    fn without_quorum(&self, fact: &Fact<'_>, transition: Option<usize>) -> Option<usize> {
+        let since = match transition {
+            Some(transition) if fact.timed_out => self.log.facts[transition].time,
+            None if fact.causes.is_empty() && matches!(fact.action.as_str(), "stop" | "demote") => {
+                fact.began().saturating_sub(REPETITION_MS)
+            }
+            _ => return None,
+        };
+        self.quorum.get(fact.subject()).filter(|(_, until)| *until >= since).map(|it| it.0)
     }
 
     fn begin(&mut self, at: usize, kind: Kind) -> usize {
@@ -255,6 +286,9 @@ impl<'a> Tracer<'_, 'a> {
     fn result(&mut self, at: usize) -> Option<usize> {
         let fact = &self.log.facts[at];
         let (closest, transition) = (self.closest(at), self.log.cause(at, Code::TransitionBegun));
+        if let Some(thread) = self.without_quorum(fact, transition) {
+            return Some(thread);
+        }
         if !fact.is_failed_operation() {
             let is_ordered = !fact.causes.is_empty() || fact.action != "monitor";
             return closest.map(|it| it.0).or_else(|| is_ordered.then(|| self.unknown(at)));

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crm_api::history_query::{Events, Part};
 use crm_api::proto::StateReply;
 use crm_api::topic::{self, Topic};
-use crm_messaging::group::{NodeId, Silence, View};
+use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crmd_core::controller::{Reply, Request};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
@@ -50,11 +50,17 @@ impl HistoryFetch {
         HistoryFetch { local, joined }
     }
 
-    /// Notes the members that have joined.
+    /// Notes the members that have joined. After a loss, one of those that have stayed may know the node's power status;
+    /// they are asked if all of them can be.
     pub fn on_view(&self, view: &View) {
-        if view.joined.iter().any(|node| *node != self.local) {
+        let mut peers = view.joined.clone();
+        let has_loss = view.departed.iter().any(|(_, how)| *how == Departure::Lost);
+        if has_loss && view.members.len() <= MAX_PEERS + 1 {
+            peers.extend(view.members.iter().copied());
+        }
+        if peers.iter().any(|node| *node != self.local) {
             // With so many views waiting, these members are among them.
-            let _ = self.joined.try_send(view.joined.clone());
+            let _ = self.joined.try_send(peers);
         }
     }
 

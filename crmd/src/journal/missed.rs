@@ -67,7 +67,8 @@ pub(super) fn known(events: &[Event], other: &str) -> Vec<u64> {
 pub(super) fn select(events: &[Event], local: &str, wanted: &Missed) -> Events {
     let own_account = |event: &Event| {
         let is_own = event.node == local && (event.kind == "daemon" || is_pause(event));
-        let is_silence = matches!(event.code(), Some(Code::Suspected | Code::HeardAgain));
+        // Suspicions and the answers of fence devices are local to each member.
+        let is_silence = event.kind == "suspicion";
         is_own.then_some(Rank::Essential).or(is_silence.then_some(Rank::Notable))
     };
     let mut ranks: Vec<Option<Rank>> = events.iter().map(own_account).collect();

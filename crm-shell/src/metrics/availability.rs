@@ -77,20 +77,16 @@ pub struct Cache {
 }
 
 impl Cache {
-    /// Only the first call waits for the history. Later ones start an update if the metrics are old, and return the previous ones.
-    pub fn get(&mut self, access: &mut dyn Access) -> &str {
+    /// Starts an update if the metrics are old, and returns the previous ones. They are empty until the first has ended.
+    pub fn get(&mut self) -> &str {
         if let Some(update) = self.update.take_if(|it| it.is_finished()) {
             self.text = update.join().unwrap_or_else(|_| text(None));
         }
-        match self.asked_at {
-            None => self.text = read(access),
-            Some(time) if time.elapsed() >= MAX_AGE && self.update.is_none() => {
-                self.update =
-                    std::thread::Builder::new().spawn(|| read(access::origin().as_mut())).ok();
-            }
-            Some(_) => return &self.text,
+        if self.update.is_none() && self.asked_at.is_none_or(|time| time.elapsed() >= MAX_AGE) {
+            self.update =
+                std::thread::Builder::new().spawn(|| read(access::origin().as_mut())).ok();
+            self.asked_at = Some(Instant::now());
         }
-        self.asked_at = Some(Instant::now());
         &self.text
     }
 }

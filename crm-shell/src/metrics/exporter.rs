@@ -39,6 +39,8 @@ pub(crate) fn listen(session: &mut Session, place: &str) -> Outcome {
         .map_err(|e| format!("cannot listen on {address}: {e}"))?;
     let mut sending: Vec<JoinHandle<std::io::Result<()>>> = Vec::new();
     let mut availability = Cache::default();
+    // The first scrape should have them.
+    availability.get();
     loop {
         let client = queue.wait();
         sending.retain(|thread| !thread.is_finished());
@@ -57,7 +59,7 @@ fn send(mut client: TcpStream, response: &str) -> std::io::Result<()> {
 
 fn respond(session: &mut Session, availability: &mut Cache, request: &[u8]) -> String {
     let mut page = |session: &mut Session| match metrics::page(session) {
-        Ok(page) => ("200 OK", page + availability.get(session.access.as_mut())),
+        Ok(page) => ("200 OK", page + availability.get()),
         Err(failure) => ("503 Service Unavailable", format!("{}\n", reason(&failure))),
     };
     let (status, text) = match wanted(request) {

@@ -451,7 +451,11 @@ impl<'a> Case<'_, 'a> {
         // A node that has missed several others at once may have only its own reports.
         let has_reports = own().chain(silences()).any(|(_, it)| it.node == node);
         let reports = || own().chain(silences()).filter(|(_, it)| it.node == node || !has_reports);
-        let (anchor, _) = reports().min_by_key(|(_, it)| (!it.is(Code::Suspected), it.id))?;
+        // All members fetch the account of the silent node, but not each other's suspicions.
+        let own_account = own().chain(silences()).filter(|(_, it)| it.is_recorded_by(node));
+        let (anchor, _) = own_account
+            .chain(reports())
+            .min_by_key(|(_, it)| (!it.is_recorded_by(node), !it.is(Code::Stalled), it.id))?;
         let (_, longest) = reports().max_by_key(|(_, it)| it.duration)?;
         let mut verdict = self.blank(anchor, Vec::new());
         verdict.began = longest.began();

@@ -132,7 +132,7 @@ pub fn title(cause: &Cause) -> String {
         Cause::Commit { author, command, .. } => format!("{author} ran '{command}'"),
         Cause::CleanStop { node } => format!("the cluster was stopped on {node}"),
         Cause::Restart { node } => format!("the daemon of {node} was restarted"),
-        Cause::RequestedFencing { node, author } => format!("{author} had {node} fenced"),
+        Cause::RequestedFencing { node, author } => format!("{author} asked to fence {node}"),
         Cause::DiskFailed { node, reason } => {
             format!("{node} could not write to its disk: {reason}")
         }

@@ -307,8 +307,9 @@ fn a_node_that_misses_all_others_for_a_moment_does_not_blame_them() {
     ["n2", "n3"].into_iter().for_each(|node| silence(&mut story, "n1", node));
     let cause = |how| Cause::Silence { node: "n1".into(), duration_ms: 1500, how };
     assert_eq!(story.only().cause, cause(Loss::Unknown));
+    let id = story.only().id;
     silence(&mut story, "n2", "n1");
-    assert_eq!(story.only().cause, cause(Loss::CutOff));
+    assert_eq!((story.only().cause, story.only().id), (cause(Loss::CutOff), id));
 }
 
 #[test]

@@ -294,3 +294,36 @@ fn a_restart_that_disturbs_nothing_is_minor() {
         (Cause::Restart { node: "n2".into() }, Class::Minor)
     );
 }
+
+#[test]
+fn a_node_that_misses_all_others_for_a_moment_does_not_blame_them() {
+    let mut story = Story::new();
+    let silence = |story: &mut Story, observer, node| {
+        let suspicion = story.by(observer).add(60_500, Code::Suspected, node, &[]);
+        suspicion.duration_ms = 500;
+        let suspicion = suspicion.id;
+        story.add(61_500, Code::HeardAgain, node, &[suspicion]).duration_ms = 1500;
+    };
+    ["n2", "n3"].into_iter().for_each(|node| silence(&mut story, "n1", node));
+    let cause = |how| Cause::Silence { node: "n1".into(), duration_ms: 1500, how };
+    assert_eq!(story.only().cause, cause(Loss::Unknown));
+    let id = story.only().id;
+    silence(&mut story, "n2", "n1");
+    assert_eq!((story.only().cause, story.only().id), (cause(Loss::CutOff), id));
+}
+
+#[test]
+fn what_a_node_aborts_without_quorum_is_no_failure_of_its_own() {
+    let mut story = Story::new();
+    let loss = story.by("n1 n2").lose(60_000, "n3");
+    story.start(63_100, "n3", "hang");
+    let alone = story.add(63_110, Code::Joined, "n3", &[]).id;
+    story.add(63_110, Code::QuorumLost, "", &[alone]);
+    let plan = story.plan(63_200, &[alone]);
+    story.add(65_000, Code::QuorumGained, "", &[]);
+    story.by(ALL).add(65_010, Code::Joined, "n3", &[loss]);
+    let probe = story.op(65_100, "monitor", "db", "n3", plan);
+    (probe.failed, probe.timed_out) = (true, true);
+    story.op(65_200, "stop", "old", "n3", 0);
+    assert_eq!(story.only().cause, Cause::DaemonHang { node: "n3".into() });
+}

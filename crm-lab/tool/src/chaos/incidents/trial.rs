@@ -22,8 +22,6 @@ const SHORT: Duration = Duration::from_millis(1500);
 const STALL: Duration = Duration::from_millis(300);
 /// How long the nodes may take to list the same incidents, once the cluster has settled.
 const MERGE_LIMIT: Duration = Duration::from_secs(15);
-/// How much earlier than the fault its incident may begin: a silence counts from the last message.
-const LEAD_MS: u64 = 1000;
 
 /// The cluster that is judged.
 pub struct Bench<'a> {
@@ -204,9 +202,11 @@ impl Trial<'_> {
     fn ask(&self, name: &str) -> Result<Answer> {
         let mut incidents = answer::ask(&self.bench.cluster.lab, name)?;
         let known = &self.bench.known;
-        incidents.retain(|incident| {
-            incident.began_ms + LEAD_MS >= milliseconds(self.epoch) && !known.contains(&incident.id)
-        });
+        // A loss is dated from the last sign of life, which can be a failure timeout ago.
+        let earliest_ms =
+            milliseconds(self.epoch.saturating_sub(self.bench.cluster.token() + SHORT));
+        incidents
+            .retain(|incident| incident.began_ms >= earliest_ms && !known.contains(&incident.id));
         Ok(Answer { node: name.to_owned(), incidents })
     }
 

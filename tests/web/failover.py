@@ -2,6 +2,7 @@
 
 import os
 import sys
+import tarfile
 import time
 from typing import Any
 
@@ -9,12 +10,15 @@ from crm_client import AuthenticatedClient, Client, models
 from crm_client.api.default import (
     delete_configuration_resources_id,
     get_configuration_resources_id,
+    get_incidents_id,
+    get_incidents_id_markdown,
     get_overview,
     get_resources,
     patch_configuration_nodes_id,
     post_actions,
     post_apply,
     post_demo,
+    post_report,
     post_session,
     put_configuration_resources_id,
 )
@@ -92,3 +96,11 @@ while True:
         break
     assert time.monotonic() < deadline, states
     time.sleep(0.5)
+
+incident = succeeded(get_incidents_id.sync("last", client=api))
+assert incident.cause.node == "node2", incident
+assert incident.id in succeeded(get_incidents_id_markdown.sync(incident.id, client=api))
+report = succeeded(post_report.sync(client=api, body=models.ReportRequest(since_ms=incident.began_ms)))
+with tarfile.open(fileobj=report.payload) as archive:
+    recorders = {name.split("/")[-2] for name in archive.getnames() if name.endswith("/events.jsonl")}
+assert {"node1", "node3"} <= recorders, recorders

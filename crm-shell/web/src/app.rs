@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
+use crm_client::incident::Analysis;
 use crm_lrm::BuiltIn;
 use tokio::sync::Semaphore;
 
+use crate::api::status::Snapshot;
 use crate::broker::Link;
+use crate::cache::Cache;
 use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::health::Health;
 use crate::http::limits;
-use crate::overviews::Cache;
 
 pub struct App {
     pub cluster: Cluster,
@@ -25,7 +27,8 @@ pub struct App {
     pub broker: Link,
     pub health: Health,
     pub changes: Changes,
-    pub overviews: Cache,
+    pub overviews: Cache<Snapshot>,
+    pub analyses: Cache<Analysis>,
     /// Separate pools, so that slow logins or a long restart cannot hold up the pages.
     pub readers: Arc<Semaphore>,
     pub writers: Arc<Semaphore>,
@@ -50,6 +53,7 @@ impl App {
             health: Health::default(),
             changes: Changes::default(),
             overviews: Cache::default(),
+            analyses: Cache::default(),
             readers: Semaphore::new(limits::READERS).into(),
             writers: Semaphore::new(limits::WRITERS).into(),
             logins: Semaphore::new(limits::LOGINS).into(),

@@ -6,6 +6,7 @@ mod api;
 mod app;
 mod auth;
 mod broker;
+mod cache;
 mod changes;
 mod cli;
 mod cluster;
@@ -15,7 +16,6 @@ mod drbd;
 mod error;
 mod health;
 mod http;
-mod overviews;
 mod schema;
 mod sys;
 #[cfg(test)]

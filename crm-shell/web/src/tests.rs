@@ -20,6 +20,7 @@ use crate::http::{limits, router};
 use crate::lock;
 use crate::schema::Shape;
 
+mod incidents;
 mod objects;
 
 pub const CIB: &str = r#"<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="7" num_updates="0" have-quorum="1" dc-uuid="1">
@@ -55,9 +56,14 @@ fn own() -> Account {
 
 impl Console {
     fn anonymous() -> Console {
+        Console::on(|file| Cluster::File(file.into()))
+    }
+
+    /// `source` gets a file with [`CIB`].
+    fn on(source: impl FnOnce(&std::path::Path) -> Cluster) -> Console {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, CIB).unwrap();
-        let cluster = Cluster::File(file.path().into());
+        let cluster = source(file.path());
         let mut authority = Authority::default();
         authority.accounts.password =
             Some(|_, password, _| if password == "right" { Ok(()) } else { Err("wrong".into()) });
@@ -73,11 +79,14 @@ impl Console {
     }
 
     fn with_token(read_only: bool) -> Console {
-        let mut console = Console::anonymous();
+        Console::anonymous().with_own_token(read_only)
+    }
+
+    fn with_own_token(mut self, read_only: bool) -> Console {
         let wanted = Wanted { name: "test".into(), read_only, lifetime_s: None };
-        let secret = console.authority.tokens.create("root", &own(), &wanted, 0).unwrap().secret;
-        console.headers.push(("authorization", format!("Bearer {secret}")));
-        console
+        let secret = self.authority.tokens.create("root", &own(), &wanted, 0).unwrap().secret;
+        self.headers.push(("authorization", format!("Bearer {secret}")));
+        self
     }
 
     fn stored(&self) -> String {

@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_api::proto::{Event, EventQuery};
-use crm_client::history::{History, Source};
+use crm_client::history::{History, Source, report};
 use crm_client::overview::standby::{self, Standby};
 use crm_client::predict::Outlook;
 use crm_client::revisions::{self, Entry, Step};
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::Call;
 use super::objects::{self, Change};
 use crate::cluster::Cluster;
+use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::http::limits;
 
@@ -55,6 +56,47 @@ struct ClusterEvent {
     fenced: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     failed: bool,
+    /// The same on every node that has recorded the event. Releases 0.1 and 0.2 record neither this field nor those that
+    /// follow.
+    #[serde(skip_serializing_if = "is_zero")]
+    id: u64,
+    /// The IDs of the events that have led to this one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    causes: Vec<u64>,
+    /// What has happened, for example `lost`, `fenced` or `result`. Minor events have none, and later releases may add codes.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    code: String,
+    /// How long an operation or a silence has lasted.
+    #[serde(skip_serializing_if = "is_zero")]
+    duration_ms: u64,
+    /// The interval of a recurring operation, or the failure timeout.
+    #[serde(skip_serializing_if = "is_zero")]
+    interval_ms: u64,
+    /// An agent's exit reason, or the reason for a commit, a transition or a fencing.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    reason: String,
+    /// Who has made a commit, or asked for a fencing.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    author: String,
+    /// The revision that a commit has made.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    revision: String,
+    /// The operation was ended by its timeout.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    timed_out: bool,
+    /// The resources that were active on a lost node.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    active: Vec<String>,
+    /// Those of `active` that were promoted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    promoted: Vec<String>,
+    /// In a report: the node that has recorded it, unless the node that made the report has. `seq` is that node's.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    recorder: String,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl From<Event> for ClusterEvent {
@@ -74,7 +116,19 @@ impl From<Event> for ClusterEvent {
             action_count,
             fenced,
             failed,
-            ..
+            id,
+            causes,
+            code,
+            duration_ms,
+            interval_ms,
+            reason,
+            author,
+            revision,
+            timed_out,
+            active,
+            promoted,
+            uptime_ms: _,
+            recorder,
         } = event;
         ClusterEvent {
             time_ms,
@@ -91,6 +145,18 @@ impl From<Event> for ClusterEvent {
             action_count,
             fenced,
             failed,
+            id,
+            causes,
+            code,
+            duration_ms,
+            interval_ms,
+            reason,
+            author,
+            revision,
+            timed_out,
+            active,
+            promoted,
+            recorder,
         }
     }
 }
@@ -99,8 +165,8 @@ impl From<Event> for ClusterEvent {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Period {
-    since_ms: Option<u64>,
-    until_ms: Option<u64>,
+    pub(super) since_ms: Option<u64>,
+    pub(super) until_ms: Option<u64>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -121,14 +187,37 @@ pub struct Transition {
     end: String,
     failed: bool,
     actions: Vec<String>,
-    /// Null if another node keeps the scheduler's input; `note` then says which.
+    /// Null if the scheduler's input is not available; `note` then says why.
     outlook: Option<Outlook>,
     note: Option<String>,
 }
 
+/// Masks the secrets in texts that repeat a part of an event.
+pub(super) struct Masks(History);
+
+impl Masks {
+    pub(super) fn new(connection: &Connection) -> Result<Masks> {
+        let mut history = History::default();
+        history.secrets = report::secrets(&connection.settings.hidden)?;
+        Ok(Masks(history))
+    }
+
+    pub(super) fn apply(&self, text: &mut String) {
+        if let Some(secrets) = &self.0.secrets {
+            *text = report::conceal(secrets, text).into_owned();
+        }
+    }
+
+    fn entry(&self, mut entry: Entry) -> Entry {
+        entry.reason.iter_mut().chain([&mut entry.command]).for_each(|text| self.apply(text));
+        entry
+    }
+}
+
 pub fn revisions(call: &Call) -> Result<Vec<Revision>> {
-    let all = call.connect().access.revisions(None)?.revisions;
-    Ok(all.iter().map(|revision| Revision { entry: revision.into(), changes: None }).collect())
+    let mut connection = call.connect();
+    let (all, masks) = (connection.access.revisions(None)?.revisions, Masks::new(&connection)?);
+    Ok(all.iter().map(|it| Revision { entry: masks.entry(it.into()), changes: None }).collect())
 }
 
 pub fn revision(call: &Call) -> Result<Revision> {
@@ -137,32 +226,37 @@ pub fn revision(call: &Call) -> Result<Revision> {
     let mut connection = call.connect();
     let Step { revision, before, after } = Step::read(connection.access.as_mut(), version)?;
     let changes = objects::changes(diff::changes(&before, &after, &connection.settings.hidden));
-    Ok(Revision { entry: Entry::from(&revision), changes: Some(changes) })
+    let entry = Masks::new(&connection)?.entry(Entry::from(&revision));
+    Ok(Revision { entry, changes: Some(changes) })
 }
 
 pub fn standby_periods(call: &Call) -> Result<Vec<Standby>> {
     Ok(standby::periods(call.connect().access.as_mut())?)
 }
 
-/// The history of the cluster, or of the report if one is shown.
-fn history(call: &Call) -> History {
-    let mut history = History::default();
+/// The history of the cluster, or of the report if one is shown. It masks secrets.
+pub(super) fn history(call: &Call, connection: &Connection) -> Result<History> {
+    let Masks(mut history) = Masks::new(connection)?;
     if let Cluster::Report { directory, .. } = &call.app.cluster {
         history.source = Source::Reports(directory.clone());
     }
-    history
+    Ok(history)
 }
 
 pub fn events(call: &Call, period: Period) -> Result<Events> {
     let Period { since_ms: since, until_ms: until } = period;
-    let (mut access, mut history) = (call.connect().access, history(call));
+    let connection = call.connect();
+    let (mut history, mut access) = (history(call, &connection)?, connection.access);
     let mut events = match call.app.cluster.is_live() {
-        true => access.events(&EventQuery {
-            since_ms: since.unwrap_or(0),
-            until_ms: until.unwrap_or(0),
-            limit: limits::EVENTS + 1,
-            ..EventQuery::default()
-        })?,
+        true => {
+            let recorded = access.events(&EventQuery {
+                since_ms: since.unwrap_or(0),
+                until_ms: until.unwrap_or(0),
+                limit: limits::EVENTS + 1,
+                ..EventQuery::default()
+            })?;
+            recorded.into_iter().filter_map(|event| history.seen(event)).collect()
+        }
         false => {
             (history.from_ms, history.to_ms) = (since, until);
             history.events(access.as_mut())?
@@ -183,10 +277,13 @@ pub fn transition(call: &Call) -> Result<Transition> {
         || Error::not_found(format!("transition {} is not known", call.parameter("number")));
     // Only a number: the history would also take the path of a file.
     let number: u64 = call.parameter("number").parse().map_err(|_| unknown())?;
-    let (mut access, mut history) = (call.connect().access, history(call));
+    let connection = call.connect();
+    let masks = Masks::new(&connection)?;
+    let (mut history, mut access) = (history(call, &connection)?, connection.access);
     let all = history.transitions(access.as_mut())?;
-    let found =
+    let mut found =
         all.into_iter().rfind(|transition| transition.number == number).ok_or_else(unknown)?;
+    found.actions.iter_mut().chain([&mut found.end]).for_each(|text| masks.apply(text));
     let input = history.document(access.as_mut(), Some(&number.to_string()));
     let outlook = input.map_err(Error::from).and_then(|input| {
         let time = input.attr("execution-date").and_then(|time| time.parse().ok());

@@ -12,8 +12,10 @@ mod equivalent;
 mod forecast;
 mod health;
 mod history;
+mod incidents;
 mod objects;
 pub mod openapi;
+mod report;
 mod route;
 mod simulation;
 mod stacks;
@@ -158,6 +160,11 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| vec![
     query("/api/v1/events", history::events, "Past events"),
     get("/api/v1/standby-periods", history::standby_periods, "When nodes were in standby, from the latest commits"),
     get("/api/v1/transitions/{number}", history::transition, "A past transition and its reasons"),
+    query("/api/v1/incidents", incidents::list, "Past incidents"),
+    get("/api/v1/incidents/{id}", incidents::show, "An incident, by its ID or as 'last'"),
+    get("/api/v1/incidents/{id}/markdown", incidents::markdown, "An incident in Markdown"),
+    query("/api/v1/availability", incidents::availability, "The availability of each service"),
+    post("/api/v1/report", report::collect, "Collect a report from all nodes, as 'crm report' does").class(Class::Write),
 
     get("/api/v1/stacks", stacks::local, "LVS and DRBD on this node"),
     post("/api/v1/stacks/query", stacks::query, "LVS or DRBD on other nodes, as a remote command").class(Class::Write),

@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use axum::body::Bytes;
 use serde_json::{Map, Value, json};
 
+use super::route::{Archive, Media};
 use super::{Call, Class, Json, ROUTES, Route};
 use crate::error::{Failure, Result};
 use crate::schema::Shape;
@@ -38,6 +39,23 @@ fn content(description: &str, media_type: &str, schema: &Value) -> Value {
     json!({ "description": description, "content": { media_type: { "schema": schema } } })
 }
 
+fn success(route: &Route, schema: &Value) -> Value {
+    let media_type = route.media.content_type().split(';').next().unwrap_or(JSON);
+    match route.media {
+        _ if route.class == Class::Stream => content("Success", "text/event-stream", schema),
+        Media::Json | Media::Markdown => content("Success", media_type, schema),
+        Media::Archive => {
+            let bytes = json!({ "type": "string", "format": "binary" });
+            let mut response = content("A tar archive, compressed with gzip", media_type, &bytes);
+            response["headers"][Archive::MISSING] = json!({
+                "description": "How many parts could not be collected. The archive's report.txt lists them.",
+                "schema": { "type": "integer" },
+            });
+            response
+        }
+    }
+}
+
 fn parameters(route: &Route) -> Vec<Value> {
     let in_path =
         route.path.split('/').filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
@@ -55,8 +73,7 @@ fn operation(route: &Route, named: &mut Map<String, Value>) -> Value {
     for shape in [route.query.get(), &response].into_iter().chain(request) {
         named.extend(shape.named.clone());
     }
-    let media_type = if route.class == Class::Stream { "text/event-stream" } else { JSON };
-    let mut responses = json!({ "200": content("Success", media_type, &response.schema) });
+    let mut responses = json!({ "200": success(route, &response.schema) });
     let failure = json!({ "$ref": "#/components/schemas/Failure" });
     let (has_body, is_private) =
         (route.request.is_some(), !matches!(route.class, Class::Public | Class::Health));

@@ -16,11 +16,53 @@ use super::{Call, Class};
 use crate::error::{Error, Result};
 use crate::schema::{Describe, Shape};
 
-/// A JSON response as it is sent.
+/// A response as it is sent.
 pub struct Reply {
     pub status: StatusCode,
     pub body: Bytes,
-    pub cookie: Option<String>,
+    pub headers: Vec<(&'static str, String)>,
+}
+
+impl Reply {
+    fn new(body: impl Into<Bytes>) -> Reply {
+        Reply { status: StatusCode::OK, body: body.into(), headers: Vec::new() }
+    }
+}
+
+/// The format of a successful response. A failure is always JSON.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Media {
+    Json,
+    Markdown,
+    Archive,
+}
+
+impl Media {
+    pub fn content_type(self) -> &'static str {
+        match self {
+            Media::Json => "application/json",
+            Media::Markdown => "text/markdown; charset=utf-8",
+            // Generators of clients know no more specific type.
+            Media::Archive => "application/octet-stream",
+        }
+    }
+}
+
+/// A response in Markdown.
+pub struct Markdown(pub String);
+
+/// A file to download.
+pub struct Archive {
+    /// Only characters that need no quoting in a header.
+    pub name: String,
+    pub content: Vec<u8>,
+    /// How many parts could not be collected.
+    pub missing: usize,
+}
+
+impl Archive {
+    /// The header that has `missing`.
+    pub const MISSING: &str = "crm-missing-parts";
 }
 
 /// A response of the type `T` that has a status or a cookie of its own, or is already serialized.
@@ -33,21 +75,23 @@ impl<T: Serialize> Json<T> {
 
     /// `body` is a serialized `T`.
     pub fn rendered(body: Bytes) -> Json<T> {
-        Json(Reply { status: StatusCode::OK, body, cookie: None }, PhantomData)
+        Json(Reply::new(body), PhantomData)
     }
 
     pub fn status(self, status: StatusCode) -> Json<T> {
         Json(Reply { status, ..self.0 }, PhantomData)
     }
 
-    pub fn cookie(self, cookie: String) -> Json<T> {
-        Json(Reply { cookie: Some(cookie), ..self.0 }, PhantomData)
+    pub fn cookie(mut self, cookie: String) -> Json<T> {
+        self.0.headers.push(("set-cookie", cookie));
+        self
     }
 }
 
 /// What a handler can return.
 pub trait Response: 'static {
     type Body: JsonSchema;
+    const MEDIA: Media = Media::Json;
 
     fn into_reply(self) -> Result<Reply>;
 }
@@ -65,6 +109,28 @@ impl<T: JsonSchema + 'static> Response for Json<T> {
 
     fn into_reply(self) -> Result<Reply> {
         Ok(self.0)
+    }
+}
+
+impl Response for Markdown {
+    type Body = String;
+    const MEDIA: Media = Media::Markdown;
+
+    fn into_reply(self) -> Result<Reply> {
+        Ok(Reply::new(self.0))
+    }
+}
+
+impl Response for Archive {
+    type Body = String;
+    const MEDIA: Media = Media::Archive;
+
+    fn into_reply(self) -> Result<Reply> {
+        let headers = vec![
+            ("content-disposition", format!("attachment; filename=\"{}\"", self.name)),
+            (Archive::MISSING, self.missing.to_string()),
+        ];
+        Ok(Reply { headers, ..Reply::new(self.content) })
     }
 }
 
@@ -100,6 +166,7 @@ pub struct Route {
     pub query: Lazy,
     pub request: Option<Lazy>,
     pub response: Describe,
+    pub media: Media,
     /// Pages of other origins may call it.
     pub cross_origin: bool,
     pub summary: &'static str,
@@ -191,6 +258,7 @@ impl Route {
             query: Lazy::new(Shape::query::<Q>),
             request: None,
             response: Shape::response::<R::Body>,
+            media: R::MEDIA,
             cross_origin: false,
             summary,
             handler,

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
 
+use axum::body::Bytes;
 use crm_api::proto::StateReply;
 use crm_client::access::{Access, Sight};
 use crm_client::overview;
@@ -15,9 +15,15 @@ use crm_language::is_member;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::history::Masks;
 use super::{Call, Json, objects};
 use crate::error::Result;
-use crate::overviews::Snapshot;
+
+/// An overview, and the response that has it.
+pub struct Snapshot {
+    pub overview: overview::Overview,
+    body: Bytes,
+}
 
 /// The output of `crm --json status`, and what the console needs besides.
 #[derive(Serialize, JsonSchema)]
@@ -67,14 +73,15 @@ pub struct Summary {
 }
 
 pub(super) fn snapshot(call: &Call) -> Result<Arc<Snapshot>> {
-    call.app.overviews.get(&call.identity.user, call.app.changes.sequence(), || take(call))
+    call.app.overviews.get(&call.identity.user, || call.app.changes.sequence(), || take(call))
 }
 
 fn take(call: &Call) -> Result<Snapshot> {
-    let sequence = call.app.changes.sequence();
     let mut connection = call.connect();
     let (cib, revision) = connection.cib()?;
-    let status = overview::take(connection.access.as_mut(), &cib)?;
+    let mut status = overview::take(connection.access.as_mut(), &cib)?;
+    let masks = Masks::new(&connection)?;
+    status.recent.iter_mut().for_each(|event| masks.apply(&mut event.text));
     let state = connection.access.state(None).ok();
     let unconfirmed = state.iter().flat_map(|state| &state.trials).map(|t| Unconfirmed {
         revision: revisions::number(t.version),
@@ -91,12 +98,7 @@ fn take(call: &Call) -> Result<Snapshot> {
         links: state.iter().flat_map(links).collect(),
         unconfirmed: unconfirmed.collect(),
     };
-    Ok(Snapshot {
-        sequence,
-        taken: Instant::now(),
-        body: serde_json::to_vec(&whole)?.into(),
-        overview: whole.status,
-    })
+    Ok(Snapshot { body: serde_json::to_vec(&whole)?.into(), overview: whole.status })
 }
 
 /// How many resources run and have no problem. A group counts by its members.

@@ -27,6 +27,8 @@ pub const EDITS: usize = 500;
 pub const FAULTS: usize = 256;
 /// Events in one response.
 pub const EVENTS: u32 = 5000;
+/// Incidents in one response.
+pub const INCIDENTS: usize = 200;
 
 /// For an assessment, which then reports what it has found so far.
 pub const ASSESSMENT: Duration = Duration::from_secs(20);

@@ -191,7 +191,7 @@ async fn dispatch(
         Call { app: app.clone(), identity, credential: credential.clone(), address, parameters };
     let query = parts.uri.query().unwrap_or_default().to_string();
     let work = move || run(route, &call, &query, &bytes);
-    let Reply { status, body, cookie } = match route.class {
+    let Reply { status, body, headers } = match route.class {
         Class::Health => {
             if app.has_daemon() {
                 app.health.refresh().await;
@@ -207,9 +207,9 @@ async fn dispatch(
     if let (Class::Stream, Some(credential)) = (route.class, credential) {
         return Ok(response(status, "text/event-stream", stream::subscribe(app, credential)?));
     }
-    let mut response = response(status, JSON, body.into());
-    if let Some(cookie) = cookie {
-        set(&mut response, "set-cookie", &cookie);
+    let mut response = response(status, route.media.content_type(), body.into());
+    for (name, value) in headers {
+        set(&mut response, name, &value);
     }
     Ok(response)
 }

@@ -2,7 +2,7 @@
 // They run in order on one cluster.
 
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { after, afterEach, before, test } from "node:test";
 import { addToDraft, api, button, checkAccessibility, errors, field, openPage, visit } from "./browser.js";
@@ -12,6 +12,8 @@ const SECRET = "s3cr3t-of-the-switch";
 const MARKUP = '<img src=x onerror="alert(1)"><script>alert(2)</script>';
 
 let browser, demo, node3, web, admin;
+/** The page of the incident in which node2 crashes. */
+let crash;
 
 const open = (url, options) => openPage(browser, url, options);
 const shell = (...words) => run(node3, words);
@@ -158,7 +160,20 @@ test("the service fails over when its node crashes", async () => {
   await page.getByText("served by node1").waitFor();
   await page.getByRole("region", { name: "Problems" }).getByText(/node2/).first().waitFor();
   await checkAccessibility(page, "failover");
+  const problems = page.getByRole("region", { name: "Problems" });
+  await problems.getByText("it was fenced").waitFor();
+  assert.doesNotMatch(await problems.innerText(), /crm (history|incident)/);
+  await problems.getByRole("link", { name: "Show incident" }).first().press("Enter");
+  await page.locator(".outage", { hasText: /webservice.*from node2 to node1.*detection.*start/ }).waitFor();
+  // Another user opens the link on another node.
+  crash = new URL(page.url()).hash.slice(2);
+  assert.match(crash, /^timeline\/incidents\/[\da-f]{8}$/);
+  await visit(admin, crash);
+  await admin.locator(".card", { hasText: "First cause" }).getByText(/node2/).first().waitFor();
+  await visit(page, "");
   await visit(admin, "timeline");
+  await admin.locator(`.incident-table a[href="#/${crash}"]`).waitFor();
+  await admin.getByRole("row", { name: /^webservice [\d.]+ % 1 outage/ }).waitFor();
   await admin
     .getByRole("row", { name: /node2 confirmed/ })
     .getByRole("button")
@@ -240,9 +255,13 @@ test("two users' edits are merged, unless they touch the same object", async () 
   };
   await describe(admin, "webip", "by admin");
   await describe(root, "webstore", "by root");
-  await commit(admin, "first");
+  await commit(admin, `first, with password=${SECRET}`);
   await commit(root, "second");
   assert.match(shell("configure", "show"), /by admin[^]*by root/);
+  for (const path of ["events", "overview", "revisions"]) {
+    const { text } = await api(admin, path);
+    assert.deepEqual([text.includes("first, with password=***"), text.includes(SECRET)], [true, false], path);
+  }
   await describe(admin, "webip", MARKUP);
   await describe(root, "webip", "too late");
   await commit(admin, "markup");
@@ -381,6 +400,7 @@ test("a read-only user sees the cluster and cannot change it", async () => {
   }
   assert.equal((await api(page, "configuration", { revision, edits: [{ text: "tag t webip" }] })).status, 403);
   assert.equal(shell("configure", "show"), before);
+  assert.equal((await api(page, "incidents/last")).status, 200);
   await page.close();
 });
 
@@ -407,6 +427,7 @@ const PAGES = [
   "what-if/node1",
   "assessment",
   "timeline",
+  "timeline/incidents/last",
   "lvs",
   "drbd",
   "clusters",
@@ -430,8 +451,18 @@ test("a denied password is on no page and in no reply", async () => {
     seen.push(await page.content());
   }
   const { revision } = JSON.parse((await api(page, "overview")).text);
-  for (const path of ["events", "revisions", `revisions/${revision}`, "transitions/1"])
+  for (const path of [
+    "events",
+    "revisions",
+    `revisions/${revision}`,
+    "transitions/1",
+    "incidents",
+    "incidents/last",
+    "incidents/last/markdown",
+    "availability",
+  ])
     assert.equal((await api(page, path)).status, 403, path);
+  assert.equal((await api(page, "report", {})).status, 403);
   await api(page, "actions/preview", { action: "undo", target: revision });
   await api(page, "configuration/preview", { revision: String(revision - 1), edits: [] });
   await api(page, "configuration/preview", { revision, edits: [{ replace: ["switch"] }] });
@@ -457,8 +488,16 @@ test("every page is accessible in both themes, and fits a phone", async () => {
   await admin.setViewportSize({ width: 1360, height: 860 });
 });
 
-test("a report opens without a cluster, and lists another cluster", async () => {
-  shell("report", join(scratch, "report"));
+test("a downloaded report opens without a cluster, and lists another cluster", async () => {
+  await visit(admin, "timeline");
+  const [download] = await Promise.all([admin.waitForEvent("download"), button(admin, "Download report").click()]);
+  await download.saveAs(join(scratch, "report.tar.gz"));
+  await button(admin, "Close").click();
+  const content = execFileSync("tar", ["-xOf", join(scratch, "report.tar.gz")], {
+    encoding: "utf8",
+    maxBuffer: 1 << 28,
+  });
+  assert.deepEqual([content.includes("primitive switch"), content.includes(SECRET)], [true, false]);
   const page = await open(
     (
       await serve([
@@ -475,6 +514,7 @@ test("a report opens without a cluster, and lists another cluster", async () => 
   await page.locator("header").waitFor();
   await visit(page, "timeline");
   await page.getByRole("row", { name: /node2 confirmed/ }).waitFor();
+  await page.locator(`.incident-table a[href="#/${crash}"]`).waitFor({ state: "attached" });
   assert.equal((await api(page, "actions", { action: "stop", target: "webip", revision: "1" })).status, 403);
   await visit(page, "clusters");
   await page.getByLabel("read-only API token").fill(shell("web", "token", "create", "wall", "--read-only"));
@@ -502,8 +542,9 @@ test("the API conforms to its OpenAPI document", () => {
     "--max-examples=5",
     "--seed=1",
   ];
-  // The stream never ends, the health checks answer 503 by design, and PAM delays each failed login.
-  const excluded = ["--exclude-path-regex", "/stream$|/resources/[^/]+/health$|/session$"];
+  // The stream never ends, the health checks answer 503 by design, PAM delays each failed login, and a report
+  // is expensive.
+  const excluded = ["--exclude-path-regex", "/stream$|/resources/[^/]+/health$|/session$|/report$"];
   const { status, stdout, stderr, error } = spawnSync("schemathesis", [...words, ...excluded], {
     cwd: scratch,
     encoding: "utf8",

@@ -18,8 +18,10 @@ export const session = { user: "", csrf: null, source: "daemon", version: "", cl
 /** Whether a daemon is behind the console, and not a file. */
 export const isLive = () => session.source === "daemon" || session.source === "demo";
 
-/** @param {"GET" | "POST" | "DELETE"} method @param {string} path @param {object} [body] @returns {Promise<any>} */
-export async function request(method, path, body) {
+/** The response to a request that has succeeded.
+ * @param {"GET" | "POST" | "DELETE"} method @param {string} path @param {object} [body]
+ */
+export async function send(method, path, body) {
   const headers = { "Content-Type": "application/json", "X-CSRF-Token": session.csrf ?? "" };
   const response = await fetch(`/api/v1/${path}`, {
     method,
@@ -29,12 +31,15 @@ export async function request(method, path, body) {
   }).catch(() => {
     throw new ApiError(0, { error: "the connection to the console's server is lost", messages: [] });
   });
+  if (response.ok) return response;
   const value = await response.json();
-  if (response.ok) return value;
   // The session has expired. The draft survives the reload and the login.
   if (response.status === 401 && session.user) location.reload();
   throw new ApiError(response.status, value);
 }
+
+/** @param {Parameters<typeof send>} parameters @returns {Promise<any>} */
+export const request = async (...parameters) => (await send(...parameters)).json();
 
 /** @param {string} path */
 export const get = (path) => request("GET", path);

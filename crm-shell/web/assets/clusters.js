@@ -3,7 +3,7 @@
 import { get, session } from "./api.js";
 import { div, h, span, update } from "./dom.js";
 import { watch } from "./live.js";
-import { incidents } from "./problems.js";
+import { problemGroups } from "./problems.js";
 import { badge, button, count, heading, icon, notice, problemTone } from "./widgets.js";
 
 /** @param {string} url @param {import("./widgets.js").Tone} tone @param {string} state @param {string} name @param {import("./dom.js").Child[]} body */
@@ -18,7 +18,7 @@ const clusterCard = (url, tone, state, name, ...body) =>
 
 /** @param {string} url @param {Summary} summary @param {import("./dom.js").Child} [action] */
 function summaryCard(url, summary, action) {
-  const troubles = incidents(summary.troubles);
+  const troubles = problemGroups(summary.troubles);
   return clusterCard(
     url,
     troubles.length ? problemTone(troubles[0].worst) : "ok",

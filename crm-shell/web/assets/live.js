@@ -46,6 +46,17 @@ export function coalesced(task) {
   };
 }
 
+/** Wraps an expensive task that changes repeat, so that it takes at most a third of the time, until `signal` ends.
+ * @param {AbortSignal} signal @param {() => unknown} task
+ */
+export const paced = (signal, task) =>
+  coalesced(async () => {
+    if (signal.aborted) return;
+    const start = performance.now();
+    await task();
+    await new Promise((done) => setTimeout(done, Math.max(1000, 2 * (performance.now() - start))));
+  });
+
 /** Calls `draw` now and after every change, until `signal` ends. @param {AbortSignal} signal @param {(overview: Overview) => unknown} draw */
 export function watch(signal, draw) {
   const run = coalesced(() => live.overview && !signal.aborted && draw(live.overview));

@@ -12,7 +12,7 @@ import { logIn } from "./login.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
 import { perform } from "./actions.js";
-import { incidents } from "./problems.js";
+import { problemGroups } from "./problems.js";
 import { resourcesPage } from "./resources.js";
 import { mayPerform, maySeeHistory } from "./rights.js";
 import { drbdPage, lvsPage } from "./stacks.js";
@@ -92,7 +92,7 @@ function drawStatus() {
       (!isReachable()
         ? badge("off", "Unknown")
         : worst
-          ? badge(problemTone(worst), count(incidents(overview.troubles).length, "problem"))
+          ? badge(problemTone(worst), count(problemGroups(overview.troubles).length, "problem"))
           : badge("ok", "Healthy")),
     stale
       ? badge("bad", "Stale")

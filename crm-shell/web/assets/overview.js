@@ -7,7 +7,7 @@ import { div, h, span, update } from "./dom.js";
 import { hasInstances, look, presences, summarize } from "./instances.js";
 import { watch } from "./live.js";
 import { matrix } from "./matrix.js";
-import { incidents, problemList } from "./problems.js";
+import { problemGroups, problemList } from "./problems.js";
 import { attachmentText, isFolded, remoteCard } from "./remote.js";
 import { may, maySeeHistory } from "./rights.js";
 import {
@@ -243,7 +243,7 @@ export function overviewPage(root, signal) {
     const shown = hosts(overview).filter((node) => !(folded && node.remote));
     const stopped = all.filter(({ row }) => !row.places.length);
     const inMaintenance = overview.troubles.some((problem) => problem.code === "maintenance");
-    const causes = incidents(overview.troubles).length;
+    const causes = problemGroups(overview.troubles).length;
     const consequences = overview.troubles.length - causes;
     const load = (/** @type {NodeRow} */ { name }) =>
       overview.resources.filter((row) => row.places.some((place) => place.node === name)).length;

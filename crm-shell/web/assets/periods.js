@@ -1,14 +1,22 @@
 // The bars and the scale of the timeline.
 
+/** Whether an event proves that nothing runs on its node any more. Releases 0.1 and 0.2 record no code, and no ID.
+ * @param {ClusterEvent} event
+ */
+const clearsNode = ({ id, code = "", kind, action, failed }) =>
+  id
+    ? ["fenced", "confirmed-off", "lease-expired"].includes(code)
+    : kind === "fencing" && !failed && action && action !== "on";
+
 /** The periods in which a resource was active on a node. @param {ClusterEvent[]} own @param {ClusterEvent[]} all @param {ResourceRow | undefined} row */
 export function activity(own, all, row) {
   /** @type {{ node: string, from: number, to: number }[]} */
   const periods = [];
-  const fenced = all.filter((event) => event.kind === "fencing" && !event.failed && event.action);
-  const sorted = [...own, ...fenced].sort((a, b) => a.time_ms - b.time_ms);
+  const results = own.filter((event) => event.kind === "operation");
+  const sorted = [...results, ...all.filter(clearsNode)].sort((a, b) => a.time_ms - b.time_ms);
   for (const { node = "", time_ms, action = "", exit_code, kind, failed } of sorted) {
     // OCF: 0 is success, 7 is "not running", and 8 is "promoted".
-    const ends = kind === "fencing" || exit_code === 7 || (action === "stop" && !failed);
+    const ends = kind !== "operation" || exit_code === 7 || (action === "stop" && !failed);
     const runs = ["start", "monitor", "migrate_from"].includes(action) && (exit_code === 0 || exit_code === 8);
     const open = periods.find((period) => period.node === node && period.to === Infinity);
     if (open && ends) open.to = time_ms;
@@ -29,8 +37,10 @@ export function downtime(node, all, standbys) {
   // A standby until the next reboot is no commit, so only the current one is known.
   if (node.state.startsWith("standby") && !periods.some(({ to }) => to > since))
     periods.push({ state: "standby", from: since, to: Infinity });
-  // A node's last event before it joins is its departure.
-  const own = all.filter((event) => event.kind === "membership" && event.node === node.name);
+  // In the events of releases 0.1 and 0.2, which have no ID, a node's last one before it joins counts as its departure.
+  const own = all
+    .filter((event) => event.kind === "membership" && event.node === node.name)
+    .filter(({ id, code = "", action }) => !id || action || ["lost", "left"].includes(code));
   own.forEach((event, at) => {
     const next = own.at(at + 1);
     const isAbsent = next ? next.action === "joined" : /offline/i.test(node.state);

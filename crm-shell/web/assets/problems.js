@@ -2,36 +2,38 @@
 
 import { actionButton } from "./actions.js";
 import { div, h, span } from "./dom.js";
+import { incidentButton } from "./incidents.js";
 import { live } from "./live.js";
 import { canReadOutput, outputButton } from "./output.js";
-import { may, maySeeHistory } from "./rights.js";
+import { canReportLogs, reportButton } from "./report.js";
+import { may, maySeeHistory, maySeeIncidents } from "./rights.js";
 import { count, go, notice, path, problemTone } from "./widgets.js";
 
 /** @typedef {import("./dom.js").Child} Child */
-/** `worst` is the most severe of them all. @typedef {{ root: Problem, consequences: Problem[], worst: Problem }} Incident */
+/** `worst` is the most severe of them all. @typedef {{ root: Problem, consequences: Problem[], worst: Problem }} ProblemGroup */
 
 const SEVERITIES = ["critical", "warning", "notice"];
-/** Incidents that are shown before the list is expanded, and the most problems in any list. */
+/** Groups that are shown before the list is expanded, and the most problems in any list. */
 const [SHOWN, MOST] = [4, 200];
 
 /** @param {{ code: string, subject: string | null }} problem */
 const key = ({ code, subject }) => `${code} ${subject}`;
 
 /** The problems that have no cause in this list, each with its consequences; the worst first. @param {Problem[]} problems */
-export function incidents(problems) {
+export function problemGroups(problems) {
   const known = new Set(problems.map(key));
   const isConsequence = (/** @type {Problem} */ { cause }) => cause && known.has(key(cause));
-  /** @type {Incident[]} */
+  /** @type {ProblemGroup[]} */
   const all = problems.filter((p) => !isConsequence(p)).map((root) => ({ root, consequences: [], worst: root }));
-  const byKey = new Map(all.toReversed().map((incident) => [key(incident.root), incident]));
+  const byKey = new Map(all.toReversed().map((group) => [key(group.root), group]));
   const rank = (/** @type {Problem} */ p) => SEVERITIES.indexOf(p.severity);
   for (const problem of problems) {
-    const incident = problem.cause && byKey.get(key(problem.cause));
-    if (!incident) continue;
-    incident.consequences.push(problem);
-    if (rank(problem) < rank(incident.worst)) incident.worst = problem;
+    const group = problem.cause && byKey.get(key(problem.cause));
+    if (!group) continue;
+    group.consequences.push(problem);
+    if (rank(problem) < rank(group.worst)) group.worst = problem;
   }
-  const isOfResource = (/** @type {Incident} */ { root }) => Number(root.scope === "resource");
+  const isOfResource = (/** @type {ProblemGroup} */ { root }) => Number(root.scope === "resource");
   return all.sort((a, b) => rank(a.worst) - rank(b.worst) || isOfResource(a) - isOfResource(b));
 }
 
@@ -44,6 +46,28 @@ export function problemsOf(scope, names) {
   const keys = new Set(own.map(key));
   return all.filter((p) => own.includes(p) || (p.cause && keys.has(key(p.cause))));
 }
+
+/** The codes of the problems that are the result of an incident. */
+const AFTERMATH = new Set([
+  "disk-failed",
+  "fencing-failed",
+  "fencing-unconfirmed",
+  "node-unclean",
+  "node-unresponsive",
+  "operation-failed",
+  "resource-blocked",
+  "resource-multiple-active",
+  "resource-unclean",
+]);
+
+/** A command in a piece of advice is in single quotes. These read the history, and the daemon's log. */
+const [READS_HISTORY, READS_LOG] = [/'crm (history|incident)\b/, /'crm corosync log'/];
+
+/** What leads to the past of a problem. @param {Problem} problem @returns {Child} */
+const evidence = ({ code, scope, subject, help }) => [
+  subject && (AFTERMATH.has(code) || READS_HISTORY.test(help)) && incidentButton(scope, subject),
+  READS_LOG.test(help) && canReportLogs() && reportButton({}),
+];
 
 /** The next step for a problem. @param {Problem} problem @returns {Child} */
 function nextStep({ code, scope, subject }) {
@@ -97,9 +121,13 @@ const SHELL_ADVICE = /^'crm (why \S+|status --watch)' (has the details|shows the
 function advice(problem) {
   const cause = problem.cause && live.overview?.troubles.find((other) => key(other) === key(problem.cause ?? problem));
   if (cause) return `Cause: ${cause.text}`;
-  if (problem.code === "operation-failed" && canReadOutput())
+  if (problem.code === "operation-failed" && (maySeeIncidents() || canReadOutput()))
     return "Read the agent's output, fix the cause, then clean up.";
-  return !SHELL_ADVICE.test(problem.help) && problem.help;
+  return problem.help
+    .split("; ")
+    .filter((part) => !SHELL_ADVICE.test(part) && !(READS_HISTORY.test(part) && maySeeIncidents()))
+    .map((part) => (READS_LOG.test(part) && canReportLogs() ? "The report has the daemon's log." : part))
+    .join("; ");
 }
 
 /** @param {Problem[]} all */
@@ -125,16 +153,22 @@ function consequencesView(all) {
   );
 }
 
-/** @param {Incident} incident */
-function incidentView({ root, consequences, worst }) {
-  const view = notice(problemTone(worst), [span("severity", worst.severity), root.text], advice(root), nextStep(root));
+/** @param {ProblemGroup} group */
+function groupView({ root, consequences, worst }) {
+  const view = notice(
+    problemTone(worst),
+    [span("severity", worst.severity), root.text],
+    advice(root),
+    evidence(root),
+    nextStep(root),
+  );
   if (consequences.length) view.append(consequencesView(consequences));
   return view;
 }
 
 /** @param {Problem[]} problems */
 export function problemList(problems) {
-  const all = incidents(problems);
+  const all = problemGroups(problems);
   const rest =
     all.length > SHOWN &&
     h(
@@ -143,9 +177,9 @@ export function problemList(problems) {
       h("summary", {}, count(all.length - SHOWN, "more problem")),
       div(
         "stack tight",
-        all.slice(SHOWN, MOST).map(incidentView),
+        all.slice(SHOWN, MOST).map(groupView),
         all.length > MOST && span("muted", `And ${all.length - MOST} more.`),
       ),
     );
-  return h("section", { class: "stack tight", "aria-label": "Problems" }, all.slice(0, SHOWN).map(incidentView), rest);
+  return h("section", { class: "stack tight", "aria-label": "Problems" }, all.slice(0, SHOWN).map(groupView), rest);
 }

@@ -4,11 +4,12 @@ import { actionButton, switchOverButton } from "./actions.js";
 import { get } from "./api.js";
 import { div, h, span, update } from "./dom.js";
 import { fenceTestButton } from "./fence.js";
+import { incidentButton } from "./incidents.js";
 import { hasInstances, instancesCard, placesView, presences } from "./instances.js";
 import { watch } from "./live.js";
 import { canReadOutput, outputButton } from "./output.js";
 import { problemList, problemsOf } from "./problems.js";
-import { may, mayChange } from "./rights.js";
+import { may, mayChange, maySeeIncidents } from "./rights.js";
 import {
   badge,
   card,
@@ -237,8 +238,11 @@ function resourcePage(root, signal, name) {
           [
             op.reason && `The agent reports: ${op.reason}\n`,
             times && `Fail count: ${times}\n`,
-            !canReadOutput() && `For the agent's log, run 'crm history agents ${op.resource}' on ${op.node}.`,
+            !canReadOutput() &&
+              !maySeeIncidents() &&
+              `For the agent's log, run 'crm history agents ${op.resource}' on ${op.node}.`,
           ],
+          incidentButton("resource", op.resource),
           outputButton(op.resource, op.node),
         );
       });

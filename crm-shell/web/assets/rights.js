@@ -18,6 +18,9 @@ export const may = (right) => allows(({ cluster }) => cluster.includes(right));
 /** Whether the user may read events and revisions. */
 export const maySeeHistory = () => session.source === "report" || may("history");
 
+/** Whether there are incidents for the user to read. A CIB file has no history. */
+export const maySeeIncidents = () => session.source !== "file" && maySeeHistory();
+
 /** A right to a node, or to an object of another kind. @param {Right} right @param {string} kind @param {string} name */
 export const mayChange = (right, kind, name) =>
   allows(({ nodes, objects, cluster }) =>

@@ -1,27 +1,14 @@
-// Past events in lanes: transitions, each node, each resource.
+// Past events in lanes: incidents, transitions, each node, each resource.
 
 import { get, isLive, session } from "./api.js";
 import { div, h, show, span, update } from "./dom.js";
-import { coalesced, watch } from "./live.js";
+import { assignTransitions, eventTable, openEvents, showTransition } from "./events.js";
+import { incidentPage } from "./incident.js";
+import { availabilityCard, incidentCard, incidentMarks, readIncidents } from "./incidents.js";
+import { coalesced, paced, watch } from "./live.js";
 import { activity, DAY, downtime, ticks } from "./periods.js";
-import { effectTable, resultOf, transitionGraph } from "./preview.js";
-import {
-  badge,
-  button,
-  card,
-  code,
-  count,
-  dialog,
-  duration,
-  empty,
-  eventText,
-  failure,
-  heading,
-  icon,
-  notice,
-  table,
-  time,
-} from "./widgets.js";
+import { reportButton } from "./report.js";
+import { button, card, count, dialog, duration, empty, failure, heading, icon, path } from "./widgets.js";
 
 const MAX_LANES = 60;
 /** @type {[label: string, ms: number][]} */
@@ -34,6 +21,9 @@ const PRESETS = [
 
 /** @type {Record<string, [import("./widgets.js").Tone, import("./widgets.js").Icon]>} */
 const OPERATIONS = { start: ["ok", "play"], stop: ["off", "stop"], promote: ["ok", "star"], demote: ["off", "down"] };
+
+/** Whether the parts of an address are two times in milliseconds, the earlier one first. @param {string[]} parts */
+const isPeriod = ([from = "", to = ""]) => [from, to].every((ms) => /^\d{1,15}$/.test(ms)) && Number(from) < Number(to);
 
 /** Asks for a period. @param {[number, number]} current @param {(period: [number, number]) => void} chosen */
 function askPeriod(current, chosen) {
@@ -56,72 +46,8 @@ function askPeriod(current, chosen) {
   show(footer, button("Cancel", close), button("Show", submit, { class: "primary" }));
 }
 
-/** @param {number} number */
-async function showTransition(number) {
-  const { body, footer, close } = dialog(`Transition ${number}`);
-  show(footer, button("Close", close));
-  try {
-    /** @type {Transition} */
-    const t = await get(`transitions/${number}`);
-    /** @type {Events} */
-    const { events } = await get(`events?since_ms=${t.begun_ms}${t.ended_ms ? `&until_ms=${t.ended_ms}` : ""}`);
-    const progress = t.outlook?.steps
-      .map((step) => resultOf(step, events))
-      .map((result) => (!result ? "not run" : result.failed ? "failed" : "done"));
-    show(
-      body,
-      notice(t.failed ? "bad" : t.end ? "ok" : "busy", t.end || "Still running", [
-        "Planned by ",
-        t.node,
-        " at ",
-        time(t.begun_ms / 1000),
-        t.ended_ms ? `; took ${duration(t.ended_ms - t.begun_ms)}.` : ".",
-      ]),
-      t.outlook
-        ? [t.outlook.effects.length > 0 && effectTable(t.outlook.effects), transitionGraph(t.outlook, progress)]
-        : notice(
-            "info",
-            "The reasons are not available here",
-            t.note,
-            session.source === "daemon" &&
-              /^[\w.-]+$/.test(t.node) &&
-              h(
-                "a",
-                { class: "button", href: `${location.protocol}//${t.node}:${location.port}/#/timeline/${number}` },
-                `Open on ${t.node}`,
-              ),
-          ),
-      t.actions.length > 0 &&
-        h("details", { open: !t.outlook?.steps.length }, h("summary", {}, "All actions"), code(t.actions.join("\n"))),
-    );
-  } catch (error) {
-    show(body, failure(error));
-  }
-}
-
-/** @param {ClusterEvent[]} events */
-function eventTable(events) {
-  const rows = events
-    .slice(-100)
-    .reverse()
-    .map((e) => [
-      time(e.time_ms / 1000),
-      e.failed ? badge("bad", e.kind) : span("tag", e.kind),
-      eventText(e),
-      div("actions", e.transition > 0 && button(`Transition ${e.transition}`, () => showTransition(e.transition))),
-    ]);
-  return table(["Time", "Kind", "Event", ""], rows, "No events in this period.");
-}
-
-/** @param {ClusterEvent[]} events */
-function openEvents(events) {
-  const numbers = new Set(events.map((event) => event.transition));
-  if (numbers.size === 1 && !numbers.has(0)) return showTransition(events[0].transition);
-  show(dialog(count(events.length, "event")).body, div("boxed", eventTable(events)));
-}
-
 /** @type {import("./main.js").Page} */
-export function timelinePage(root, signal, [transition]) {
+export function timelinePage(root, signal, [part = "", ...rest]) {
   const head = (/** @type {import("./dom.js").Child} */ actions) =>
     heading("Timeline", "What happened, and why. Click a marker to open it; drag across the lanes to zoom.", actions);
   if (session.source === "file")
@@ -130,16 +56,19 @@ export function timelinePage(root, signal, [transition]) {
       head(null),
       div("card", empty("timeline", "A CIB file has no history", "Open a report instead: crm web --report FILE")),
     );
+  if (part === "incidents") return incidentPage(root, signal, rest);
   /** @type {Events} */
   let data = { now_ms: 0, truncated: false, events: [] };
   /** @type {Overview} */
   let overview;
   /** The period shown; null fits all events. @type {[number, number] | null} */
-  let zoom = null;
+  let zoom = part === "period" && isPeriod(rest) ? [Number(rest[0]), Number(rest[1])] : null;
   /** Without a zoom, the length of a period that ends now; 0 fits all events. */
   let recent = 0;
   /** @type {StandbyPeriod[]} */
   let standbys = [];
+  /** @type {import("./incidents.js").Findings} */
+  let findings = null;
   let [filter, revision] = ["", ""];
 
   /** @returns {[number, number]} */
@@ -150,21 +79,33 @@ export function timelinePage(root, signal, [transition]) {
     return zoom ?? [recent ? last - recent : first - margin, last + margin];
   }
 
+  /** The period in whole milliseconds of the epoch. */
+  const exactPeriod = () => period().map((ms) => Math.max(1, Math.round(ms)));
+
+  /** The period for a request. What is not chosen is left open, so that nothing is cut off by the scale. */
+  function selection() {
+    const [since_ms, until_ms] = exactPeriod();
+    return zoom ? { since_ms, until_ms } : recent ? { since_ms } : {};
+  }
+
+  // The analysis reads the whole history, so the events do not wait for it.
+  const analyze = coalesced(async () => {
+    findings = await readIncidents(selection());
+    draw();
+  });
+  const analyzeSoon = paced(signal, analyze);
+
   const load = coalesced(async () => {
     try {
       // Only a history that is too long for one answer is fetched by period.
-      const isPartial = zoom && data.truncated;
+      const isPartial = zoom && (data.now_ms ? data : await get("events")).truncated;
       data = await get(isPartial ? `events?until_ms=${Math.max(1, Math.ceil(period()[1]))}` : "events");
       data.truncated ||= Boolean(isPartial);
+      assignTransitions(data.events);
       if (isLive() && revision !== overview.revision)
         [revision, standbys] = [overview.revision, await get("standby-periods")];
-      // An event belongs to the transition that was running at its time.
-      let running = 0;
-      for (const event of data.events) {
-        if (event.kind === "transition") running = event.input ? event.transition : 0;
-        else if (event.kind === "operation" || event.kind === "fencing") event.transition ||= running;
-      }
       draw();
+      void analyzeSoon();
     } catch (error) {
       if (!data.now_ms) show(root, head(null), failure(error));
     }
@@ -176,6 +117,13 @@ export function timelinePage(root, signal, [transition]) {
     if ((to - from) * (right - left) >= 20) zoom = [from + (to - from) * left, from + (to - from) * right];
     draw();
     if (data.truncated) void load();
+    onPeriodChange();
+  }
+
+  /** The address keeps a chosen period, for a link and for the way back from an incident. */
+  function onPeriodChange() {
+    history.replaceState(null, "", zoom ? path("timeline", "period", ...exactPeriod().map(String)) : path("timeline"));
+    void analyze();
   }
 
   function draw() {
@@ -203,7 +151,7 @@ export function timelinePage(root, signal, [transition]) {
           ? ["bad", "bolt"]
           : own.some((e) => e.failed)
             ? ["bad", "close"]
-            : has("membership") || has("quorum")
+            : has("membership") || has("quorum") || has("suspicion")
               ? ["warn", "node"]
               : has("transition")
                 ? ["info", "arrow"]
@@ -259,6 +207,11 @@ export function timelinePage(root, signal, [transition]) {
     ].filter((name) => name && (matches(name) || matches(overview.inside[name] ?? name)));
     const ofCluster = (/** @type {ClusterEvent} */ event) => ["transition", "commit", "quorum"].includes(event.kind);
     const lanes = [
+      div(
+        "lane",
+        span("name", icon("warn"), "Incidents"),
+        div("track", incidentMarks(findings, [from, to], slotCount, data.now_ms)),
+      ),
       lane(
         "Transitions",
         "arrow",
@@ -301,6 +254,7 @@ export function timelinePage(root, signal, [transition]) {
     const choose = (exact, length = 0) => {
       [zoom, recent] = [exact, length];
       void load();
+      onPeriodChange();
     };
     const presets = [...PRESETS, /** @type {const} */ (["All", 0])].map(([label, length]) =>
       button(label, () => choose(null, length), { "aria-pressed": String(!zoom && recent === length) }),
@@ -316,6 +270,7 @@ export function timelinePage(root, signal, [transition]) {
         button("Later", () => view(0.5, 1.5)),
         button("Zoom in", () => view(0.25, 0.75)),
         button("Zoom out", () => view(-0.5, 1.5)),
+        reportButton(selection()),
       ]),
       div(
         "card",
@@ -336,12 +291,14 @@ export function timelinePage(root, signal, [transition]) {
         resources.length > MAX_LANES &&
           div("pad muted", `${resources.length - MAX_LANES} more resources; filter to see them.`),
       ),
+      incidentCard(findings),
+      availabilityCard(findings),
       card("Events in this period", eventTable(visible.filter((event) => event.failed || event.action !== "monitor"))),
     );
   }
 
   root.addEventListener("pointerdown", (down) => {
-    const track = down.target instanceof Element && !down.target.closest("button") && down.target.closest(".track");
+    const track = down.target instanceof Element && !down.target.closest("button, a") && down.target.closest(".track");
     if (!track || down.pointerType === "touch") return;
     const { left, width } = track.getBoundingClientRect();
     const range = (/** @type {PointerEvent} */ event) =>
@@ -361,5 +318,5 @@ export function timelinePage(root, signal, [transition]) {
     );
   });
   watch(signal, (current) => ((overview = current), load()));
-  if (/^\d+$/.test(transition ?? "")) void showTransition(Number(transition));
+  if (/^\d+$/.test(part)) void showTransition(Number(part));
 }

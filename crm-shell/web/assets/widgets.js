@@ -44,6 +44,7 @@ const ICONS = {
   bolt: "M13 2 4 14h7l-1 8 9-12h-7z",
   power: "M12 3v8M7 6a8 8 0 1 0 10 0",
   plug: "M9 3v5M15 3v5M6 8h12v3a6 6 0 0 1-12 0zM12 17v4",
+  download: "M12 4v11M7 10l5 5 5-5M4 20h16",
   edit: "M4 20l1-5L16 4l4 4L9 19zM14 6l4 4",
 };
 /** @typedef {keyof typeof ICONS} Icon */

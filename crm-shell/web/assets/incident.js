@@ -21,7 +21,6 @@ import {
   icon,
   nodeLink,
   resourceLink,
-  sentence,
   time,
 } from "./widgets.js";
 
@@ -107,7 +106,7 @@ function incidentView(incident) {
   return [
     heading(
       [`Incident ${id}`, classBadge(incident), ended_ms === null && span("tag", "ongoing")],
-      [time(began_ms / 1000), ended_ms !== null && [" to ", time(ended_ms / 1000)], `. ${sentence(impact)}`],
+      [time(began_ms / 1000), ended_ms !== null && [" to ", time(ended_ms / 1000)], `: ${impact}`],
       go(
         [icon("timeline"), "Timeline"],
         "timeline",

@@ -13,7 +13,7 @@ const PHASES = /** @type {const} */ (["detection", "fencing", "lease", "stop", "
 /** @param {ServiceOutage} outage */
 function length({ at_least_ms, at_most_ms, ended }) {
   const [least, most] = [at_least_ms, at_most_ms].map(duration);
-  return `${least === most ? most : `${least} to ${most}`}${ended ? "" : " so far"}`;
+  return `${least === most ? most : `${at_least_ms ? least : "up"} to ${most}`}${ended ? "" : " so far"}`;
 }
 
 /** @param {ServiceOutage} outage */

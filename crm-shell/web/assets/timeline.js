@@ -151,7 +151,7 @@ export function timelinePage(root, signal, [part = "", ...rest]) {
           ? ["bad", "bolt"]
           : own.some((e) => e.failed)
             ? ["bad", "close"]
-            : has("membership") || has("quorum")
+            : has("membership") || has("quorum") || has("suspicion")
               ? ["warn", "node"]
               : has("transition")
                 ? ["info", "arrow"]

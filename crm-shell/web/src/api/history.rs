@@ -278,10 +278,12 @@ pub fn transition(call: &Call) -> Result<Transition> {
     // Only a number: the history would also take the path of a file.
     let number: u64 = call.parameter("number").parse().map_err(|_| unknown())?;
     let connection = call.connect();
+    let masks = Masks::new(&connection)?;
     let (mut history, mut access) = (history(call, &connection)?, connection.access);
     let all = history.transitions(access.as_mut())?;
-    let found =
+    let mut found =
         all.into_iter().rfind(|transition| transition.number == number).ok_or_else(unknown)?;
+    found.actions.iter_mut().chain([&mut found.end]).for_each(|text| masks.apply(text));
     let input = history.document(access.as_mut(), Some(&number.to_string()));
     let outlook = input.map_err(Error::from).and_then(|input| {
         let time = input.attr("execution-date").and_then(|time| time.parse().ok());

@@ -18,9 +18,9 @@ use crate::http::limits;
 pub struct Selection {
     since_ms: Option<u64>,
     until_ms: Option<u64>,
-    /// Only the incidents that concern this node.
+    /// Only the incidents in which this node has failed.
     node: Option<String>,
-    /// Only the incidents that concern this resource.
+    /// Only the incidents that have affected this resource.
     resource: Option<String>,
 }
 

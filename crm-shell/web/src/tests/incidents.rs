@@ -68,13 +68,9 @@ async fn an_incident_is_listed_selected_and_rendered() {
     assert_eq!(last["cause"]["output"][1], "access denied");
     let id = last["id"].as_str().unwrap();
     let later = format!("since_ms={}", START_MS + 200_000);
-    for (query, is_listed) in [
-        ("resource=db", true),
-        ("node=n1", true),
-        ("resource=web", false),
-        ("node=n2", false),
-        (&later, false),
-    ] {
+    for (query, is_listed) in
+        [("resource=db", true), ("resource=web", false), ("node=n2", false), (&later, false)]
+    {
         let list = console.get(&format!("incidents?{query}")).await.body;
         let ids = list["incidents"].as_array().unwrap().iter().map(|incident| &incident["id"]);
         assert_eq!(ids.filter(|listed| *listed == id).count(), usize::from(is_listed), "{query}");

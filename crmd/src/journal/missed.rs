@@ -89,10 +89,9 @@ pub(super) fn select(events: &[Event], local: &str, wanted: &Missed) -> Events {
         ranks[start.saturating_sub(OVERLAP)..start].fill(Some(Rank::Essential));
         ranks[apart.start] = Some(Rank::Essential);
         // The return itself can be many events: one for each node that has joined.
-        let after = (apart.end..events.len()).filter(|at| events[*at].code() != Some(Code::Joined));
-        for at in after.take(OVERLAP).chain([apart.end]) {
-            ranks[at] = Some(Rank::Essential);
-        }
+        let joins = events[apart.end..].iter().take_while(|it| it.code() == Some(Code::Joined));
+        let end = events.len().min(apart.end + joins.count() + OVERLAP);
+        ranks[apart.end..end].fill(Some(Rank::Essential));
     }
     let fetched = events.iter().rposition(|event| wanted.fetched.contains(&event.id));
     let new = (fetched.map_or(0, |at| at + 1)..events.len()).filter(|at| events[*at].id != 0);
@@ -166,6 +165,14 @@ mod tests {
         assert_eq!(ids(&events, again), [0; 0]);
         let brief = Missed { known: vec![500], is_brief: true, ..Missed::default() };
         assert_eq!(ids(&events, brief), Vec::from_iter((489..=501).chain(511..=523)));
+    }
+
+    #[test]
+    fn the_return_includes_the_other_nodes_of_that_view() {
+        let mut events =
+            history(&[(5, Some(Code::Lost)), (0, Some(Code::Joined)), (0, Some(Code::Joined))]);
+        events[7].node = "n3".into();
+        assert_eq!(ids(&events, Missed::default()).last(), Some(&8));
     }
 
     #[test]

@@ -15,6 +15,8 @@ const STALE_MS: u64 = 10_000;
 pub const REPLACEMENT_MS: u64 = 5000;
 /// Nodes whose last heartbeats are at most this far apart have fallen silent together.
 const TOGETHER_MS: u64 = 250;
+/// A daemon's ring runs before its history does, so its start can be recorded this long after the others have seen it join.
+const EARLY_JOIN_MS: u64 = 500;
 /// How long after its start a daemon's first views may come.
 const FIRST_VIEWS_MS: u64 = 30_000;
 
@@ -86,6 +88,14 @@ impl<'a> Contacts<'a> {
         self.accounts.get(node) == self.starts.get(node)
     }
 
+    /// The absence that the start of a daemon ends, if its join has come first.
+    fn ended_by_early_join(&self, start: &Fact<'a>) -> Option<usize> {
+        let is_recent = |gap: &Gap| gap.until.saturating_add(EARLY_JOIN_MS) >= start.began();
+        let mut gaps = self.gaps_of(start.subject()).map(|(_, gap)| gap);
+        let gap = gaps.find(|it| it.is_lost && it.is_over && !it.is_final && is_recent(it));
+        gap.filter(|_| start.is(Code::Started)).map(|gap| gap.thread)
+    }
+
     /// For a node's own report of a pause, a stall or a start.
     pub fn of_account(&self, fact: &Fact<'a>) -> Vec<usize> {
         let (node, began) = (fact.subject(), fact.onset());
@@ -103,7 +113,10 @@ impl<'a> Contacts<'a> {
             .get(node)
             .filter(|(_, time)| *time >= since && !self.has_just_started(node));
         let gaps = gaps.map(|(_, gap)| gap.thread);
-        gaps.chain(fencing).chain(earlier.map(|(thread, _)| *thread)).collect()
+        gaps.chain(fencing)
+            .chain(self.ended_by_early_join(fact))
+            .chain(earlier.map(|(thread, _)| *thread))
+            .collect()
     }
 
     /// The thread in which a node was lost, if it has not returned.
@@ -149,7 +162,10 @@ impl<'a> Contacts<'a> {
                 _ = self.accounts.insert(node, (thread, fact.latest()))
             }
             Some(Code::Started) => {
-                self.accounts.insert(node, (thread, fact.latest()));
+                match self.ended_by_early_join(fact) {
+                    Some(_) => self.accounts.remove(node),
+                    None => self.accounts.insert(node, (thread, fact.latest())),
+                };
                 self.starts.insert(node, (thread, fact.latest()));
                 self.fencing.remove(node);
                 self.forget_view_of(node);

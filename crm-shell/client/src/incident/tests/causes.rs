@@ -28,6 +28,16 @@ fn a_reset_by_fencing_is_no_crash_and_the_id_survives_the_return() {
 }
 
 #[test]
+fn a_start_that_is_recorded_just_after_its_join_is_no_second_incident() {
+    let (mut story, loss) = Story::failover();
+    story.add(90_000, Code::Joined, "n1", &[loss]);
+    story.start(90_400, "n1", "reset");
+    assert_eq!(how(&story.only()), ("n1".into(), Loss::Unknown));
+    story.start(150_000, "n1", "reset");
+    assert_eq!(story.analyze().incidents.len(), 2);
+}
+
+#[test]
 fn evidence_refines_a_lost_node() {
     let refined = |add: &dyn Fn(&mut Story)| {
         let (mut story, _) = Story::failover();

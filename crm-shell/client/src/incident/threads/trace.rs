@@ -12,7 +12,9 @@ use crate::incident::services::Catalog;
 
 /// The most threads that one transition continues. Further ones replace the least important.
 const MAX_ORIGINS: usize = 16;
-/// Events without a known cause, and the reports of a failed disk, form one thread while they are at most this far apart.
+/// A disk that keeps failing is reported every 10 s. A report after a longer time begins a new thread.
+const DISK_REPETITION_MS: u64 = 15_000;
+/// Events without a known cause form one thread while they are at most this far apart.
 const REPETITION_MS: u64 = 60_000;
 
 /// How closely a thread concerns an action.
@@ -116,7 +118,7 @@ impl<'a> Tracer<'_, 'a> {
                 let known = self
                     .disks
                     .get(fact.subject())
-                    .filter(|(_, last)| last + REPETITION_MS >= fact.time);
+                    .filter(|(_, last)| last + DISK_REPETITION_MS >= fact.time);
                 let thread = known.map(|it| it.0).unwrap_or_else(|| self.begin(at, Kind::Failure));
                 self.disks.insert(fact.subject(), (thread, fact.time));
                 thread

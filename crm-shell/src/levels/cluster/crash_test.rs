@@ -132,7 +132,7 @@ fn kill_daemon(session: &mut Session, times: usize) -> Outcome {
     Err(match Properties::in_force(&session.access.cib()?).is_fencing_enabled() {
         true => error.help("'crm incident last' shows why").into(),
         false => error
-            .help("without fencing, a node stops its services unless its daemon is back at once")
+            .help("without fencing, a node stops its services unless its daemon is back within the failure timeout")
             .into(),
     })
 }

@@ -13,6 +13,8 @@ use crm_lrm::operation::{Operation, OperationResult};
 use crm_lrm::systemd;
 use crm_service::agent_output;
 use crmd_core::controller::Input;
+use serde::Deserialize as _;
+use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use super::background::{Background, Completion};
@@ -21,6 +23,9 @@ use super::background::{Background, Completion};
 const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many `journalctl` processes run at a time, so that many failures leave the processor to their recovery.
 const JOURNAL_READERS: usize = 1;
+
+/// How many lines of a journal are kept.
+const JOURNAL_LINES: usize = 10;
 
 /// See the module's description.
 #[derive(Clone)]
@@ -63,12 +68,12 @@ impl AgentOutput {
         }
         let _turn = self.readers.acquire().await.ok()?;
         let output = tokio::process::Command::new("journalctl")
-            .args(["--no-pager", "--quiet", "--boot", "--lines=10", "--output=cat"])
+            .args(["--no-pager", "--quiet", "--boot", "--lines=40", "--output=json"])
             .arg(format!("--unit={}", systemd::unit_name(&agent.kind)))
             .stdin(Stdio::null())
             .kill_on_drop(true)
             .output();
-        Some(output.await.ok()?.stdout)
+        Some(telling_lines(&output.await.ok()?.stdout).into_bytes())
     }
 
     fn event(&self, result: &OperationResult, journal: &[u8], cause: u64) -> Option<Completion> {
@@ -90,5 +95,35 @@ impl AgentOutput {
             ..event
         };
         Some(Completion::Input(Input::Share(Box::new(event))))
+    }
+}
+
+/// The last messages of a journal in JSON. Of systemd's own, only the exits of processes count, unless there is nothing else.
+fn telling_lines(journal: &[u8]) -> String {
+    let lines = journal.split(|byte| *byte == b'\n');
+    let all: Vec<Value> = lines.filter_map(|line| serde_json::from_slice(line).ok()).collect();
+    let is_telling = |entry: &&Value| entry["_PID"] != "1" || entry.get("EXIT_CODE").is_some();
+    let has_any = all.iter().any(|entry| is_telling(&entry));
+    let message = |entry: &Value| match &entry["MESSAGE"] {
+        Value::String(text) => Some(text.clone()),
+        // A message with control characters is a list of bytes.
+        other => Some(String::from_utf8_lossy(&Vec::<u8>::deserialize(other).ok()?).into_owned()),
+    };
+    let messages: Vec<String> =
+        all.iter().filter(|it| !has_any || is_telling(it)).filter_map(message).collect();
+    messages[messages.len().saturating_sub(JOURNAL_LINES)..].join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::telling_lines;
+
+    #[test]
+    fn the_lines_of_the_service_displace_those_of_systemd() {
+        let routine = r#"{"_PID":"1","MESSAGE":"Failed to start web."}"#;
+        let exit = r#"{"_PID":"1","EXIT_CODE":"exited","MESSAGE":"status=1"}"#;
+        let journal = [r#"{"_PID":"77","MESSAGE":[98,97,100]}"#, exit, routine, ""].join("\n");
+        assert_eq!(telling_lines(journal.as_bytes()), "bad\nstatus=1");
+        assert_eq!(telling_lines(routine.as_bytes()), "Failed to start web.");
     }
 }

@@ -152,6 +152,9 @@ fn shortening(incident: &Incident, outage: &Outage, facts: &[&Fact<'_>]) -> Opti
             Some("Without quorum nothing is recovered. More nodes or a quorum device keep it; 'crm assess' shows which failures are survived.".into())
         }
         Cause::OperationFailed { .. } => Some(format!("For {time}, no node could run {service}. With a failure-timeout, the cluster tries again by itself.")),
+        Cause::NodeLost { .. } if !has(Code::Fenced) && !has(Code::LeaseExpired) && !has(Code::Started) => Some(format!(
+            "For {time}, {service} waited for the lost node to be fenced or confirmed as off. 'crm cluster fence-test' shows whether a device can fence it."
+        )),
         Cause::NodeLost { .. } => Some(format!("For {time}, {service} was not recovered. 'crm assess {service}' shows which failures it survives.")),
         _ => None,
     }

@@ -58,6 +58,21 @@ impl Coverage {
         Coverage { observed: observed(log), services, now: log.now }
     }
 
+    /// How much of the unplanned outages has fallen into time without a daemon, at most.
+    pub fn unobserved_downtime_ms(&self, incidents: &[Incident]) -> u64 {
+        let failures = incidents.iter().filter(|it| it.class == Class::Failure);
+        let outages = failures.flat_map(|it| &it.outages).filter(|it| it.kind == OutageKind::Down);
+        let all = spans::union(
+            outages.map(|it| (it.began.earliest_ms, it.ended.map_or(self.now, |it| it.latest_ms))),
+        );
+        let unobserved = |span: &Span| {
+            span.1
+                .saturating_sub(span.0)
+                .saturating_sub(spans::total(spans::within(&self.observed, *span)))
+        };
+        all.iter().map(unobserved).sum()
+    }
+
     pub fn availability(
         &self,
         incidents: &[Incident],

@@ -115,6 +115,36 @@ impl<'a> Parts<'_, 'a> {
         self.events.iter().map(|at| &self.log.facts[*at])
     }
 
+    /// The commits and cleanups that the transition of an event has answered.
+    fn requests_before(&self, at: usize) -> impl Iterator<Item = usize> {
+        let causes = self
+            .log
+            .cause(at, Code::TransitionBegun)
+            .into_iter()
+            .flat_map(|it| self.log.causes(it));
+        causes.filter(|it| matches!(self.log.facts[*it].what, Some(Code::Commit | Code::Cleanup)))
+    }
+
+    /// Its events, the operations that have ended its outages, and the requests that have led to any of them.
+    fn with_context(&self, recoveries: impl Iterator<Item = usize>) -> Vec<usize> {
+        let mut all: BTreeSet<usize> = self.events.iter().copied().chain(recoveries).collect();
+        let is_action = |at: &&usize| self.log.facts[**at].action != "monitor";
+        let root = self.threads.get(self.thread).root;
+        let requests = all.iter().filter(is_action).flat_map(|at| self.requests_before(*at));
+        all.extend(requests.filter(|at| *at > root).collect::<Vec<_>>());
+        all.into_iter().collect()
+    }
+
+    /// The other revisions that were planned together with the first cause, and may have stopped a service instead.
+    fn rival_revisions(&self, root: usize) -> BTreeSet<&str> {
+        let is_stop =
+            |at: &&usize| matches!(self.log.facts[**at].action.as_str(), "stop" | "demote");
+        let requests =
+            self.events.iter().find(is_stop).into_iter().flat_map(|at| self.requests_before(*at));
+        let others = requests.filter(|at| *at != root).map(|at| &self.log.facts[at]);
+        others.filter(|it| it.is(Code::Commit)).map(|it| it.event.revision.as_str()).collect()
+    }
+
     fn compose(&self, mut found: Vec<Found>) -> Incident {
         let (log, root) = (self.log, self.threads.get(self.thread).root);
         let anchor = &log.facts[self.verdict.map_or(root, |it| it.anchor)];
@@ -130,9 +160,10 @@ impl<'a> Parts<'_, 'a> {
             (outage.kind, outage.ended.is_some(), Reverse(outage.at_most_ms))
         });
         let placements = found.iter().filter_map(|it| self.placement(it)).collect();
+        let told = self.with_context(found.iter().filter_map(|it| it.recovered_by));
         let outages: Vec<_> = found.into_iter().map(|it| it.outage).collect();
         let nodes = self.nodes();
-        let steps = steps::steps(log, &self.events, self.verdict, &nodes);
+        let steps = steps::steps(log, &told, self.verdict, &nodes);
         let began_ms = if self.verdict.is_some_and(|it| !it.lost.is_empty()) {
             anchor.time
         } else {
@@ -273,6 +304,10 @@ impl<'a> Parts<'_, 'a> {
             Cause::Commit { node, reason, revision, .. } => {
                 let reason = if reason.is_empty() { String::new() } else { format!(" Reason: {reason}") };
                 evidence.push(format!("It was committed on {node} as revision {revision}.{reason}"));
+                let rivals = self.rival_revisions(root);
+                if !rivals.is_empty() {
+                    unknown.push(format!("Whether revision {} stopped the service instead: the same transition answered it.", words::some(rivals)));
+                }
             }
             Cause::OperationFailed { node, resource, output, reason, .. } => {
                 let order = thread.ordered_by.map(|it| self.threads.get(it)).filter(|it| it.kind == Kind::Request);

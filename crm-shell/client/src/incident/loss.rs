@@ -313,7 +313,7 @@ impl<'a> Case<'_, 'a> {
                 quote(format!(
                     "A fence device found {node} on, but neither its daemon nor its supervisor ran until it was fenced."
                 ));
-                verdict.unknown.push(format!("Whether {node} was paused, or its kernel hung or crashed. 'journalctl -b -1' there, or the log of its hypervisor or BMC, may tell."));
+                verdict.unknown.push(format!("Whether {node} was paused, its kernel hung or crashed, or the device has missed a loss of power. 'journalctl -b -1' there, or the log of its hypervisor or BMC, may tell."));
                 return Fate::Node(Loss::Frozen);
             }
             quote(format!("{node} recorded nothing between its last heartbeat and its fencing."));
@@ -381,6 +381,26 @@ impl<'a> Case<'_, 'a> {
         format!("Whether {names} {choices}. {source}.")
     }
 
+    /// The other nodes that were reset together with the one whose start is at `at`.
+    fn reset_together(&self, at: usize) -> BTreeSet<&'a str> {
+        let facts = &self.log.facts;
+        let near = at.saturating_sub(MAX_EVIDENCE)..facts.len().min(at + MAX_EVIDENCE);
+        let is_reset = |it: &Fact<'_>| {
+            it.is(Code::Started) && PreviousEnd::named(&it.action) == PreviousEnd::Reset
+        };
+        let is_together = |other: &usize| {
+            let (first, second) = (at.min(*other), at.max(*other));
+            let (early, late) = (facts[first].subject(), facts[second].subject());
+            let mut before = facts[near.start..first].iter().rev();
+            let last_signs = before.find(|it| it.is_recorded_by(early) || it.is_recorded_by(late));
+            // Both have recorded the same last event, and the later one nothing since.
+            last_signs.is_some_and(|it| it.is_recorded_by(early) && it.is_recorded_by(late))
+                && !facts[first..second].iter().any(|it| it.is_recorded_by(late))
+        };
+        let resets = near.clone().filter(|other| *other != at && is_reset(&facts[*other]));
+        resets.take(64).filter(is_together).map(|other| facts[other].subject()).collect()
+    }
+
     /// A daemon's end or absence for which no other node has recorded a loss.
     fn of_lone_event(&self) -> Option<Verdict<'a>> {
         let is_unclean = |(_, it): &(usize, &Fact<'a>)| {
@@ -407,6 +427,16 @@ impl<'a> Case<'_, 'a> {
             _ => UNKNOWN,
         };
         verdict.is_harmless = !matches!(fate, Fate::Node(_));
+        let mut nodes = BTreeSet::from([node]);
+        if fate == Fate::Node(Loss::Crashed) {
+            nodes.extend(self.reset_together(anchor));
+        }
+        if nodes.len() > 1 {
+            verdict.evidence.push(format!(
+                "{} were down at the same time, and no node has recorded their loss.",
+                some(&nodes)
+            ));
+        }
         let node = node.to_string();
         verdict.cause = match fate {
             Fate::DaemonCrash => Cause::DaemonCrash { node },
@@ -421,7 +451,7 @@ impl<'a> Case<'_, 'a> {
                     }
                 });
                 Cause::NodeLost {
-                    nodes: vec![node.clone()],
+                    nodes: nodes.into_iter().map(str::to_string).collect(),
                     node,
                     others: Vec::new(),
                     how,

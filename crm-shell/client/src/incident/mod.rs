@@ -66,7 +66,15 @@ impl Analysis {
         let outages = outages::find(&log, &catalog, &threads, &replay);
         let coverage = availability::Coverage::new(&log, &catalog, &replay);
         let incidents = compose::incidents(&log, &catalog, &threads, &verdicts, outages);
-        Analysis { incidents, notes: notes(&log, cib.is_some()), coverage }
+        let mut notes = notes(&log, cib.is_some());
+        let unobserved_ms = coverage.unobserved_downtime_ms(&incidents);
+        if unobserved_ms >= 1000 {
+            notes.push(format!(
+                "up to {} of downtime fell into time when no daemon ran, and is missing from the availability",
+                words::duration(unobserved_ms)
+            ));
+        }
+        Analysis { incidents, notes, coverage }
     }
 
     /// The incident with an ID that begins with `name`, or the newest failure of the resource or node with that name.

@@ -58,14 +58,21 @@ pub fn steps(
     nodes: &BTreeSet<&str>,
 ) -> Vec<Step> {
     let mut drafts: Vec<Draft<'_>> = Vec::new();
-    let mut recent: HashMap<(String, &'static str), usize> = HashMap::new();
+    let mut recent: HashMap<(String, &'static str, &str), usize> = HashMap::new();
     for &at in events {
         let Some(mut draft) = draft(log, at, verdict, nodes) else { continue };
-        let (fact, key) = (&log.facts[at], (draft.before.clone(), draft.after));
-        let earlier = recent.get(&key).map(|it| &mut drafts[*it]).filter(|it| {
+        let fact = &log.facts[at];
+        // A step has several resources on one node, or one resource on several nodes.
+        let subjects =
+            if draft.places.is_empty() { ["", ""] } else { [fact.subject(), &fact.event.resource] };
+        let keys = subjects.map(|subject| (draft.before.clone(), draft.after, subject));
+        let earlier = keys.iter().filter_map(|key| recent.get(key).copied()).find(|it| {
+            let it = &drafts[*it];
             let is_close = log.facts[it.at].time + SIMILAR_MS >= fact.time;
             // The same operation on another node is a new attempt, unless it is that of a clone.
-            let is_parallel = it.places == draft.places || log.facts[it.at].causes == fact.causes;
+            let is_parallel = it.places == draft.places
+                || (log.facts[it.at].causes == fact.causes
+                    && it.names.iter().all(|name| draft.names.contains(name)));
             let is_repeated = fact.is(Code::Result)
                 && it.places == draft.places
                 && it.names.len() < 64
@@ -73,7 +80,7 @@ pub fn steps(
                 && log.facts[it.at].causes != fact.causes;
             (fact.failed && draft.names.is_empty()) || (is_close && is_parallel && !is_repeated)
         });
-        if let Some(earlier) = earlier {
+        if let Some(earlier) = earlier.map(|it| &mut drafts[it]) {
             earlier.names.append(&mut draft.names);
             earlier.places.append(&mut draft.places);
             earlier.count += 1;
@@ -82,9 +89,9 @@ pub fn steps(
         } else {
             // Operations before and after a failure or a return are different steps.
             if fact.failed || fact.is(Code::Joined) {
-                recent.retain(|(_, after), _| *after != " on ");
+                recent.retain(|(_, after, _), _| *after != " on ");
             }
-            recent.insert(key, drafts.len());
+            recent.extend(keys.map(|key| (key, drafts.len())));
             drafts.push(draft);
         }
     }
@@ -132,11 +139,13 @@ fn draft<'a>(
             at,
         ),
         Code::MultiplyActive => {
-            Draft::named("found ", &fact.event.resource, " active on several nodes", at)
+            Draft::named("", &fact.event.resource, " may be active on several nodes", at)
         }
         Code::LeaseExpired if is_failed_node => Draft::named("the lease of ", node, " expired", at),
         Code::ConfirmedOff => {
-            Draft::new(format!("{} confirmed that {node} is off", fact.author), at)
+            // Pacemaker's name for a confirmation without a client.
+            let author = if fact.author == "human" { "an administrator" } else { &fact.author };
+            Draft::new(format!("{author} confirmed that {node} is off"), at)
         }
         Code::FencingOrdered if fact.duration > 0 => {
             Draft::new(format!("{}, after a delay of {}", fact.text, duration(fact.duration)), at)
@@ -152,6 +161,10 @@ fn draft<'a>(
         | Code::DiskFailed
         | Code::Cleanup
         | Code::TicketChanged => Draft::new(&fact.text, at),
+        Code::Commit if !fact.detail.is_empty() => Draft::new(
+            format!("revision {} committed on {node}: {}", fact.revision, fact.detail),
+            at,
+        ),
         Code::Commit => Draft::new(format!("revision {} committed on {node}", fact.revision), at),
         _ => return None,
     })

@@ -130,7 +130,7 @@ pub fn title(cause: &Cause) -> String {
             format!("{author} changed the configuration")
         }
         Cause::Commit { author, command, .. } => format!("{author} ran '{command}'"),
-        Cause::CleanStop { node } => format!("the cluster was stopped on {node}"),
+        Cause::CleanStop { node } => format!("{node} was shut down or left the cluster"),
         Cause::Restart { node } => format!("the daemon of {node} was restarted"),
         Cause::RequestedFencing { node, author } => format!("{author} asked to fence {node}"),
         Cause::DiskFailed { node, reason } => {

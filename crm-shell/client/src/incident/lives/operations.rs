@@ -202,7 +202,9 @@ impl Player<'_, '_> {
         }
         let instance = self.instance(node, resource);
         instance.blame = Some(thread);
-        if matches!(fact.action.as_str(), "start" | "promote" | "migrate_from") {
+        // A probe that fails does not show that an instance has ever run.
+        let is_unknown = fact.action == "monitor" && !was_active && life.is_none();
+        if is_unknown || matches!(fact.action.as_str(), "start" | "promote" | "migrate_from") {
             instance.inactive_at = Some(fact.time);
         }
     }

@@ -337,3 +337,56 @@ fn what_a_node_aborts_without_quorum_is_no_failure_of_its_own() {
     story.op(65_200, "stop", "old", "n3", 0);
     assert_eq!(story.only().cause, Cause::DaemonHang { node: "n3".into() });
 }
+
+#[test]
+fn a_power_loss_of_all_nodes_names_them_and_is_noted_for_the_availability() {
+    let mut story = Story::new();
+    for (time, node) in [(90_000, "n1"), (90_300, "n2"), (95_000, "n3")] {
+        story.start(time, node, "reset");
+    }
+    let analysis = story.analyze();
+    assert!(analysis.incidents.iter().all(|it| it.title == "n1, n2, n3 crashed or lost power"));
+    assert!(analysis.notes.iter().any(|it| it.contains("no daemon ran")), "{:?}", analysis.notes);
+}
+
+#[test]
+fn failed_probes_are_neither_a_second_instance_nor_an_outage() {
+    let mut story = Story::new();
+    let commit = story.add(60_000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(60_000, &[commit]);
+    let failures = ["n1", "n2"].map(|node| {
+        let probe = story.op(60_200, "monitor", "new", node, plan);
+        (probe.failed, probe.exit_code) = (true, Some(1));
+        probe.id
+    });
+    story.add(60_300, Code::MultiplyActive, "n2", &failures).resource = "new".into();
+    let plan = story.plan(60_300, &failures);
+    story.op(60_500, "stop", "new", "n1", plan);
+    let incident = story.only();
+    assert!(
+        matches!(incident.cause, Cause::OperationFailed { .. }) && incident.outages.is_empty(),
+        "{}",
+        text(&incident)
+    );
+}
+
+#[test]
+fn a_commit_that_is_planned_together_with_the_cause_is_named() {
+    let mut story = Story::new();
+    let commits = ["4", "5"].map(|revision| {
+        let commit = story.add(60_000 + revision.parse::<u64>().unwrap(), Code::Commit, "n1", &[]);
+        commit.revision = revision.into();
+        commit.id
+    });
+    let plan = story.plan(60_100, &commits);
+    story.op(60_300, "stop", "vm", "n1", plan);
+    story.op(60_300, "stop", "mail", "n2", plan);
+    story.op(60_500, "start", "vm", "n1", plan);
+    story.op(60_500, "start", "mail", "n2", plan);
+    let shown = text(&story.only());
+    for part in
+        ["Whether revision 5", "revision 5 committed", "started vm on n1", "started mail on n2"]
+    {
+        assert!(shown.contains(part), "{part}: {shown}");
+    }
+}

@@ -112,7 +112,12 @@ impl<'a> Tracer<'_, 'a> {
                 let split = origins
                     .map(|it| self.threads.incident(it))
                     .find(|it| self.threads.get(*it).kind == Kind::Node);
-                split.unwrap_or_else(|| self.begin(at, Kind::Failure))
+                // The scheduler takes a resource for active wherever its probe has failed.
+                let failure = self.closest(at).filter(|(it, relation)| {
+                    self.threads.get(*it).kind == Kind::Failure
+                        && *relation == Relation::SameService
+                });
+                split.or(failure.map(|it| it.0)).unwrap_or_else(|| self.begin(at, Kind::Failure))
             }
             Code::DiskFailed => {
                 let known = self

@@ -390,3 +390,11 @@ fn a_commit_that_is_planned_together_with_the_cause_is_named() {
         assert!(shown.contains(part), "{part}: {shown}");
     }
 }
+
+#[test]
+fn a_duplicate_that_the_next_plan_reports_again_is_one_incident() {
+    let (mut story, loss) = Story::failover();
+    story.add(90_000, Code::MultiplyActive, "n2", &[loss]).resource = "ip".into();
+    story.add(90_300, Code::MultiplyActive, "n2", &[]).resource = "ip".into();
+    assert_eq!(how(&story.only()).0, "n1");
+}

@@ -40,6 +40,7 @@ impl<'a> Threads<'a> {
             disks: HashMap::new(),
             failures: HashMap::new(),
             quorum: HashMap::new(),
+            duplicates: HashMap::new(),
         };
         for (at, fact) in log.facts.iter().enumerate() {
             let thread = fact.what.and_then(|code| tracer.assign(at, code));
@@ -65,6 +66,8 @@ struct Tracer<'l, 'a> {
     disks: HashMap<&'a str, (usize, u64)>,
     /// The newest failure of each resource.
     failures: HashMap<&'a str, usize>,
+    /// The thread of each resource that was found on several nodes, and has not been stopped since.
+    duplicates: HashMap<&'a str, usize>,
     /// The thread in which each node has last lost quorum, and until when.
     quorum: HashMap<&'a str, (usize, u64)>,
 }
@@ -117,7 +120,12 @@ impl<'a> Tracer<'_, 'a> {
                     self.threads.get(*it).kind == Kind::Failure
                         && *relation == Relation::SameService
                 });
-                split.or(failure.map(|it| it.0)).unwrap_or_else(|| self.begin(at, Kind::Failure))
+                // Every plan reports it again until it is stopped.
+                let earlier = self.duplicates.get(fact.resource.as_str()).copied();
+                let known = split.or(earlier).or(failure.map(|it| it.0));
+                let thread = known.unwrap_or_else(|| self.begin(at, Kind::Failure));
+                self.duplicates.insert(&fact.event.resource, thread);
+                thread
             }
             Code::DiskFailed => {
                 let known = self
@@ -293,6 +301,9 @@ impl<'a> Tracer<'_, 'a> {
     fn result(&mut self, at: usize) -> Option<usize> {
         let fact = &self.log.facts[at];
         let (closest, transition) = (self.closest(at), self.log.cause(at, Code::TransitionBegun));
+        if fact.action == "stop" && !fact.failed {
+            self.duplicates.remove(fact.resource.as_str());
+        }
         if let Some(thread) = self.without_quorum(fact, transition) {
             return Some(thread);
         }

@@ -1,6 +1,6 @@
-//! The wall clock.
+//! The wall clock, and the time since the boot.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Milliseconds since the epoch.
 pub fn wall_ms() -> u64 {
@@ -11,4 +11,10 @@ pub fn wall_ms() -> u64 {
 /// The current offset of the local time zone, in seconds east of UTC; 0 if it is unknown.
 pub fn utc_offset_s() -> i32 {
     jiff::Zoned::now().offset().seconds()
+}
+
+/// The time since the machine was booted.
+pub(crate) fn uptime() -> Option<Duration> {
+    let text = std::fs::read_to_string("/proc/uptime").ok()?;
+    Duration::try_from_secs_f64(text.split(' ').next()?.parse().ok()?).ok()
 }

@@ -15,7 +15,7 @@ use crm_messaging::proto::peer::Agent;
 use crmd_core::controller::{LastRun, Saved, Service};
 use serde::{Deserialize, Serialize};
 
-use crate::supervisor::uptime;
+use crate::clock::uptime;
 
 const QUORUM: &str = crm_api::MEMBER_FILE;
 /// Follows the boot id there during an announced restart.

@@ -2,17 +2,24 @@
 
 use std::sync::Arc;
 
+use axum::body::Bytes;
 use crm_client::incident::Analysis;
+use crm_client::overview::Overview;
 use crm_lrm::BuiltIn;
 use tokio::sync::Semaphore;
 
-use crate::api::status::Snapshot;
 use crate::broker::Link;
 use crate::cache::Cache;
 use crate::changes::Changes;
 use crate::cluster::Cluster;
 use crate::health::Health;
 use crate::http::limits;
+
+/// An overview, and the response that has it.
+pub struct Snapshot {
+    pub overview: Overview,
+    pub body: Bytes,
+}
 
 pub struct App {
     pub cluster: Cluster,

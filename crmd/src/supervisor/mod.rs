@@ -37,6 +37,7 @@ pub(crate) use stalls::told;
 use stalls::{Notebook, Silences};
 
 use crate::account::Ending;
+use crate::clock::uptime;
 use crate::clock::wall_ms;
 use crate::notify::Heartbeat;
 use crate::running::Running;
@@ -352,10 +353,4 @@ pub(crate) fn take_lease(run_directory: &Path) -> Option<Duration> {
     let left = noted_lease(run_directory);
     let _ = fs::remove_file(run_directory.join(LEASE));
     left
-}
-
-/// The time since the machine was booted.
-pub(crate) fn uptime() -> Option<Duration> {
-    let text = fs::read_to_string("/proc/uptime").ok()?;
-    Duration::try_from_secs_f64(text.split(' ').next()?.parse().ok()?).ok()
 }

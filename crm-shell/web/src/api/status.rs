@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::body::Bytes;
 use crm_api::proto::StateReply;
 use crm_client::access::{Access, Sight};
 use crm_client::overview;
@@ -17,13 +16,8 @@ use serde::Serialize;
 
 use super::history::Masks;
 use super::{Call, Json, objects};
+use crate::app::Snapshot;
 use crate::error::Result;
-
-/// An overview, and the response that has it.
-pub struct Snapshot {
-    pub overview: overview::Overview,
-    body: Bytes,
-}
 
 /// The output of `crm --json status`, and what the console needs besides.
 #[derive(Serialize, JsonSchema)]

@@ -99,6 +99,11 @@ impl<'a> Contacts<'a> {
     /// For a node's own report of a pause, a stall or a start.
     pub fn of_account(&self, fact: &Fact<'a>) -> Vec<usize> {
         let (node, began) = (fact.subject(), fact.onset());
+        // An orderly start ends only an orderly departure, and explains no silence.
+        if fact.is(Code::Started) && PreviousEnd::named(&fact.action) == PreviousEnd::Orderly {
+            let departures = self.gaps_of(node).filter(|(_, gap)| gap.is_final && !gap.is_over);
+            return Vec::from_iter(departures.map(|(_, gap)| gap.thread).max());
+        }
         // A node that has kept its quorum has a life of its own, although the other side still misses it.
         let is_apart = |gap: &Gap| gap.is_mutual && !self.without_quorum.contains(node);
         let gaps = self.gaps_of(node).filter(|(_, gap)| gap.until >= began && !is_apart(gap));

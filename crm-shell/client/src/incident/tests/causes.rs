@@ -398,3 +398,16 @@ fn a_duplicate_that_the_next_plan_reports_again_is_one_incident() {
     story.add(90_300, Code::MultiplyActive, "n2", &[]).resource = "ip".into();
     assert_eq!(how(&story.only()).0, "n1");
 }
+
+#[test]
+fn a_clean_stop_is_no_part_of_a_partition_whose_end_one_side_has_not_told() {
+    let mut story = Story::new();
+    let loss = story.by("n1 n2").lose(60_000, "n3");
+    story.by("n3").lose(60_000, "n2");
+    story.by("n1 n2").add(64_000, Code::Joined, "n3", &[loss]);
+    let stop = story.add(70_000, Code::StopRequested, "n2", &[]).id;
+    story.by("n1").add(70_500, Code::Left, "n2", &[stop]);
+    story.start(90_000, "n2", "orderly");
+    let all = story.analyze().incidents;
+    assert_eq!(all.last().unwrap().cause, Cause::CleanStop { node: "n2".into() });
+}

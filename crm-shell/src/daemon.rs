@@ -241,7 +241,16 @@ pub fn wait_for_members(session: &mut Session, names: &[String]) -> Outcome {
     let _line = Progress::begin(&session.printer, "waiting for the other members");
     let end = Instant::now() + RESTART_WITHIN / 2;
     loop {
-        let state = session.access.state(None)?;
+        let state = match session.access.state(None) {
+            // The supervisor replaces a daemon that has crashed, or has stalled without quorum.
+            Err(AccessError::NoDaemon { .. } | AccessError::Lost(_))
+                if Instant::now() < end && !crm_client::sys::interrupted() =>
+            {
+                std::thread::sleep(Duration::from_millis(50));
+                continue;
+            }
+            state => state?,
+        };
         let is_there = |name: &&String| {
             state.members.iter().any(|m| m.name == **name && m.online && !m.pending)
         };

@@ -439,6 +439,8 @@ pub const TABLE: &[Try] = &[
     good("options save", ""),
     good("options reset", ""),
     // === the end ===
+    // Under a lease, the supervisor kills a daemon without quorum that a busy machine delays by 0.2 s.
+    good("-w configure property no-quorum-policy=ignore", ""),
     // Another node coordinates after it, and has what comes then.
     // Without fencing, the verdict depends on how fast the daemon is back.
     Try("cluster crash_test --kill-crmd --force", ANY, "was killed, and is back after"),

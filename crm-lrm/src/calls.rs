@@ -184,7 +184,7 @@ fn is_secret(name: &str) -> bool {
 /// What an agent has said, with masks for the values of its secret parameters. Very short ones would mask anything.
 pub(crate) fn masked(said: String, params: &BTreeMap<String, String>) -> String {
     let secrets = params.iter().filter(|(name, value)| is_secret(name) && value.len() > 2);
-    secrets.fold(said, |said, (_, value)| said.replace(value, "******"))
+    secrets.fold(said, |said, (_, value)| said.replace(value, crate::secrets::MASK))
 }
 
 /// What the end of an agent's program means.

@@ -541,7 +541,7 @@ async fn perform(
     if device && let Some(end) = shared.device_state(operation) {
         return end;
     }
-    let end = if agent.interface == Interface::Systemd {
+    let mut end = if agent.interface == Interface::Systemd {
         let unit = agent.program.to_string_lossy().into_owned();
         // Large beside the run of a program.
         Box::pin(ask_systemd(shared, &unit, operation, abort)).await
@@ -563,6 +563,11 @@ async fn perform(
             false => run(shared, agent.interface, operation, &program, abort).await,
         }
     };
+    // Only the reason of an agent that has run to its end is its own text.
+    let is_own_text = end.status == ExecutionStatus::Done && !end.exit_reason.is_empty();
+    if is_own_text && secrets::are_in(&operation.params) {
+        end.exit_reason = secrets::mask(&end.exit_reason, &shared.secrets, operation, |_| false);
+    }
     // Other agents log for themselves, and a recurring operation would repeat its warnings.
     if agent.built_in && operation.interval.is_zero() {
         for warning in crate::output::warnings(&end.stderr) {

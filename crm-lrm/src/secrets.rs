@@ -17,6 +17,11 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use crate::operation::Operation;
+
+/// Replaces a secret in what an agent has printed.
+pub(crate) const MASK: &str = "******";
+
 /// What stands in the CIB instead of a secret (as Pacemaker).
 pub const REFERENCE: &str = "lrm://";
 
@@ -127,6 +132,25 @@ pub fn resolve<'a>(
         }
     }
     Ok(Cow::Owned(resolved))
+}
+
+/// What an agent has printed, without the values of its stored secrets and of the parameters whose name `is_secret`.
+pub fn mask(
+    text: &str,
+    directory: &Path,
+    operation: &Operation,
+    is_secret: impl Fn(&str) -> bool,
+) -> String {
+    let Ok(resolved) = resolve(directory, &operation.resource, &operation.params) else {
+        return "(omitted, because it may contain a secret that cannot be read for masking)".into();
+    };
+    let is_stored = |name: &str| operation.params.get(name).is_some_and(|value| value == REFERENCE);
+    let secrets = resolved.iter().filter(|(name, _)| is_secret(name) || is_stored(name));
+    let mut values: Vec<&str> =
+        secrets.map(|(_, value)| value.trim()).filter(|value| !value.is_empty()).collect();
+    // One secret may contain another.
+    values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+    values.into_iter().fold(text.to_owned(), |text, value| text.replace(value, MASK))
 }
 
 /// Keeps a secret on this node.

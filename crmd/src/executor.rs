@@ -7,7 +7,6 @@
 //! Fence agents and alert agents do not use this interface: they always run on the cluster member itself.
 
 pub mod local;
-pub mod reasons;
 pub mod remote;
 
 use std::time::Duration;

@@ -443,7 +443,7 @@ async fn serve(
     let parts = Parts {
         group: Group::new(connection),
         executor: Box::new(lrm.clone()),
-        results: crate::executor::reasons::masked(results, places.state.join("secrets")),
+        results,
         remotes: crate::executor::remote::Remotes::new(hosts.clone(), hosts, lrm.clone()),
         fencer: Fencer::new(lrm.clone(), background.clone()),
         planner: Planner::new(background.clone()),

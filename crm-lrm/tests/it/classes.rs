@@ -249,6 +249,16 @@ async fn a_secret_reaches_its_agent_and_nothing_else() {
 }
 
 #[tokio::test]
+async fn a_stored_secret_is_masked_in_an_exit_reason() {
+    let mut bench = Bench::with(|config| config.secrets = config.run_dir.with_file_name("secrets"));
+    bench.agent("App", "echo \"ocf-exit-reason:$OCF_RESKEY_licence has expired\" >&2; exit 1");
+    crm_lrm::secrets::store(&bench.path("secrets"), "app", "licence", "abc42").expect("stored");
+    let start = operation("app", "ocf:test:App", "start", ONCE, LONG, &[("licence", "lrm://")]);
+    bench.lrm.execute(start);
+    assert_eq!(bench.result().await.exit_reason, "****** has expired");
+}
+
+#[tokio::test]
 async fn a_monitor_sees_a_new_secret_and_a_new_agent() {
     let mut bench = Bench::with(|config| config.secrets = config.run_dir.with_file_name("secrets"));
     let secrets = bench.path("secrets");

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crm_core::redact::{MASK, is_secret_name};
+use crm_core::redact::is_secret_name;
 use crm_lrm::operation::{Operation, OperationResult};
 use crm_lrm::secrets;
 
@@ -31,23 +31,11 @@ pub fn log(result: &OperationResult, node: &str, secrets: &Path) -> String {
 
 /// The end of a text about an operation, without the values of its secret parameters.
 pub fn excerpt(printed: &[u8], operation: &Operation, directory: &Path) -> String {
-    let mut text = String::from_utf8_lossy(printed).trim_end().to_owned();
-    if text.is_empty() {
-        return text;
-    }
-    let Ok(resolved) = secrets::resolve(directory, &operation.resource, &operation.params) else {
-        return "(omitted, because it may contain a secret that cannot be read for masking)".into();
+    let text = String::from_utf8_lossy(printed);
+    let text = match text.trim_end() {
+        "" => return String::new(),
+        text => secrets::mask(text, directory, operation, is_secret_name),
     };
-    let is_secret = |name: &String| {
-        is_secret_name(name) || operation.params.get(name).is_some_and(|v| v == secrets::REFERENCE)
-    };
-    let values = resolved.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value.trim());
-    let mut values: Vec<&str> = values.filter(|value| !value.is_empty()).collect();
-    // One secret may contain another.
-    values.sort_by_key(|value| std::cmp::Reverse(value.len()));
-    for value in values {
-        text = text.replace(value, MASK);
-    }
     let by_lines = text.rmatch_indices('\n').nth(MAX_LINES - 1).map_or(0, |(at, _)| at + 1);
     let by_bytes = text.ceil_char_boundary(text.len().saturating_sub(MAX_BYTES));
     match by_lines.max(by_bytes) {

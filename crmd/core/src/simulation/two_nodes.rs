@@ -218,6 +218,57 @@ fn sbd_does_not_release_what_a_stopped_node_still_runs() {
     assert_eq!(w.runs_where("a"), [active]);
 }
 
+/// A pair with SBD, in which `a` runs on n2 and that node is in maintenance.
+fn pair_with_unmanaged_service(quorum: Quorum) -> World {
+    let mut w = pair(quorum, Fencing::Sbd, N2).w;
+    w.change(N1, |it| edits::set_node_attribute(it, "n2", "maintenance", Some("true")));
+    w.rest();
+    w
+}
+
+#[test]
+fn a_node_that_is_cut_off_keeps_its_watchdog_while_it_leaves_services_running() {
+    let mut w = pair_with_unmanaged_service(Quorum::TieBreaker);
+    w.split(&[N2]);
+    w.stop(N2);
+    w.run_for(LONG);
+    w.change(N1, edits::end_node_maintenance);
+    w.run_to("the failover", |w| w.runs_where("a") == [N1]);
+    assert_eq!(w.power_losses(N2), 1);
+}
+
+#[test]
+fn such_a_stop_ends_once_no_other_node_can_count_on_the_watchdog() {
+    for is_confirmed in [false, true] {
+        let mut w = pair_with_unmanaged_service(Quorum::TieBreaker);
+        w.crash(N1);
+        w.stop(N2);
+        w.run_for(LONG);
+        assert!(w.is_up(N2));
+        match is_confirmed {
+            true => w.confirm_off(N1),
+            false => w.boot(N1),
+        }
+        w.run_to("n2 has left", |w| !w.is_up(N2));
+        w.run_for(LONG);
+        assert_eq!((w.runs_where("a"), w.power_losses(N2)), (vec![N2], 0));
+    }
+}
+
+#[test]
+fn both_nodes_stop_in_maintenance_mode_with_sbd() {
+    for quorum in [Quorum::TwoNode, Quorum::TieBreaker] {
+        let mut w = pair(quorum, Fencing::Sbd, N2).w;
+        w.change(N1, |it| set_property(it, "maintenance-mode", Some("true")));
+        w.rest();
+        for node in [N1, N2] {
+            w.stop(node);
+            w.run_to("the node has left", |w| !w.is_up(node));
+        }
+        assert_eq!(w.runs_where("a"), [N2]);
+    }
+}
+
 #[test]
 fn a_node_that_has_left_does_not_act_when_it_starts_alone() {
     for quorum in [Quorum::TwoNode, Quorum::Ffsplit, Quorum::Disk] {

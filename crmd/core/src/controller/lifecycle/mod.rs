@@ -15,13 +15,13 @@ use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, Away};
 
-use super::Effect;
 use super::cib::configuration;
 use super::context::{Context, StatusWriter};
 use super::events::{Event, FencedNode};
 use super::execution::Execution;
 use super::membership::Exchange;
 use super::outbox::Outbox;
+use super::{Effect, watchdogs};
 use crate::watch::Instruction;
 
 /// The longest restart that may be announced, in seconds.
@@ -130,6 +130,15 @@ impl Lifecycle {
             {
                 self.stop_request = Some((current, seconds + 1));
                 self.request_shutdown(cx, out);
+            }
+            _ if watchdogs::must_stay_armed(cx, execution) => {
+                let name = cx.local_name();
+                let text = format!(
+                    "the clean stop of {name} waits: unmanaged resources run there, and nodes that it cannot reach \
+                     may count on its watchdog to reset it. Restore the connection, or confirm that those nodes \
+                     are off: 'crm node clearstate NODE'"
+                );
+                out.log_failure("membership", &name, "", text);
             }
             _ => out.raise(Event::ReadyToLeave),
         }

@@ -193,8 +193,7 @@ impl Watchdogs {
     fn publish_sbd(&mut self, cx: &Context, out: &mut Outbox) {
         let version = cx.replica().version().configuration();
         if self.has_sbd_device.is_none_or(|(known, _)| known != version) {
-            let devices = Devices::new(cx.document(), cx.moment());
-            self.has_sbd_device = Some((version, devices.iter().any(|d| is_sbd(d.kind()))));
+            self.has_sbd_device = Some((version, has_sbd_device(cx)));
         }
         if self.has_sbd_device != Some((version, true)) {
             return;
@@ -266,6 +265,23 @@ impl Watchdogs {
 /// Whether a node that no device can fence is reset by its own watchdog.
 pub fn are_relied_on(cx: &Context) -> bool {
     are_wanted(cx) && cx.properties().has_watchdog()
+}
+
+/// Whether a clean stop, which disarms the watchdog, has to wait. Another partition would not learn of it, would take this
+/// node for reset, and would start the services that are left running here (R1).
+pub fn must_stay_armed(cx: &Context, execution: &Execution) -> bool {
+    let may_fence = |node: &NodeId| {
+        !cx.membership.is_active(*node) && cx.standing(*node) != Some(Standing::Left)
+    };
+    execution.running().values().any(is_service)
+        && (!cx.has_quorum() || cx.may_have_rival())
+        && cx.nodes().keys().any(may_fence)
+        && cx.is_fencing_enabled()
+        && (are_wanted(cx) || has_sbd_device(cx))
+}
+
+fn has_sbd_device(cx: &Context) -> bool {
+    Devices::new(cx.document(), cx.moment()).iter().any(|device| is_sbd(device.kind()))
 }
 
 /// Whether watchdogs are the only way to fence a node.

@@ -56,14 +56,15 @@ pub(super) fn create(plan: &mut Plan) {
 
 /// Has a remote or guest node fenced that will not be connected, and may run a resource that was not probed there. If
 /// the node is unmanaged, that resource waits for a probe that cannot run. Pacemaker takes it for stopped as soon as
-/// the failed connection has been stopped or cleaned up.
+/// the failed connection has been stopped or cleaned up. If a guest's container is not known to run, the resource waits
+/// for the probes of that container.
 fn fence_unprobed(plan: &mut Plan, candidates: &Candidates, node: NodeIx) {
     let (state, options, container) = (&plan[node], &plan.options, plan.guest_container(node));
     let may_start = options.have_quorum || options.quorum_policy == QuorumPolicy::Ignore;
-    let may_run = state.remote_accounted_for == Some(false)
-        && state.connection.is_some()
-        && container.is_none_or(|k| plan[k].role != Role::Stopped);
-    if !(may_run && may_start && options.fencing && state.discovery_enabled) {
+    let may_run = state.remote_accounted_for == Some(false) && state.connection.is_some();
+    let seems_stopped = container.is_some_and(|k| plan[k].role == Role::Stopped);
+    let has_remedy = seems_stopped || (may_start && options.fencing);
+    if !(may_run && has_remedy && state.discovery_enabled) {
         return;
     }
     let is_managed = state.connection.into_iter().chain(container).all(|rsc| plan[rsc].managed);
@@ -72,7 +73,7 @@ fn fence_unprobed(plan: &mut Plan, candidates: &Candidates, node: NodeIx) {
         if !is_unprobed(plan, top, node) {
             continue;
         }
-        if is_managed {
+        if is_managed && !seems_stopped {
             let text = "it is not connected, and may run resources that were not probed there";
             return mark_for_fencing(plan, node, Reason::Unknown(top, node), text, false);
         }

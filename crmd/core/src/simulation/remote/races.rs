@@ -123,6 +123,23 @@ fn nothing_is_activated_while_a_guest_that_was_left_running_is_unprobed() {
     recover(&mut w);
 }
 
+/// The plan does not connect the guest, because its resource is disabled and is not known to run.
+#[test]
+fn nothing_is_activated_before_a_disabled_guest_has_been_probed() {
+    for seed in 0..6 {
+        let mut w = build(&Scenario::new(3, Quorum::Majority, Fencing::Power), seed, |_| PLAIN);
+        let holder = holder(&w, "g1", N1);
+        w.announce_restart(holder);
+        w.run_to("the holder has left", |w| !w.is_up(holder));
+        w.run_for(1_000);
+        w.change(other_than(holder), |it| set_meta(it, "vm", "target-role", "Stopped"));
+        w.run_for(1_000);
+        assert_eq!(w.places("s3"), ["g1"]);
+        w.boot(holder);
+        w.run_to("s3 runs elsewhere", |w| w.places("s3").iter().any(|place| place != "g1"));
+    }
+}
+
 #[test]
 fn a_guest_whose_daemon_stops_is_probed_before_its_connection_stops() {
     let mut w = healthy_cluster();

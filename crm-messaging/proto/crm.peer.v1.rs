@@ -846,8 +846,8 @@ pub struct LeaseTerms {
     #[prost(string, tag = "2")]
     pub terms: ::prost::alloc::string::String,
 }
-/// The sender has applied a LeaseTerms or TicketChange message.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+/// The sender has applied a LeaseTerms or TicketChange message, or the Order of a migration.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Receipt {
     #[prost(message, optional, tag = "1")]
     pub ring: ::core::option::Option<Ring>,
@@ -855,6 +855,9 @@ pub struct Receipt {
     pub to: u32,
     #[prost(uint64, tag = "3")]
     pub request: u64,
+    /// The key of the order.
+    #[prost(string, tag = "4")]
+    pub order: ::prost::alloc::string::String,
 }
 /// A parameter that is kept out of the configuration. Of two the one with the later stamp holds.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -59,6 +59,8 @@ pub enum Event {
     FailureRecorded { request: u64, outcome: Result<(), String> },
 
     // Execution.
+    /// Nothing holds an order for this node back any more.
+    OrderDue(Box<Order>),
     /// Something has happened to a resource on this node.
     Resource(ResourceEvent),
 

@@ -47,7 +47,7 @@ impl Receipts {
 
 /// Confirms a message that has just been applied.
 pub fn confirm(cx: &Context, to: NodeId, request: u64, out: &mut Outbox) {
-    let receipt = Receipt { ring: cx.wire_ring(), to: to.0, request };
+    let receipt = Receipt { ring: cx.wire_ring(), to: to.0, request, ..Receipt::default() };
     match to == cx.local() {
         true => out.raise(Event::OwnReceipt(receipt)),
         false => out.send(Body::Receipt(receipt)),

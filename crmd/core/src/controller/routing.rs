@@ -230,12 +230,13 @@ impl Controller {
             Event::DurabilityAwaited => self.acknowledge_commits(),
             Event::AskCoordinator { client, what } => self.requests.ask(client, what, out),
             Event::RemovedFromCluster => self.lifecycle.stop(cx, &self.execution, out),
+            Event::Ordered(order) => self.held_migrations.admit(cx, order, out),
             // Messages still arrive until the ring has let this node go. The others then assume that nothing runs here.
-            Event::Ordered(_) if self.lifecycle.has_left() => {}
-            Event::Ordered(order) if Remotes::executes(cx, &order) => {
+            Event::OrderDue(_) if self.lifecycle.has_left() => {}
+            Event::OrderDue(order) if Remotes::executes(cx, &order) => {
                 self.remotes.execute(cx, *order, out);
             }
-            Event::Ordered(order) => self.execution.execute(cx, *order, out),
+            Event::OrderDue(order) => self.execution.execute(cx, *order, out),
             Event::HistoryErased { node, resource } => {
                 if node == Host::Member(cx.local()) {
                     self.execution.cancel_recurring(&resource, out);
@@ -400,6 +401,9 @@ impl Controller {
             Body::Fenced(fenced) => self.on_fenced(&fenced),
             Body::LeaseOver(expiry) => leases::on_expiry(&mut cx.status(), from, &expiry, out),
             Body::LeaseTerms(terms) => self.leases.on_terms(&mut cx.status(), from, &terms, out),
+            Body::Receipt(receipt) if !receipt.order.is_empty() => {
+                self.held_migrations.on_receipt(&receipt, out)
+            }
             Body::Receipt(receipt) => {
                 self.leases.on_receipt(cx, from, &receipt);
                 self.tickets.on_receipt(cx, from, &receipt);

@@ -36,6 +36,7 @@ impl Controller {
         self.begin_view_events(view.ring);
         let (cx, out) = (&mut self.context, &mut self.out);
         cx.membership.drop_departed(&view);
+        self.held_migrations.abandon(cx, out);
         self.leases.begin_view(&view);
         self.commits.begin_view();
         cx.cib.end_era(&view.members, &view.joined);

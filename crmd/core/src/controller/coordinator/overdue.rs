@@ -7,13 +7,12 @@ use std::time::Duration;
 use crm_core::cib::Element;
 use crm_core::model::status::history;
 use crm_core::scalar::milliseconds;
-use crm_messaging::proto::peer::envelope::Body;
-use crm_messaging::proto::peer::{Failure, Forget};
 
 use super::input::pending;
 use crate::controller::cib::calls::Host;
 use crate::controller::cib::configuration::DEFAULT_TIMEOUT_MS;
 use crate::controller::context::Context;
+use crate::controller::operations;
 use crate::controller::outbox::Outbox;
 
 /// How often the coordinator looks for operations that it has not ordered itself.
@@ -66,28 +65,16 @@ impl Overdue {
     }
 }
 
-/// Closes the record of an operation whose result has not arrived, so that the resource is probed (D3). If probes are
-/// disabled, the resource counts as failed instead, and is stopped before it is started anywhere.
+/// Abandons the pending operation of a resource, whose result has not arrived.
 pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbox) {
     let Some((_, op)) = history::pending(cx.document(), node).find(|(id, _)| *id == resource)
     else {
         return;
     };
-    let (node, operation) = (cx.name_of_host(node), op.name());
+    let (name, operation) = (cx.name_of_host(node), op.name());
     let reason =
-        format!("{node} did not report the result of the {operation} of {resource} in time");
-    out.warn(reason.clone());
-    let resource = resource.to_string();
-    out.send(match cx.properties().probes_at_startup() {
-        true => Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }),
-        false => Body::Failure(Failure {
-            resource,
-            node,
-            reason,
-            time_s: cx.now.wall_ms / 1000,
-            ..Failure::default()
-        }),
-    });
+        format!("{name} did not report the result of the {operation} of {resource} in time");
+    operations::abandon(cx, node, resource, reason, out);
 }
 
 /// The longest timeout of any configured operation. That of an order from another coordinator is not recorded.

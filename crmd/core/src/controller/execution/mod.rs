@@ -1,5 +1,6 @@
 //! Local execution: turns orders for this node into operations, tracks what runs here, and reports results.
 
+pub(super) mod migrations;
 pub(super) mod orders;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -12,7 +12,8 @@ use crm_core::model::status::remote_state::{self, Phase};
 use crm_core::model::status::saved::Memory;
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::peer::{Hello, Order};
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{Hello, Order, Receipt};
 
 use super::{Fact, Migration, edit, edit_in_memory};
 use crate::controller::cib::calls::{self, Host};
@@ -39,6 +40,16 @@ pub fn target_of(cx: &Context, order: &Order) -> Option<Host> {
     cx.host_named(name).filter(|_| order.operation == "migrate_to")
 }
 
+/// The member whose receipt an order needs: the target of a migration, or the holder of that remote node.
+pub fn confirming_member(cx: &Context, order: &Order) -> Option<NodeId> {
+    let member = match target_of(cx, order)? {
+        Host::Member(node) => node,
+        Host::Remote(name) => cx.holder_of_node(&name)?,
+    };
+    let is_needed = member.0 != order.node && !calls::is_connection(order.agent.as_ref());
+    (is_needed && cx.membership.is_active(member) && super::are_kept(cx)).then_some(member)
+}
+
 /// An order for `source` has been recorded.
 pub fn on_order(cx: &mut StatusWriter<'_>, source: &Host, order: &Order, out: &mut Outbox) {
     let Some(target) = target_of(cx, order).filter(|_| super::are_kept(cx)) else { return };
@@ -56,6 +67,10 @@ pub fn on_order(cx: &mut StatusWriter<'_>, source: &Host, order: &Order, out: &m
         facts.retain(|fact| *fact != earlier && *fact != begun);
         facts.push(begun);
     });
+    if confirming_member(cx, order) == Some(cx.local()) {
+        let (ring, to, order) = (cx.wire_ring(), order.node, order.key.clone());
+        out.send(Body::Receipt(Receipt { ring, to, order, ..Receipt::default() }));
+    }
 }
 
 /// A resource has been stopped, or a probe has not found it, which ends its migrations from and to that node. The scheduler

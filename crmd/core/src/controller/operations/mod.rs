@@ -16,6 +16,7 @@ use crm_core::model::status::history::{self, Cleanup, TransitionKey};
 use crm_core::model::status::remote_state::{self, Phase};
 use crm_lrm::operation::ExecutionStatus;
 use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Failure, Forget, Order, Result as OpResult};
 
 use super::cib::calls::{self, Host};
@@ -72,6 +73,23 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
     } else if executor == cx.local() || must_stop_arrival(cx, &order) {
         out.raise(Event::Ordered(Box::new(order)));
     }
+}
+
+/// Closes the record of an operation that will have no result, so that the resource is probed (D3). If probes are
+/// disabled, the resource counts as failed instead, and is stopped before it is started anywhere.
+pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &mut Outbox) {
+    out.warn(reason.clone());
+    let (node, resource) = (cx.name_of_host(node), resource.to_string());
+    out.send(match cx.properties().probes_at_startup() {
+        true => Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }),
+        false => Body::Failure(Failure {
+            resource,
+            node,
+            reason,
+            time_s: cx.now.wall_ms / 1000,
+            ..Failure::default()
+        }),
+    });
 }
 
 /// Whether an order for another member migrates a resource to this one, which has to stop it if it loses quorum.

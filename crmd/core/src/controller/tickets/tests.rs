@@ -15,7 +15,8 @@ fn a_grant_is_answered_when_a_majority_has_confirmed_it() {
     let sent = output(|out| tickets.update(&cx, CLIENT, grant(), out)).sent();
     let [Body::Ticket(change)] = &sent[..] else { panic!("{sent:?}") };
     tickets.on_change(&mut cx.status(), N1, change, &mut Outbox::default());
-    let receipt = Receipt { ring: cx.wire_ring(), to: 1, request: change.request };
+    let receipt =
+        Receipt { ring: cx.wire_ring(), to: 1, request: change.request, ..Receipt::default() };
     tickets.on_receipt(&cx, N1, &receipt);
     assert!(output(|out| tickets.answer_clients(&cx, out)).is_empty());
     tickets.on_receipt(&cx, N3, &receipt);

@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use crm_corosync_engine::Timing;
 
+use super::super::migrations::send_to;
+use super::super::scenario::Arrival;
 use super::super::world::{Flaw, some_variant};
 use super::*;
+use crate::controller::facts;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -259,6 +262,33 @@ fn a_new_daemon_keeps_its_resources_while_its_view_with_quorum_is_withheld() {
     w.run_to("the view is withheld", |w| w.withholds_view(N2));
     w.run_to("n2 has quorum", |w| w.is_quorate(N2));
     assert!(w.runs_where("p").contains(&N2));
+}
+
+/// Corosync may still deliver the messages of a node that is cut off to that node. The hypervisors reach each other.
+#[test]
+fn a_migration_of_which_only_its_source_knows_is_not_begun() {
+    some_variant(0..20, |seed| {
+        let scenario = Scenario::new(3, Quorum::Majority, Fencing::Power);
+        let mut run =
+            start(Scenario { migration: Some(Arrival::Early), ..scenario }, seed, 3000, None);
+        let w = &mut run.w;
+        let source = w.coordinator_id();
+        w.change(source, |configuration| send_to(configuration, source));
+        w.rest();
+        w.split(&[source]);
+        w.change(source, |configuration| send_to(configuration, NodeId(1 + source.0 % 3)));
+        let is_ordered = |w: &World| {
+            facts::migrations::all(w.controller_of(source).replica().cib()).next().is_some()
+        };
+        if !w.gets_to(1_000, is_ordered) {
+            return false;
+        }
+        w.run_for(1_000);
+        assert_eq!(w.runs_where("vm"), [source]);
+        w.run_to("the failover", |w| w.runs_where("vm").iter().any(|node| *node != source));
+        run.recover();
+        true
+    });
 }
 
 #[test]

@@ -1,0 +1,47 @@
+//! Holds back a live migration until its target knows of it.
+//!
+//! The delivery of an order does not prove that any other node has it: this one may have been cut off a moment before,
+//! while the hypervisors still reach each other. The others would then fence this node, and start a second copy beside the
+//! one that has arrived (R1).
+
+use std::collections::BTreeMap;
+
+use crm_messaging::proto::peer::{Order, Receipt};
+
+use crate::controller::cib::calls::Host;
+use crate::controller::context::Context;
+use crate::controller::events::Event;
+use crate::controller::facts::migrations::confirming_member;
+use crate::controller::operations;
+use crate::controller::outbox::Outbox;
+
+/// The `migrate_to` orders that this member has not begun, by transition key.
+#[derive(Debug, Default)]
+pub struct HeldMigrations(BTreeMap<String, Order>);
+
+impl HeldMigrations {
+    /// Passes an order on, unless it has to wait for a receipt.
+    pub fn admit(&mut self, cx: &Context, order: Box<Order>, out: &mut Outbox) {
+        match order.node == cx.local().0 && confirming_member(cx, &order).is_some() {
+            true => _ = self.0.insert(order.key.clone(), *order),
+            false => out.raise(Event::OrderDue(order)),
+        }
+    }
+
+    pub fn on_receipt(&mut self, receipt: &Receipt, out: &mut Outbox) {
+        if let Some(order) = self.0.remove(&receipt.order) {
+            out.raise(Event::OrderDue(Box::new(order)));
+        }
+    }
+
+    /// A view has ended, and its receipts may never come. The resources stay where they are until the next plan.
+    pub fn abandon(&mut self, cx: &Context, out: &mut Outbox) {
+        for order in std::mem::take(&mut self.0).into_values() {
+            let (resource, source) = (order.resource, Host::of(cx.local(), &order.remote));
+            let reason = format!(
+                "the migration of {resource} was not begun, because the membership has changed"
+            );
+            operations::abandon(cx, &source, &resource, reason, out);
+        }
+    }
+}

@@ -21,7 +21,8 @@ const MAX_SECRETS: usize = 4096;
 pub struct Disk {
     storage: Sender<Vec<Job>>,
     reports: UnboundedReceiver<Result<Durable, String>>,
-    secrets: SyncSender<Secret>,
+    /// The channel allocates all its slots at once, so they hold pointers.
+    secrets: SyncSender<Box<Secret>>,
     /// The writes of the current step.
     jobs: Vec<Job>,
     /// The one copy of the replica that those writes share.
@@ -71,7 +72,7 @@ impl Disk {
 
     pub(super) fn store_secret(&self, secret: Secret) {
         if let Err(TrySendError::Full(secret) | TrySendError::Disconnected(secret)) =
-            self.secrets.try_send(secret)
+            self.secrets.try_send(Box::new(secret))
         {
             log_unsaved(&secret, "the disk does not respond");
         }
@@ -101,8 +102,8 @@ impl Disk {
 }
 
 /// Starts the thread that writes secrets, in order.
-fn start_secret_writer(directory: PathBuf) -> io::Result<SyncSender<Secret>> {
-    let (sender, secrets) = sync_channel::<Secret>(MAX_SECRETS);
+fn start_secret_writer(directory: PathBuf) -> io::Result<SyncSender<Box<Secret>>> {
+    let (sender, secrets) = sync_channel::<Box<Secret>>(MAX_SECRETS);
     std::thread::Builder::new().name("secrets".into()).spawn(move || {
         for secret in secrets {
             if let Err(error) = crm_lrm::secrets::keep(&directory, &secret) {

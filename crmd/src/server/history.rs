@@ -1,6 +1,7 @@
 //! Serves past and live events.
 
 use std::pin::Pin;
+use std::sync::Arc;
 
 use crm_api::proto::{Event, WatchRequest};
 use tokio::sync::broadcast;
@@ -18,7 +19,8 @@ pub(super) type EventStream = Pin<Box<dyn Stream<Item = Result<Event, Status>> +
 /// Distributes live events to the clients that watch.
 #[derive(Clone, Debug)]
 pub struct Watchers {
-    live: broadcast::Sender<Event>,
+    /// The channel allocates all its slots at once, so they hold pointers.
+    live: broadcast::Sender<Arc<Event>>,
 }
 
 impl Default for Watchers {
@@ -31,7 +33,7 @@ impl Watchers {
     /// Sends an event that the archive already has.
     pub fn publish(&self, event: Event) {
         // This fails only if no client is watching.
-        let _ = self.live.send(event);
+        let _ = self.live.send(Arc::new(event));
     }
 }
 
@@ -69,7 +71,7 @@ impl History {
         };
         let seen = past.last().map_or(0, |e| e.seq);
         let live = BroadcastStream::new(live).filter_map(move |e| match e {
-            Ok(event) => (event.seq > seen).then_some(Ok(event)),
+            Ok(event) => (event.seq > seen).then(|| Ok(Arc::unwrap_or_clone(event))),
             Err(lagged) => {
                 Some(Ok(Event { text: format!("events were lost: {lagged}"), ..journal::gap() }))
             }

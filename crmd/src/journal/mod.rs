@@ -36,8 +36,8 @@ use backlog::Backlog;
 
 /// Jobs that may wait for the disk.
 const QUEUE: usize = 4096;
-/// How often, at most, free memory is returned to the kernel.
-const TRIM_INTERVAL: Duration = Duration::from_secs(30);
+/// How long after a job free memory is returned to the kernel, and therefore how often at most.
+const TRIM_DELAY: Duration = Duration::from_secs(30);
 /// How often, at most, the events are synchronized to the disk.
 const SYNC_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the daemon's exit waits for the last synchronization.
@@ -49,11 +49,11 @@ const MAX_ANSWER: usize = 100_000;
 /// Bytes of a text of an event; what is longer is cut.
 pub(crate) const MAX_TEXT: usize = 4096;
 
-/// Something to be written.
+/// Something to be written. It is small, because the queue allocates all its slots at once.
 enum Job {
     Event(Box<Event>),
     Boot(String),
-    Input { series: Series, number: u64, now_s: u64, cib: Element },
+    Input { series: Series, number: u64, now_s: u64, cib: Box<Element> },
 }
 
 /// Writes; the driver has it.
@@ -139,7 +139,7 @@ impl Journal {
     /// Keeps the document that transition `number` was planned from, at `now_s`.
     pub fn input(&mut self, series: Series, number: u64, now_s: u64, cib: Element) {
         self.last_input = self.last_input.max(number);
-        self.push(Job::Input { series, number, now_s, cib });
+        self.push(Job::Input { series, number, now_s, cib: Box::new(cib) });
     }
 
     fn push(&mut self, job: Job) {
@@ -279,6 +279,8 @@ struct Writer {
     needs_sync: bool,
     /// The file is not synchronized again before this time.
     next_sync: Instant,
+    /// When to return what the cluster's latest activity has freed. Nothing urgent waits for this thread.
+    trim_at: Option<Instant>,
 }
 
 impl Writer {
@@ -289,11 +291,11 @@ impl Writer {
             failing: false,
             needs_sync: false,
             next_sync: Instant::now(),
+            trim_at: None,
         }
     }
 
     fn run(mut self, jobs: &Receiver<Job>, backlog: &Backlog) {
-        let mut trimmed_at = Instant::now();
         while let Some(first) = self.next_job(jobs) {
             // Lines that have come together are written together.
             let more = jobs.try_iter().take(QUEUE);
@@ -309,22 +311,30 @@ impl Writer {
             if self.needs_sync && Instant::now() >= self.next_sync {
                 self.sync();
             }
-            // This thread runs whenever the cluster has been busy, and nothing urgent waits for it.
-            if trimmed_at.elapsed() >= TRIM_INTERVAL {
+            if self.trim_at.take_if(|at| Instant::now() >= *at).is_some() {
                 crate::sys::release_free_memory();
-                trimmed_at = Instant::now();
             }
+            self.trim_at.get_or_insert_with(|| Instant::now() + TRIM_DELAY);
             std::thread::sleep(GATHER);
         }
     }
 
-    /// Waits for a job, and synchronizes the file when that falls due. None when the journal is closed.
+    /// Waits for a job. Meanwhile it synchronizes the file and returns free memory, as those fall due. None when the
+    /// journal is closed.
     fn next_job(&mut self, jobs: &Receiver<Job>) -> Option<Job> {
         if self.needs_sync {
             match jobs.recv_timeout(self.next_sync.saturating_duration_since(Instant::now())) {
                 Ok(job) => return Some(job),
                 Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => self.sync(),
             }
+        }
+        if let Some(at) = self.trim_at {
+            match jobs.recv_timeout(at.saturating_duration_since(Instant::now())) {
+                Ok(job) => return Some(job),
+                Err(RecvTimeoutError::Disconnected) => return None,
+                Err(RecvTimeoutError::Timeout) => crate::sys::release_free_memory(),
+            }
+            self.trim_at = None;
         }
         jobs.recv().ok()
     }
@@ -361,7 +371,7 @@ impl Writer {
                 file.sync_data()
             }
             Job::Input { series, number, now_s, cib } => {
-                inputs::write(&self.directory, series, number, now_s, cib)
+                inputs::write(&self.directory, series, number, now_s, *cib)
             }
         }
     }

@@ -23,7 +23,8 @@ fn main() -> ExitCode {
         benchmarks.keys().for_each(|name| println!("{name}"));
         return ExitCode::SUCCESS;
     }
-    match plan::steps(&arguments, &benchmarks) {
+    let has_executable = std::env::var_os("CRM").is_some_and(|path| !path.is_empty());
+    match plan::steps(&arguments, &benchmarks, has_executable) {
         Ok(steps) => {
             steps.iter().try_for_each(|step| run(root, step)).err().unwrap_or(ExitCode::SUCCESS)
         }
@@ -74,9 +75,6 @@ fn run(root: &Path, step: &Step) -> Result<(), ExitCode> {
     }
     if let Some((name, value)) = step.variable {
         command.env(name, value);
-    }
-    if step.names_executable && std::env::var_os("CRM").is_none() {
-        command.env("CRM", root.join("target/release/crm"));
     }
     match command.status() {
         Ok(status) if status.success() => Ok(()),

@@ -9,10 +9,14 @@ usage: cargo xtask COMMAND
   test quick [ARGUMENT...]   the tests that this machine can run; arguments go to cargo test
   test ci [PATTERN...]       what a change must pass; needs root and installs packages (.ci/run)
   test all [PATTERN...]      adds virtual machines, fresh seeds, planted bugs, fuzzing and a soak test
-  bench NAME [ARGUMENT...]   a benchmark of the release build; without NAME, lists them
+  bench NAME [ARGUMENT...]   a benchmark; without NAME, lists them. It builds and measures the profile dist,
+                             as in published packages, or measures the executable that $CRM names
   package deb|rpm|tarball [--for-corosync] [--profile dev|release|dist]
                              builds a package in target/; the default profile is release
   generate                   updates the protobuf code and the generated reference pages";
+
+/// What benchmarks measure unless `CRM` is set, relative to the repository.
+const PUBLISHED: &str = "target/dist/crm";
 
 /// How a benchmark is started.
 pub enum Benchmark {
@@ -29,14 +33,12 @@ pub struct Step {
     pub program: String,
     pub arguments: Vec<String>,
     pub variable: Option<(&'static str, &'static str)>,
-    /// Whether it expects the release executable in the variable `CRM`.
-    pub names_executable: bool,
 }
 
 impl Step {
     fn new(program: &str, fixed: &[&str], more: &[&str]) -> Step {
         let arguments = fixed.iter().chain(more).map(|&word| word.to_owned()).collect();
-        Step { program: program.to_owned(), arguments, variable: None, names_executable: false }
+        Step { program: program.to_owned(), arguments, variable: None }
     }
 }
 
@@ -50,8 +52,12 @@ impl fmt::Display for Step {
     }
 }
 
-/// The steps of a command line, or what is wrong with it.
-pub fn steps(arguments: &[&str], benchmarks: &Benchmarks) -> Result<Vec<Step>, String> {
+/// The steps of a command line, or what is wrong with it. `has_executable`: the variable `CRM` names one to measure.
+pub fn steps(
+    arguments: &[&str],
+    benchmarks: &Benchmarks,
+    has_executable: bool,
+) -> Result<Vec<Step>, String> {
     match arguments {
         ["test", "quick", more @ ..] => {
             Ok(vec![Step::new("cargo", &["test", "--workspace"], more)])
@@ -59,7 +65,7 @@ pub fn steps(arguments: &[&str], benchmarks: &Benchmarks) -> Result<Vec<Step>, S
         ["test", "ci", more @ ..] => Ok(vec![Step::new(".ci/run", &[], more)]),
         ["test", "all", more @ ..] => Ok(vec![Step::new(".ci/run", &["--all"], more)]),
         ["test", ..] => Err("name a tier: quick, ci or all".into()),
-        ["bench", more @ ..] => bench(more, benchmarks),
+        ["bench", more @ ..] => bench(more, benchmarks, has_executable),
         ["package", more @ ..] => package(more),
         ["generate"] => Ok(generate()),
         ["generate", extra, ..] => Err(format!("generate takes no argument, but got '{extra}'")),
@@ -68,7 +74,11 @@ pub fn steps(arguments: &[&str], benchmarks: &Benchmarks) -> Result<Vec<Step>, S
     }
 }
 
-fn bench(arguments: &[&str], benchmarks: &Benchmarks) -> Result<Vec<Step>, String> {
+fn bench(
+    arguments: &[&str],
+    benchmarks: &Benchmarks,
+    has_executable: bool,
+) -> Result<Vec<Step>, String> {
     let names = || benchmarks.keys().cloned().collect::<Vec<_>>().join(", ");
     let Some((&name, more)) = arguments.split_first() else {
         return Err(format!("name a benchmark: {}", names()));
@@ -80,8 +90,11 @@ fn bench(arguments: &[&str], benchmarks: &Benchmarks) -> Result<Vec<Step>, Strin
         }
         None => return Err(format!("there is no benchmark '{name}'; choose from {}", names())),
     };
-    let build = Step::new("cargo", &["build", "--release"], &[]);
-    Ok(vec![build, Step { names_executable: true, ..step }])
+    if has_executable {
+        return Ok(vec![step]);
+    }
+    let build = Step::new("cargo", &["build", "--profile", "dist"], &[]);
+    Ok(vec![build, Step { variable: Some(("CRM", PUBLISHED)), ..step }])
 }
 
 fn package(arguments: &[&str]) -> Result<Vec<Step>, String> {
@@ -127,11 +140,16 @@ mod tests {
     use super::*;
 
     fn planned(line: &str) -> Result<String, String> {
+        planned_with(line, false)
+    }
+
+    fn planned_with(line: &str, has_executable: bool) -> Result<String, String> {
         let benchmarks = Benchmarks::from([
             ("ring".into(), Benchmark::Rust),
             ("gfs2".into(), Benchmark::Python("gfs2.py".into())),
         ]);
-        let steps = steps(&line.split_whitespace().collect::<Vec<_>>(), &benchmarks)?;
+        let steps =
+            steps(&line.split_whitespace().collect::<Vec<_>>(), &benchmarks, has_executable)?;
         Ok(steps.iter().map(Step::to_string).collect::<Vec<_>>().join("; "))
     }
 
@@ -140,12 +158,17 @@ mod tests {
         assert_eq!(planned("test all soak").unwrap(), ".ci/run --all soak");
         assert_eq!(
             planned("bench gfs2 --crashes 2").unwrap(),
-            "cargo build --release; python3 -B gfs2.py --crashes 2"
+            "cargo build --profile dist; CRM=target/dist/crm python3 -B gfs2.py --crashes 2"
         );
         assert_eq!(
             planned("package deb --profile dev --for-corosync").unwrap(),
             "cargo build --locked --profile dev; packaging/deb --for-corosync debug"
         );
+    }
+
+    #[test]
+    fn a_given_executable_is_measured_without_a_build() {
+        assert_eq!(planned_with("bench gfs2", true).unwrap(), "python3 -B gfs2.py");
     }
 
     #[test]

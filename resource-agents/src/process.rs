@@ -10,7 +10,10 @@ use nix::unistd::Pid;
 
 use crate::declare::{Code, Failure};
 
-const POLL: Duration = Duration::from_millis(50);
+/// How often one process is checked for its exit.
+const POLL: Duration = Duration::from_millis(5);
+/// How often all processes are searched meanwhile. That takes processor time from the server that is stopping.
+const SEARCH: Duration = Duration::from_millis(250);
 /// How often SIGTERM is repeated: a server can miss it while it sets up its signal handling.
 const REPEAT: Duration = Duration::from_secs(2);
 
@@ -77,7 +80,7 @@ pub fn terminate(
             stat(*pid).is_some_and(|stat| stat.runs && stat.started == *started)
         };
         left.extend(signalled.iter().filter(is_exiting).map(|(pid, _)| *pid));
-        let Some(first) = left.first() else { return Ok(()) };
+        let Some(&first) = left.first() else { return Ok(()) };
         if begin.elapsed() >= limit {
             let reason = format!("{what} (process {first}) does not exit, even after SIGKILL");
             return Err(Failure::new(Code::Error, reason));
@@ -95,6 +98,18 @@ pub fn terminate(
                 let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
             }
         }
+        let next_step = if begin.elapsed() < grace { grace } else { limit };
+        await_exit(first, SEARCH.min(next_step.saturating_sub(begin.elapsed())));
+    }
+}
+
+/// Sleeps until a process has exited, but not much longer than `limit`.
+fn await_exit(pid: i32, limit: Duration) {
+    let begin = Instant::now();
+    loop {
         sleep(POLL);
+        if begin.elapsed() >= limit || !stat(pid).is_some_and(|stat| stat.runs) {
+            return;
+        }
     }
 }

@@ -20,6 +20,8 @@ use crate::state::StateFile;
 use crate::web::daemon;
 
 const POLL: Duration = Duration::from_millis(100);
+/// How often the pid file of a server that was just launched is looked for, which costs almost nothing.
+const POLL_PID_FILE: Duration = Duration::from_millis(10);
 /// A server that takes longer to greet a client counts as failed.
 const GREETING: Duration = Duration::from_secs(10);
 /// Where programs are searched that the parameters name without a directory.
@@ -322,14 +324,15 @@ impl<'a> Server<'a> {
                 let reason = format!("the server exited during startup{exit}{}", self.last_error());
                 return Err(Failure::new(Code::Error, reason));
             }
-            if self.process().is_some() && self.answers().is_ok() {
+            let has_pid_file = self.process().is_some();
+            if has_pid_file && self.answers().is_ok() {
                 return Ok(());
             }
             if Instant::now() >= end {
                 let reason = "the server does not answer yet: a recovery may take longer than the start's timeout";
                 return Err(Failure::new(Code::Error, reason));
             }
-            sleep(POLL);
+            sleep(if child.is_some() && !has_pid_file { POLL_PID_FILE } else { POLL });
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write as _};
 use std::os::unix::net::UnixDatagram;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::declare::{Code, Context, Failure};
@@ -84,6 +84,19 @@ pub fn promotion(context: &Context, score: Option<u32>) {
     set_promotion(context, score.map(|score| score.to_string()).as_deref());
 }
 
+/// Whether the cluster has this score, for an operation that does not recur. The daemon's file may not show the
+/// agent's latest change yet, so the agent's own record must agree with it.
+pub fn has_promotion_score(context: &Context, score: u32) -> bool {
+    let recorded = last_score(context).and_then(|path| std::fs::read_to_string(path).ok());
+    recorded == Some(score.to_string()) && is_published(context, score)
+}
+
+/// The file with the score that this instance has set last. It is absent while a change is not confirmed.
+fn last_score(context: &Context) -> Option<PathBuf> {
+    let name = format!("promotion-score.{}", context.instance().replace('/', "_"));
+    Some(Path::new(context.variable("CRM_RUN_DIR")?).join(name))
+}
+
 /// Rules out the promotion of this instance. A deleted score would not: a location constraint can outweigh it.
 pub fn forbid_promotion(context: &Context) {
     set_promotion(context, Some("-INFINITY"));
@@ -91,6 +104,8 @@ pub fn forbid_promotion(context: &Context) {
 
 fn set_promotion(context: &Context, score: Option<&str>) {
     let arguments = score.map_or(vec!["-D"], |score| vec!["-v", score]);
+    // Without the record, the next notification only calls `crm_master` again.
+    let record = last_score(context).inspect(|path| _ = std::fs::remove_file(path));
     let status = Command::new(directory(context).join("crm_master"))
         .args(["-Q", "-l", "reboot"])
         .args(arguments)
@@ -101,14 +116,21 @@ fn set_promotion(context: &Context, score: Option<&str>) {
         .status();
     if !status.is_ok_and(|status| status.success()) {
         let _ = writeln!(io::stderr(), "WARNING: the promotion score could not be set");
+    } else if let Some((path, score)) = record.zip(score) {
+        let _ = std::fs::write(path, score);
     }
 }
 
 /// Whether a recurring monitor states the score that the daemon has already. The daemon's file may be a moment late,
 /// which only an operation that recurs can afford.
 fn is_repeated(context: &Context, score: u32) -> bool {
-    let Some(run) = run_directory_if_recurring(context) else { return false };
-    let known = std::fs::read_to_string(run.join("promotion-scores"));
+    run_directory_if_recurring(context).is_some() && is_published(context, score)
+}
+
+/// Whether the daemon's file has this score.
+fn is_published(context: &Context, score: u32) -> bool {
+    let Some(run) = context.variable("CRM_RUN_DIR") else { return false };
+    let known = std::fs::read_to_string(Path::new(run).join("promotion-scores"));
     let own = format!("{} {score}\n", context.instance());
     known.is_ok_and(|known| known.split_inclusive('\n').any(|line| line == own))
 }

@@ -10,6 +10,8 @@ struct Stand {
 
 const ADM: &str = r#"#!/bin/sh
 state=$(dirname "$0")/state
+echo "$*" >> "${state%/*}/calls"
+case "$*" in --stacked*) [ -e "$state.stacked" ] ;; *) [ ! -e "$state.stacked" ] ;; esac || exit 1
 for last; do :; done
 case "$*" in *sh-dev*) [ "$last" = r0 ] && echo /dev/drbd0; exit ;; esac
 [ -e "$state" ] && read -r role connection peer disk other < "$state"
@@ -94,6 +96,22 @@ fn a_life_with_two_roles() {
 }
 
 #[test]
+fn a_change_of_role_takes_one_call_unless_the_resource_is_stacked() {
+    for (is_stacked, calls) in [(false, 2), (true, 8)] {
+        let stand = Stand::new();
+        stand.state("Secondary Connected Secondary UpToDate UpToDate\n");
+        if is_stacked {
+            fs::write(stand.place.path().join("state.stacked"), "").unwrap();
+        }
+        assert_eq!(stand.call("promote", &[]), Ok(Code::Ok));
+        assert_eq!(stand.call("monitor", &[]), Ok(Code::RunningPromoted));
+        assert_eq!(stand.call("demote", &[]), Ok(Code::Ok));
+        let made = fs::read_to_string(stand.place.path().join("calls")).unwrap();
+        assert_eq!(made.lines().count(), calls, "{made}");
+    }
+}
+
+#[test]
 fn bad_data_is_never_promoted() {
     let stand = Stand::new();
     for disk in ["Outdated", "Inconsistent"] {
@@ -143,5 +161,41 @@ fn only_a_recurring_monitor_keeps_quiet_about_a_score_that_the_cluster_has() {
         fs::write(stand.place.path().join("promotion-scores"), known).unwrap();
         assert_eq!(stand.call("monitor", &[("CRM_meta_interval", interval)]), Ok(Code::Ok));
         assert_eq!(stand.last_score(), told, "{known}, every {interval} ms");
+    }
+}
+
+#[test]
+fn a_notification_sets_the_score_unless_the_daemon_and_the_agent_agree_on_it() {
+    const WELL: &str = "Secondary Connected Secondary UpToDate UpToDate\n";
+    let notification = [
+        ("CRM_meta_interval", "0"),
+        ("CRM_meta_notify_type", "post"),
+        ("CRM_meta_notify_operation", "demote"),
+    ];
+    for (before, published, told) in [
+        (WELL, "data 10000\n", ""),
+        (WELL, "", "-Q -l reboot -v 10000"),
+        // In these two, the daemon's file is late.
+        (
+            "Secondary WFConnection Unknown UpToDate DUnknown\n",
+            "data 10000\n",
+            "-Q -l reboot -v 10000",
+        ),
+        (
+            "Secondary WFConnection Unknown Outdated DUnknown\n",
+            "data 10000\n",
+            "-Q -l reboot -v 10000",
+        ),
+    ] {
+        let stand = Stand::new();
+        for state in [WELL, before] {
+            stand.state(state);
+            assert_eq!(stand.call("monitor", &[("CRM_meta_interval", "0")]), Ok(Code::Ok));
+        }
+        fs::remove_file(stand.place.path().join("scores")).unwrap();
+        fs::write(stand.place.path().join("promotion-scores"), published).unwrap();
+        stand.state(WELL);
+        assert_eq!(stand.call("notify", &notification), Ok(Code::Ok));
+        assert_eq!(stand.last_score(), told, "{before} {published}");
     }
 }

@@ -233,9 +233,17 @@ impl<'a> Device<'a> {
         Ok(self.stacked.get())
     }
 
-    /// Runs `drbdadm` for the resource.
+    /// Runs `drbdadm` for the resource. Few resources are stacked, so that is only asked after a failure: without
+    /// `--stacked`, `drbdadm` refuses such a resource and changes nothing.
     fn adm(&self, arguments: &[&str]) -> Result<Said, Failure> {
-        self.adm_as(self.is_stacked()? == Some(true), arguments)
+        if let Some(stacked) = self.stacked.get() {
+            return self.adm_as(stacked, arguments);
+        }
+        let said = self.adm_as(false, arguments)?;
+        if said.code != 0 && self.is_stacked()? == Some(true) {
+            return self.adm_as(true, arguments);
+        }
+        Ok(said)
     }
 
     fn adm_as(&self, stacked: bool, arguments: &[&str]) -> Result<Said, Failure> {
@@ -389,7 +397,11 @@ impl<'a> Device<'a> {
         {
             crate::warn(&failure.reason);
         }
+        // A move waits for its notifications, which seldom change the score.
+        let is_notification = self.context.meta("notify_type").is_some();
         match status.score(self.scores()) {
+            Score::Set(score)
+                if is_notification && attribute::has_promotion_score(self.context, score) => {}
             Score::Set(score) => attribute::promotion(self.context, Some(score)),
             Score::Remove => attribute::promotion(self.context, None),
             Score::Keep => {}

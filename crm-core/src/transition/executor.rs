@@ -39,7 +39,8 @@ pub struct Executor {
     graph: Graph,
     /// Triggers not yet complete, for every action that has not started.
     waiting: BTreeMap<ActionIx, usize>,
-    /// Ready to start, best first: higher priority, then order of emission.
+    /// Ready to start, best first: higher priority, then order of emission. In a graph that exceeds the limits,
+    /// recurring actions rank last.
     ready: BTreeSet<(std::cmp::Reverse<i32>, usize, ActionIx)>,
     /// The pseudo actions among them, which need no room.
     ready_pseudo: BTreeSet<ActionIx>,
@@ -74,8 +75,13 @@ impl Limits {
 impl Executor {
     /// Nothing is started yet.
     pub fn new(graph: Graph, limits: Limits) -> Executor {
+        let mut order: Vec<_> = graph.included().collect();
+        if order.len() > limits.all.min(limits.node) {
+            // The first monitor of one resource must not take the room that another one needs for its start.
+            order.sort_by_cached_key(|(_, action)| action.is_recurring());
+        }
         let rank: BTreeMap<_, _> =
-            graph.included().enumerate().map(|(rank, (ix, _))| (ix, rank)).collect();
+            order.into_iter().enumerate().map(|(rank, (ix, _))| (ix, rank)).collect();
         let mut executor = Executor {
             waiting: rank.keys().map(|&ix| (ix, graph.inputs(ix).len())).collect(),
             ready: BTreeSet::new(),
@@ -418,6 +424,24 @@ mod tests {
         e.finish(second[0], Ending::Done);
         assert_eq!(e.start_ready(), []);
         assert!(e.is_over());
+    }
+
+    #[test]
+    fn starts_that_wait_for_room_go_before_first_monitors() {
+        let edges: Vec<_> = (1..=10).map(|resource| (2 * resource - 1, 2 * resource)).collect();
+        let mut e = executor(20, &edges, |a| {
+            if a.id.0 % 2 == 0 {
+                a.operation = "monitor".into();
+                a.attributes.insert("CRM_meta_interval".into(), "10000".into());
+            }
+        });
+        let first = e.start_ready();
+        assert_eq!(ids(&e, &first), [1, 3, 5, 7, 9, 11, 13, 15]);
+        for (done, next) in first.into_iter().zip([17, 19, 2, 4]) {
+            e.finish(done, Ending::Done);
+            let started = e.start_ready();
+            assert_eq!(ids(&e, &started), [next]);
+        }
     }
 
     #[test]

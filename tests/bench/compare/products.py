@@ -1,4 +1,5 @@
 """The software that runs on the hosts of a testbed, and keeps an address with a web server available."""
+import os
 import secrets
 import shutil
 import subprocess
@@ -58,9 +59,13 @@ class Stack:
 
 
 def install_crm(directory: Path, crm: Path) -> None:
-    """A copy of the executable, so that its pages are not shared with processes outside the lab."""
+    """A copy of the executable, which the hosts read from the disk as after a boot. The kernel would otherwise map
+    the large pages that copying has left in its cache."""
     copy = shutil.copy(crm, directory / 'crm')
     subprocess.run([copy, 'links', directory], check=True, capture_output=True)
+    with open(copy, 'rb') as file:
+        os.fsync(file)
+        os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def corosync_conf(testbed: Testbed, totem: str, log: str) -> str:
@@ -149,17 +154,12 @@ class Crm(Cluster):
     """crm on its own ring, with its built-in agents."""
 
     profile: str = 'default'
-    # Every host has its own copy of the executable, as real machines do.
-    unshared: bool = False
 
     provider = 'crm'
 
     def install(self, testbed: Testbed, crm: Path) -> None:
         super().install(testbed, crm)
-        for host in testbed.hosts if self.unshared else []:
-            host.programs = shutil.copytree(testbed.programs, host.disk / 'sbin')
-        for directory in {host.programs for host in testbed.hosts}:
-            install_crm(directory, crm)
+        install_crm(testbed.programs, crm)
         key = secrets.token_hex(128)
         for host in testbed.hosts:
             host.write('etc-crm/cluster.conf', self.conf())

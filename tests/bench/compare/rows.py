@@ -27,6 +27,7 @@ from products import (
     Pacemaker,
     Stack,
 )
+from recovery import Crowded
 from testbed import ENVIRONMENT, Failure, Host, Testbed, wait_for
 
 Samples = dict[str, list[float]]
@@ -187,6 +188,14 @@ def interruptions(run: Run) -> Samples:
     return samples
 
 
+def recovery(agents: str) -> Callable[[Run], Samples]:
+    def measure(run: Run) -> Samples:
+        stack = Crowded(3, agents=agents)
+        with run.labs({'crm': stack}):
+            return run.alternate({'crm': stack.recover, ALONE: stack.agents_alone})
+    return measure
+
+
 def idle(run: Run) -> Samples:
     """Percent of a core per host. All stacks are measured during the same seconds."""
     stacks = {'crm': CrmForAddress(2, profile='calm', check=True),
@@ -210,7 +219,7 @@ def idle(run: Run) -> Samples:
 
 def memory(run: Run) -> Samples:
     """MiB of each host."""
-    stacks = {UNSHARED: Crm(3, unshared=True), 'Pacemaker': Pacemaker(3), 'keepalived': Keepalived(2, check=True)}
+    stacks = {'crm': Crm(3), 'Pacemaker': Pacemaker(3), 'keepalived': Keepalived(2, check=True)}
     with run.labs(stacks) as running:
         samples: Samples = {name: [] for name in running}
         for _ in range(run.rounds):
@@ -305,7 +314,7 @@ FEW, MANY = '250 instances', '2,000 instances'
 INSTANCES = {FEW: 250, MANY: 2000}
 FAST, VRRP_FAST = 'crm, profile: fast', 'keepalived, advert_int 0.1'
 LONG_TOKEN = 'crm, token: 30000'
-UNSHARED = 'crm, executable not shared'
+ALONE = 'its agents alone'
 FAST_ADDRESS = f'{FAST}, address only'
 ROWS = [
     Row('power-loss', 'Power loss to service restored, at the same tolerance', 's', 5,
@@ -338,7 +347,11 @@ ROWS = [
     # Eight times the input.
     Row('import-time', 'CPU time of crm import for a keepalived pair', 's', 3, import_time, [Goal(MANY, FEW, 10)]),
     Row('move', 'Outage during a planned move of an address and nginx', 'ms', 7,
-        each(move, {'crm': Crm(3), 'its agents alone': Agents(3)}), [Goal('crm', 'its agents alone', 1.2)]),
+        each(move, {'crm': Crm(3), ALONE: Agents(3)}), [Goal('crm', ALONE, 1.2)]),
+    Row('recovery', 'Confirmed fencing until 333 of 1,000 resources run again, built-in agent', 's', 5,
+        recovery('crm'), [Goal('crm', ALONE, 1.3)]),
+    Row('recovery-shell', 'Confirmed fencing until 333 of 1,000 resources run again, shell agent', 's', 3,
+        recovery('heartbeat'), [Goal('crm', ALONE, 1.3)]),
     Row('scheduler', 'Scheduler CPU time, 32 nodes and 1,000 resources', 's', 2, scheduler,
         [Goal('crm', 'Pacemaker', 1 / 200)]),
     # Four times the probes and 16 times nodes × resources.
@@ -347,5 +360,5 @@ ROWS = [
         [Goal(LARGE, SMALL, 6)]),
     Row('idle', 'Idle CPU per node, profile: calm, one check a second', '% of a core', 3, idle,
         [Goal('crm', 'keepalived', 2)]),
-    Row('memory', 'Memory per node (PSS)', 'MiB', 2, memory, [Goal(UNSHARED, None, 12)]),
+    Row('memory', 'Memory per node, with no pages shared between hosts', 'MiB', 2, memory, [Goal('crm', None, 12)]),
 ]

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TypeVar
 
 import lab as peers
+import pages
 
 HERE = Path(__file__).resolve().parent
 ENVIRONMENT: dict[str, str] = peers.ENV
@@ -51,8 +52,6 @@ class Host:
         self.testbed, self.lab, self.number, self.name = testbed, testbed.lab, number, f'n{number}'
         self.address: str = self.lab.ip(self.name)
         self.disk = Path(self.lab.disk(self.name))
-        # What is here appears in /usr/sbin.
-        self.programs = testbed.programs
         self.is_on = True
         self.cgroup: Path | None = None
         self.off_mark = testbed.switch / f'{self.name}.off'
@@ -66,7 +65,7 @@ class Host:
 
     def install(self) -> None:
         """Completes a boot. The MAC address is the same each time, as on a real machine."""
-        self.run(f'sh {HERE}/install.sh {self.disk} {self.programs} && '
+        self.run(f'sh {HERE}/install.sh {self.disk} {self.testbed.programs} && '
                  f'ip link set eth0 address 02:00:00:00:01:{self.number:02x}')
         self.path(NGINX_CONF).write_text(NGINX)
 
@@ -126,9 +125,9 @@ class Host:
         self.run(f'{daemon} >> /var/log/{daemon.split()[0]}.out 2>&1 &')
 
     def memory(self) -> float:
-        """The PSS of the host's daemons in MiB, without the web server."""
-        kib: int = sum(pss for name, (_, pss) in self.lab.mem(self.name).items() if name != 'nginx')
-        return kib / 1024
+        """The MiB that the host's daemons would occupy on a machine of their own, without the web server."""
+        others = 'labinit', 'nsenter', 'sh', 'nginx'
+        return pages.mebibytes(pid for pid in self.lab.pids(self.name) if peers.proc(pid, 'comm').strip() not in others)
 
     def account(self) -> None:
         """Counts the CPU time of everything started from now on, including processes that exit."""
@@ -153,9 +152,12 @@ class Testbed:
     def __init__(self) -> None:
         self.lab = peers.Lab(f'compare-{os.getpid()}-{next(self.numbers)}')
         self.directory = Path(self.lab.dir)
+        # What is in `programs` appears in every host's /usr/sbin.
         self.switch, self.programs = self.directory / 'switch', self.directory / 'sbin'
         self.hosts: list[Host] = []
         self.fenced: list[str] = []
+        # When it had carried out the last one, by the clock that also stamps files.
+        self.confirmed_at = 0.0
         self.switch_thread = threading.Thread(target=self.serve_switch, daemon=True)
 
     def up(self, size: int) -> None:
@@ -174,6 +176,7 @@ class Testbed:
             while name := requests.readline().strip():
                 self.fenced.append(name)
                 self.host(name).power_off()
+                self.confirmed_at = time.time()
 
     def host(self, name: str) -> Host:
         return next(host for host in self.hosts if host.name == name)

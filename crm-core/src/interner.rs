@@ -88,7 +88,7 @@ pub(crate) struct Sequence {
 }
 
 /// Where a text is looked for: eight bytes at a time, mixed by multiplication.
-fn place(text: &str) -> usize {
+pub(crate) fn place(text: &str) -> usize {
     let (words, rest) = text.as_bytes().as_chunks::<8>();
     let mut last = [0; 8];
     last[..rest.len()].copy_from_slice(rest);

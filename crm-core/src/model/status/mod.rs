@@ -8,6 +8,7 @@ pub mod failures;
 pub mod fencing;
 pub mod history;
 pub mod holds;
+mod lookup;
 mod nodes;
 pub mod planning;
 pub mod remote_state;

@@ -1,9 +1,9 @@
 //! `node_state`: what the cluster knows about one node. `transitions.rs` changes its membership.
 
-use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
+use super::lookup::Wanted;
 use super::{SECTION, StatusMut, section};
 use crate::cib::{Child, Element};
 use crate::scalar::{parse_bool, parse_int};
@@ -183,24 +183,9 @@ impl<'a> NodeState<'a> {
     }
 }
 
-/// The position of a `node_state` in the status.
-///
-/// One message needs the state of its node many times, and there may be a thousand. The search therefore begins where
-/// the last long one has ended. IDs are unique, so that does not affect the result.
-fn position(status: &Element, id: &str) -> Option<usize> {
-    /// The states of members come first, and are found soon in any case.
-    const NEAR: usize = 16;
-    thread_local!(static LAST: Cell<usize> = const { Cell::new(0) });
-    let is = |child: &Child| matches!(child, Child::Element(state) if state.id() == Some(id) && state.name() == TAG);
-    let last = LAST.get();
-    if last >= NEAR && status.nodes().get(last).is_some_and(is) {
-        return Some(last);
-    }
-    let at = status.nodes().iter().position(is)?;
-    if at >= NEAR {
-        LAST.set(at);
-    }
-    Some(at)
+/// The state with this ID.
+fn wanted(id: &str) -> Wanted<'_> {
+    Wanted { tag: TAG, id, owner: "" }
 }
 
 /// The states of all nodes, in document order.
@@ -210,11 +195,7 @@ pub fn node_states(cib: &Element) -> impl Iterator<Item = NodeState<'_>> {
 
 /// The state of the node with this ID.
 pub fn node_state(cib: &Element, id: impl StateId) -> Option<NodeState<'_>> {
-    let status = section(cib)?;
-    match &status.nodes()[position(status, &id.to_string())?] {
-        Child::Element(state) => Some(NodeState(state)),
-        _ => None,
-    }
+    wanted(&id.to_string()).find(section(cib)?).map(NodeState)
 }
 
 /// The state of the node with this name.
@@ -288,25 +269,14 @@ impl NodeStateMut<'_> {
 impl StatusMut<'_> {
     /// The state of a node, which is created if it is missing.
     pub fn node(&mut self, id: impl StateId, name: &str) -> NodeStateMut<'_> {
-        let (id, status) = (id.to_string(), self.section());
-        let at = position(status, &id).unwrap_or_else(|| {
-            status.push(Element::new(TAG).with("id", &id).with(NAME, name));
-            status.nodes().len() - 1
-        });
-        match &mut status.nodes_mut()[at] {
-            Child::Element(state) => NodeStateMut(Arc::make_mut(state)),
-            _ => unreachable!("position() finds elements only"),
-        }
+        NodeStateMut(
+            wanted(&id.to_string()).find_or_push(self.section(), |new| new.with(NAME, name)),
+        )
     }
 
     /// The state of a node, if it has one.
     pub fn existing_node(&mut self, id: impl StateId) -> Option<NodeStateMut<'_>> {
-        let status = self.cib.child_mut(SECTION)?;
-        let at = position(status, &id.to_string())?;
-        match &mut status.nodes_mut()[at] {
-            Child::Element(state) => Some(NodeStateMut(Arc::make_mut(state))),
-            _ => None,
-        }
+        wanted(&id.to_string()).find_mut(self.cib.child_mut(SECTION)?).map(NodeStateMut)
     }
 
     /// Changes the selected states. All others stay shared with the copies of the document.

@@ -13,6 +13,7 @@ pub use implementation::implementation_of_clone;
 pub use record::{Call, Order, Outcome};
 pub(super) use record::{entry_ids, recorded_name};
 
+use super::lookup::Wanted;
 use super::nodes::{NodeState, StateId, node_state};
 use crate::cib::Element;
 
@@ -358,7 +359,7 @@ impl<'a> NodeState<'a> {
 
     /// The history that is recorded under this name.
     pub fn resource(self, id: &str) -> Option<ResourceHistory<'a>> {
-        self.resources().find(|history| history.id() == id)
+        wanted(self.id().unwrap_or_default(), id).find(self.0.at(&LIST)?).map(ResourceHistory)
     }
 
     /// The operations that have been ordered and have not ended, each with its resource.
@@ -367,6 +368,11 @@ impl<'a> NodeState<'a> {
             history.operations().filter(|op| op.is_pending()).map(move |op| (history.id(), op))
         })
     }
+}
+
+/// The history of a resource in the list of the node with this ID.
+fn wanted<'a>(node: &'a str, resource: &'a str) -> Wanted<'a> {
+    Wanted { tag: RESOURCE, id: resource, owner: node }
 }
 
 /// See [`NodeState::resources`].

@@ -1,8 +1,8 @@
 //! Adding orders and results to the history.
 
 use super::{
-    Agent, LAST, LAST_FAILURE, LIST, OPERATION, Operation, RESOURCE, ResourceHistory,
-    SHUTDOWN_LOCK, TAG, ends_recurring, is_failure, is_recorded, operation_key, resource,
+    Agent, LAST, LAST_FAILURE, LIST, OPERATION, Operation, ResourceHistory, SHUTDOWN_LOCK, TAG,
+    ends_recurring, is_failure, is_recorded, operation_key, resource, wanted,
 };
 use crate::cib::{Child, Element};
 use crate::model::status::StatusMut;
@@ -120,11 +120,9 @@ impl<'a> NodeStateMut<'a> {
     /// The history of a resource, which is created if it is missing.
     fn into_resource(mut self, call: &Call<'_>) -> &'a mut Element {
         self.assume_history();
+        let node = self.0.id().unwrap_or_default().to_string();
         let list = self.0.child_or_insert(TAG).child_or_insert(LIST[1]);
-        let history = list.find_child_or_push(
-            |history| history.id() == Some(call.resource),
-            || Element::new(RESOURCE).with("id", call.resource),
-        );
+        let history = wanted(&node, call.resource).find_or_push(list, |new| new);
         call.agent.write(history);
         history
     }

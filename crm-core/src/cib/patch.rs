@@ -462,6 +462,10 @@ fn take<'a>(
 }
 
 fn insert_at(parent: &mut Element, position: usize, element: Element) {
+    // A patch that appends many elements must not count those before each.
+    if position >= parent.nodes().len() {
+        return parent.push(element);
+    }
     let at = parent
         .nodes()
         .iter()

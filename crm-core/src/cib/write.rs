@@ -70,6 +70,9 @@ pub(super) fn write_attribute(out: &mut impl Write, name: &str, value: &str) -> 
 
 /// Escapes a value so that reading it back gives the same characters, line ends included.
 fn attribute_value(value: &str) -> Cow<'_, str> {
+    if !value.bytes().any(|b| matches!(b, b'<' | b'>' | b'&' | b'"' | ..b' ')) {
+        return value.into();
+    }
     let escaped = escape(value);
     if escaped.contains(['"', '\n', '\t', '\r']) {
         let escaped = escaped.replace('"', "&quot;").replace('\n', "&#10;");

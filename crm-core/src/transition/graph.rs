@@ -150,7 +150,8 @@ pub struct Action {
 impl Action {
     /// The value of the meta attribute `name` (with underscores, without the `CRM_meta_` prefix).
     pub fn meta(&self, name: &str) -> Option<&str> {
-        self.attributes.get(&format!("CRM_meta_{name}")).map(String::as_str)
+        let mut all = self.attributes.iter();
+        all.find(|(key, _)| key.strip_prefix("CRM_meta_") == Some(name)).map(|(_, value)| &**value)
     }
 
     /// The interval in milliseconds; 0 for everything that does not recur.

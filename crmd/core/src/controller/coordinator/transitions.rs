@@ -310,9 +310,9 @@ impl Transitions {
         let is_selected = |action: &Action| {
             action.kind == ActionKind::RscOp
                 && action.operation != "cancel"
-                && action.interval_ms() > 0
                 && action.resource.as_ref().is_some_and(|r| r.id == resource)
                 && action.node.as_ref().is_some_and(|n| n.name == node)
+                && action.interval_ms() > 0
         };
         let mut any = false;
         self.all_mut()

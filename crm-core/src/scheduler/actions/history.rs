@@ -21,14 +21,14 @@ const CHANGED: &str = "resource definition change";
 /// Compares all histories of nodes that can act.
 pub(super) fn check(plan: &mut Plan) {
     let named = Named::new(plan);
-    let mut by_node: BTreeMap<NodeIx, Vec<HistoryIx>> = BTreeMap::new();
+    let mut by_node = vec![Vec::new(); plan.nodes.len()];
     for (i, history) in plan.histories.iter().enumerate() {
-        by_node.entry(history.node).or_default().push(HistoryIx::next(i));
+        by_node[history.node.ix()].push(HistoryIx::next(i));
     }
-    let mut active_on: BTreeMap<NodeIx, Vec<RscIx>> = BTreeMap::new();
+    let mut active_on = vec![Vec::new(); plan.nodes.len()];
     for rsc in plan.all_resources().filter(|rsc| plan[*rsc].is_primitive()) {
         for &node in &plan[rsc].active_on {
-            active_on.entry(node).or_default().push(rsc);
+            active_on[node.ix()].push(rsc);
         }
     }
     let mut active = vec![false; plan.resources.len()];
@@ -37,9 +37,9 @@ pub(super) fn check(plan: &mut Plan) {
         if !(plan[node].maintenance || plan[node].available()) {
             continue;
         }
-        let here = active_on.get(&node).map_or(&[][..], Vec::as_slice);
+        let here = &active_on[node.ix()];
         here.iter().for_each(|rsc| active[rsc.ix()] = true);
-        for &history in by_node.get(&node).into_iter().flatten() {
+        for &history in &by_node[node.ix()] {
             if plan[history].ops.is_empty() {
                 continue;
             }

@@ -151,6 +151,8 @@ impl Plan {
     /// does not depend on places.
     pub(super) fn new(placement: Placement) -> (Plan, Decided) {
         let Placement { constraints, resources, hosts, nodes_before, .. } = placement;
+        // Room for what a running resource needs, because growing these tables would copy megabytes.
+        let count = resources.len();
         let plan = Plan {
             resources: resources.into_iter().map(Planned::new).collect(),
             not_probed: BTreeSet::new(),
@@ -159,10 +161,10 @@ impl Plan {
             top: constraints.top.clone(),
             colocations: placement.colocations,
             promotions: placement.promotions,
-            orderings: Vec::new(),
-            actions: Vec::new(),
+            orderings: Vec::with_capacity(9 * count),
+            actions: Vec::with_capacity(4 * count),
             other_actions: Vec::new(),
-            links: Vec::new(),
+            links: Vec::with_capacity(8 * count),
             deferred_checks: constraints.deferred_checks.clone(),
             run: placement.run,
             constraints,

@@ -162,9 +162,7 @@ impl Candidates {
 fn probe(plan: &mut Plan, rsc: RscIx, node: NodeIx) -> bool {
     match &plan[rsc].variant {
         Variant::Primitive => probe_primitive(plan, rsc, node),
-        Variant::Group(_) => {
-            !excluded(plan, rsc, node) && probe_all(plan, plan[rsc].children.clone(), node)
-        }
+        Variant::Group(_) => !excluded(plan, rsc, node) && probe_parts(plan, rsc, node),
         Variant::Clone(_) => probe_clone(plan, rsc, node),
         Variant::Bundle(_) => {
             probe_bundle(plan, rsc, node);
@@ -173,10 +171,10 @@ fn probe(plan: &mut Plan, rsc: RscIx, node: NodeIx) -> bool {
     }
 }
 
-fn probe_all(plan: &mut Plan, list: Vec<RscIx>, node: NodeIx) -> bool {
+fn probe_parts(plan: &mut Plan, rsc: RscIx, node: NodeIx) -> bool {
     let mut any = false;
-    for rsc in list {
-        any |= probe(plan, rsc, node);
+    for at in 0..plan[rsc].children.len() {
+        any |= probe(plan, plan[rsc].children[at], node);
     }
     any
 }
@@ -209,10 +207,16 @@ fn probe_clone(plan: &mut Plan, rsc: RscIx, node: NodeIx) -> bool {
         plan.not_probed.insert((rsc, node));
         return false;
     }
-    let children = plan[rsc].children.clone();
-    if plan[rsc].unique {
-        return probe_all(plan, children, node);
+    // A clone is known where one of its instances is. That saves a search of them for every node.
+    let r = &plan[rsc];
+    let has_primitives = r.children.first().is_some_and(|&first| plan[first].is_primitive());
+    if !r.unique && has_primitives && r.known_on.contains(&node) {
+        return false;
     }
+    if r.unique {
+        return probe_parts(plan, rsc, node);
+    }
+    let children = &r.children;
     let known = children.iter().find(|&&c| is_known(plan, c, node));
     let here = || children.iter().find(|&&c| assigned_node(plan, c) == Some(node));
     match known.or_else(here).or_else(|| children.first()).copied() {

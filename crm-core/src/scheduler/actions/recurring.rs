@@ -134,13 +134,13 @@ fn while_active(plan: &mut Plan, rsc: RscIx, operation: &Recurring, node: NodeIx
     }
     let implied = OrderFlags::THEN_REQ | OrderFlags::FIRST_RUNNABLE;
     let weak = OrderFlags::ORDER | OrderFlags::FIRST_RUNNABLE;
-    let mut after = vec![(Task::Start, implied), (Task::Reload, implied)];
-    if next_role == Role::Promoted {
-        after.push((Task::Promote, weak));
-    } else if role == Role::Promoted {
-        after.push((Task::Demote, weak));
-    }
-    for (task, flags) in after {
+    let change = if next_role == Role::Promoted {
+        Some((Task::Promote, weak))
+    } else {
+        (role == Role::Promoted).then_some((Task::Demote, weak))
+    };
+    for (task, flags) in [(Task::Start, implied), (Task::Reload, implied)].into_iter().chain(change)
+    {
         order_by(
             plan,
             OrderRule::Recurring,

@@ -58,7 +58,12 @@ pub fn is_degraded(result: &OpResult) -> bool {
 
 /// Whether a result, which is not recorded yet, is the first of a recurring operation.
 pub fn is_first_run(cib: &Element, node: &Host, result: &OpResult) -> bool {
-    let history = history::resource(cib, node, &result.resource).filter(|_| result.interval_ms > 0);
+    result.interval_ms > 0 && is_pending(cib, node, result)
+}
+
+/// Whether the order of a result is on record as pending.
+pub fn is_pending(cib: &Element, node: &Host, result: &OpResult) -> bool {
+    let history = history::resource(cib, node, &result.resource);
     let mut entries = history.into_iter().flat_map(history::ResourceHistory::operations);
     entries.any(|op| op.is_pending() && op.transition_key() == Some(&result.key))
 }

@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
 use crm_core::cib::Element;
-use crm_core::model::status::Standing;
 use crm_core::model::status::failures::Count;
 use crm_core::model::status::history::{self, Cleanup, TransitionKey};
 use crm_core::model::status::remote_state::{self, Phase};
+use crm_core::model::status::{Standing, StatusMut};
 use crm_lrm::operation::ExecutionStatus;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
@@ -146,7 +146,8 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
     let (mut is_current, is_release_03) = (true, cx.all_support(Capability::Release03));
     let is_first_run = calls::is_first_run(cx.document(), node, &result);
     let keeps_time = is_release_03 && calls::is_ignored_failure(&result, is_first_run);
-    cx.update(|status| match result.operation.as_str() {
+    let is_pending = result.agent.is_some() && calls::is_pending(cx.document(), node, &result);
+    let change = |status: &mut StatusMut<'_>| match result.operation.as_str() {
         "cancel" => status.forget_recurring(node, &result.resource, &result.operation_key),
         "delete" => status.forget_resource(node, &result.resource),
         _ => {
@@ -168,7 +169,12 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
                 status.record_connection_stop(&result.resource, |n| n == name, result.last_change);
             }
         }
-    });
+    };
+    // A result that replaces a pending entry always changes the status.
+    match is_pending {
+        true => cx.change(change),
+        false => _ = cx.update(change),
+    }
     if result.operation == "stop" && !failed {
         migrations::on_stopped(cx, node, &result.resource);
     }

@@ -80,6 +80,13 @@ impl Link {
         !matches!(self.stage, Stage::Deferred(_) | Stage::Connecting(_))
     }
 
+    /// Whether it waits for something that no message announces: the end of a fencing, or a time.
+    pub(super) fn is_waiting(&self) -> bool {
+        matches!(self.stage, Stage::Deferred(_))
+            || self.migrates_until.is_some()
+            || self.minority.is_some()
+    }
+
     /// Whether a non-recurring operation is in progress on the node.
     pub(super) fn is_busy(&self) -> bool {
         self.busy_resources().next().is_some()

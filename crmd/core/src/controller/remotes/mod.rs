@@ -9,6 +9,7 @@ mod link;
 mod minority;
 mod probes;
 mod records;
+mod scope;
 mod settings;
 mod started;
 
@@ -38,6 +39,7 @@ use super::replica::Chain;
 use link::{Link, Stage, announce, command, done};
 use minority::Minority;
 pub use records::{forget_diverged, on_commit};
+use scope::Scope;
 use settings::FailureTimeouts;
 
 /// The links of this member.
@@ -52,8 +54,15 @@ pub struct Remotes {
     /// Nodes and resources for which orders were given without quorum and not answered. They may have arrived after
     /// another member had taken over, so those resources are probed when this member has quorum again.
     doubtful: BTreeSet<(String, String)>,
-    /// The configuration and the node list with which the links were last compared; none if the status has changed since.
+    /// The configuration and the node list with which the links were last compared; none if the status has changed since
+    /// in a way that may concern any of them.
     compared: Option<(Chain, ListId)>,
+    /// The nodes whose state or connection has changed since.
+    changed: BTreeSet<String>,
+    /// At the last comparison, nothing kept this member from holding links and probing.
+    was_unrestricted: bool,
+    /// Whether any link [is waiting](Link::is_waiting). Otherwise most inputs need no pass over the links.
+    has_waiting: bool,
 }
 
 impl Remotes {
@@ -79,7 +88,7 @@ impl Remotes {
         match body {
             Body::Order(order) => self.on_order(cx, order),
             Body::Result(result) if calls::is_connection(result.agent.as_ref()) => {
-                self.invalidate()
+                self.note_change(&result.resource)
             }
             Body::Forget(forget) if !forget.fencing => self.invalidate(),
             Body::FenceOrder(order)
@@ -102,6 +111,11 @@ impl Remotes {
     /// the states of all remote nodes.
     fn invalidate(&mut self) {
         self.compared = None;
+    }
+
+    /// The same for one node.
+    fn note_change(&mut self, node: &str) {
+        self.changed.insert(node.into());
     }
 
     /// Whether an order is for this component, and not for the local executor.
@@ -176,6 +190,7 @@ impl Remotes {
                 self.probes.stop(&node, out);
                 self.close(&node, out);
                 self.links.insert(node, Link::new(target, order));
+                self.has_waiting = true;
             }
             Err(why) => {
                 let outcome = (ExecutionStatus::Done, ExitCode::NOT_CONFIGURED);
@@ -302,7 +317,7 @@ impl Remotes {
         out: &mut Outbox,
     ) {
         records::on_change(cx, from, change, out);
-        self.invalidate();
+        self.note_change(&change.node);
         if from == cx.local()
             && matches!(change.kind(), Kind::Connected | Kind::Moved)
             && let Some(link) = self.links.get_mut(&change.node)
@@ -337,7 +352,7 @@ impl Remotes {
             link.note_running(&order.resource, service);
         }
         if calls::is_connection(order.agent.as_ref()) {
-            self.invalidate();
+            self.note_change(&order.resource);
         } else if order.operation == "migrate_to" {
             let until = cx.now.mono + Duration::from_millis(order.timeout_ms);
             let guests = self.links.values_mut();
@@ -379,15 +394,30 @@ impl Remotes {
         is_being_fenced: impl Fn(&str) -> bool,
         out: &mut Outbox,
     ) {
+        let basis = (cx.replica().chain(), cx.roster.newest().id);
+        if self.has_waiting || !self.changed.is_empty() || self.compared != Some(basis) {
+            self.advance_links(cx, basis, is_being_fenced, out);
+            self.has_waiting = self.links.values().any(Link::is_waiting);
+        }
+        debug_assert_eq!(self.has_waiting, self.links.values().any(Link::is_waiting));
+        self.probes.start_due(cx, &mut self.last_link, out);
+    }
+
+    fn advance_links(
+        &mut self,
+        cx: &Context,
+        basis: (Chain, ListId),
+        is_being_fenced: impl Fn(&str) -> bool,
+        out: &mut Outbox,
+    ) {
         for link in self.links.values_mut() {
             if link.migrates_until.take_if(|until| cx.now.mono >= *until).is_some() {
                 self.compared = None;
             }
         }
         if cx.is_in_sync() {
-            let basis = (cx.replica().chain(), cx.roster.newest().id);
-            if self.compared.replace(basis) != Some(basis) {
-                self.follow_status(cx, out);
+            if let Some(scope) = self.take_scope(cx, basis) {
+                self.follow_status(cx, &scope, out);
             }
             for (node, link) in &mut self.links {
                 // The record of that fencing would erase the history of whatever has been started since.
@@ -411,26 +441,39 @@ impl Remotes {
             let due = link.minority.as_mut().map(|minority| minority.take_due(cx.now.mono));
             due.into_iter().flatten().for_each(|order| link.execute(cx, order, out));
         }
-        self.probes.start_due(cx, &mut self.last_link, out);
     }
 
-    fn follow_status(&mut self, cx: &Context, out: &mut Outbox) {
+    /// The nodes that have to be compared with the status now, if any.
+    fn take_scope(&mut self, cx: &Context, basis: (Chain, ListId)) -> Option<Scope> {
+        let is_same = self.compared.replace(basis) == Some(basis);
+        let changed = std::mem::take(&mut self.changed);
+        if is_same && changed.is_empty() {
+            return None;
+        }
+        let is_unrestricted =
+            cx.supports_remote_nodes() && cx.may_act() && minority::has_no_rival(cx);
+        let was_unrestricted = std::mem::replace(&mut self.was_unrestricted, is_unrestricted);
+        let is_limited = is_same && is_unrestricted && was_unrestricted;
+        Some(if is_limited { Scope::Only(changed) } else { Scope::All })
+    }
+
+    fn follow_status(&mut self, cx: &Context, scope: &Scope, out: &mut Outbox) {
         let (local, may_hold) = (cx.local_name(), minority::has_no_rival(cx));
-        self.probes.follow_status(cx, cx.supports_remote_nodes() && cx.may_act(), out);
+        self.probes.follow_status(cx, scope, cx.supports_remote_nodes() && cx.may_act(), out);
         if !cx.supports_remote_nodes() {
             // An older member would misread every message about them. They are released when it has left or is upgraded.
             let nodes: Vec<String> = self.links.keys().cloned().collect();
             return nodes.iter().for_each(|node| _ = self.close(node, out));
         }
         let states: BTreeMap<&str, _> =
-            remote_state::all(cx.document()).map(|state| (state.name(), state)).collect();
+            scope.states(cx.document()).into_iter().map(|state| (state.name(), state)).collect();
         for (node, state) in &states {
             // If the end of the link has been announced already, this is ignored.
             if state.holder() == Some(&local) && !self.links.contains_key(*node) {
                 out.send(released(cx, node, "its holder has no link to it"));
             }
         }
-        for node in self.links.keys().cloned().collect::<Vec<_>>() {
+        for node in self.links.keys().filter(|it| scope.has(it)).cloned().collect::<Vec<_>>() {
             let Some(link) = self.links.get_mut(&node) else { continue };
             let state = states.get(node.as_str());
             let is_confirmed = state.is_some_and(|state| state.holder() == Some(&local));

@@ -15,6 +15,7 @@ use crm_remote::link::{Command, Event, Failure, Target};
 
 use super::link::{announce, command};
 use super::records::may_reconnect;
+use super::scope::Scope;
 use super::settings;
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
@@ -59,10 +60,17 @@ impl Probes {
     }
 
     /// Decides which nodes are probed: those that are awaited, and those that this member has failed to connect to.
-    pub(super) fn follow_status(&mut self, cx: &Context, may_probe: bool, out: &mut Outbox) {
+    pub(super) fn follow_status(
+        &mut self,
+        cx: &Context,
+        scope: &Scope,
+        may_probe: bool,
+        out: &mut Outbox,
+    ) {
         let cib = cx.document();
-        let awaited = remote_state::all(cib).filter(|s| s.is_awaited()).map(|s| s.name());
-        let nodes: BTreeSet<&str> = awaited.chain(failed_starts(cx)).collect();
+        let awaited = scope.states(cib).into_iter().filter(|s| s.is_awaited()).map(|s| s.name());
+        let nodes: BTreeSet<&str> =
+            awaited.chain(failed_starts(cx).filter(|it| scope.has(it))).collect();
         let is_starting = |node: &str| {
             let mut histories = remote_state::histories(cib, node);
             histories.any(|(member, _, history)| cx.is_member(NodeId(member)) && history.is_busy())
@@ -76,6 +84,9 @@ impl Probes {
             .collect();
         wanted.keys().for_each(|node| _ = self.0.entry((*node).to_string()).or_default());
         self.0.retain(|node, probe| {
+            if !scope.has(node) {
+                return true;
+            }
             let target = wanted.remove(node.as_str());
             if target.as_ref().map(|t| &t.params) != probe.target.as_ref().map(|t| &t.params) {
                 probe.stop(node, out);

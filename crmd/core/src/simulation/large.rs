@@ -1,4 +1,4 @@
-//! Large clusters: a lost node is fenced before the plan is ready.
+//! Large clusters: a lost node is fenced before the plan is ready, and what the controllers take for many resources.
 
 use std::time::{Duration, Instant};
 
@@ -8,6 +8,8 @@ use crm_core::scheduler::{Input as SchedulerInput, schedule};
 use crm_messaging::group::{Departure, RingId, View};
 use crm_messaging::proto::peer::Envelope;
 use crm_messaging::proto::peer::envelope::Body;
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
 use prost::Message;
 
 use super::*;
@@ -42,6 +44,71 @@ fn nobody_is_fenced_first_whom_the_plan_would_spare_or_delay() {
         let (w, _) = crash_with(Some(property));
         assert!(w.fence_calls.is_empty(), "{property:?}");
     }
+}
+
+/// A number from the environment, for a benchmark.
+pub(super) fn setting(name: &str, default: usize) -> usize {
+    std::env::var(name).map_or(default, |value| value.parse().unwrap())
+}
+
+/// Measures the CPU time of this thread, which other programs hardly affect.
+pub(super) struct Stopwatch(Duration);
+
+impl Stopwatch {
+    pub(super) fn start() -> Stopwatch {
+        let usage = getrusage(UsageWho::RUSAGE_THREAD).unwrap();
+        let micros = (usage.user_time() + usage.system_time()).num_microseconds();
+        Stopwatch(Duration::from_micros(micros.try_into().unwrap()))
+    }
+
+    pub(super) fn elapsed(&self) -> Duration {
+        Stopwatch::start().0.saturating_sub(self.0)
+    }
+}
+
+/// Starts resources that are probed on every member, and recovers them from the loss of one.
+fn start_and_fail_over(members: usize, count: usize) {
+    let members = u32::try_from(members).unwrap();
+    let mut w = World::new(members, 2);
+    w.compares_every = setting("SIM_COMPARE_EVERY", count.div_ceil(40));
+    (1..=members).for_each(|n| w.boot(NodeId(n)));
+    w.merge_all();
+    w.rest();
+    let ids: Vec<String> = (0..count).map(|n| format!("s{n}")).collect();
+    let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
+    let primitive = |id: &&str| {
+        format!(
+            "<primitive id='{id}' class='ocf' provider='heartbeat' type='Dummy'><operations>\
+             <op id='{id}-monitor' name='monitor' interval='30s'/></operations></primitive>"
+        )
+    };
+    let resources: String = ids.iter().map(primitive).collect();
+    let mut phase = |name: &str, cause: &dyn Fn(&mut World)| {
+        let (watch, plans) = (Stopwatch::start(), w.plans);
+        cause(&mut w);
+        w.rest();
+        println!("{name}: {} plans, {:.1?} to simulate", w.plans - plans, watch.elapsed());
+        w.all_run_once(&ids);
+    };
+    phase("start", &|w: &mut World| w.configure(&format!("{resources}{DEVICE}"), true));
+    phase("a member fails", &|w: &mut World| {
+        let victim = w.location("s0");
+        w.crash(victim);
+    });
+    assert_eq!(w.fencings, 1);
+    w.history_is_true();
+}
+
+#[test]
+fn forty_resources_fail_over() {
+    start_and_fail_over(3, 40);
+}
+
+/// `SIM_NODES` and `SIM_RESOURCES` choose other numbers.
+#[test]
+#[ignore = "a benchmark"]
+fn a_thousand_resources_fail_over() {
+    start_and_fail_over(setting("SIM_NODES", 32), setting("SIM_RESOURCES", 1_000));
 }
 
 /// `CRM_BENCH_CIB` is a document of 32 nodes, as the scheduler's benchmark keeps it.

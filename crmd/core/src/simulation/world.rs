@@ -199,6 +199,10 @@ pub struct World {
     seen_all: BTreeSet<NodeId>,
     /// The documents of two members when they were last found equal.
     agreed: BTreeMap<(NodeId, NodeId), (Element, Element)>,
+    /// Only one in so many chances to compare documents is taken. The copy that a comparison keeps makes a member copy
+    /// the list of all nodes or resources at its next change, which would dominate a benchmark.
+    pub compares_every: usize,
+    chances_to_compare: usize,
     /// Reads that were sent when a node dropped a commit: when, and the version that the node had shown.
     reads: BTreeMap<u64, (Ms, Version)>,
     /// Nodes whose messages are those of the version before eras.
@@ -326,6 +330,8 @@ impl World {
             waits_for_all: true,
             seen_all: BTreeSet::new(),
             agreed: BTreeMap::new(),
+            compares_every: 1,
+            chances_to_compare: 0,
             reads: BTreeMap::new(),
             before_eras: BTreeSet::new(),
             full_disk: BTreeSet::new(),

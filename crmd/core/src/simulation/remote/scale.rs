@@ -1,8 +1,7 @@
 //! Five members with many remote nodes, each of which has ten resources.
 
-use std::time::Instant;
-
 use super::*;
+use crate::simulation::large::{Stopwatch, setting};
 
 const PER_NODE: usize = 10;
 
@@ -34,19 +33,20 @@ fn configure(configuration: &mut Element, count: usize) {
 
 /// Runs until `is_done`, and prints how long that took.
 fn phase(w: &mut World, name: &str, is_done: impl Fn(&World) -> bool) {
-    let (begin, time, plans) = (Instant::now(), w.time(), w.plans);
+    let (watch, time, plans) = (Stopwatch::start(), w.time(), w.plans);
     w.run_while(3_600_000, |w| !is_done(w));
     assert!(is_done(w), "{name}: {:?}", w.troubles());
     let (simulated, plans) = (w.time() - time, w.plans - plans);
     println!(
         "{name}: {simulated} ms simulated, {plans} plans, {:.1?} to simulate",
-        begin.elapsed()
+        watch.elapsed()
     );
     w.rest();
 }
 
 fn fail_over(count: usize) {
     let mut w = World::new(5, 2);
+    w.compares_every = setting("SIM_COMPARE_EVERY", count.div_ceil(10));
     (1..=5).for_each(|n| w.boot(NodeId(n)));
     w.merge_all();
     w.rest();
@@ -89,9 +89,9 @@ fn ten_remote_nodes_fail_over() {
     fail_over(10);
 }
 
-/// `SIM_REMOTES` chooses another number.
+/// `SIM_REMOTES` chooses another number, and `SIM_COMPARE_EVERY` sets [`World::compares_every`].
 #[test]
 #[ignore = "a benchmark"]
 fn a_thousand_remote_nodes_fail_over() {
-    fail_over(std::env::var("SIM_REMOTES").map_or(1_000, |count| count.parse().unwrap()));
+    fail_over(setting("SIM_REMOTES", 1_000));
 }

@@ -97,6 +97,10 @@ impl World {
         };
         let Some((other, m)) = self.nodes.iter().find(is_there) else { return };
         assert_eq!(m.controller.coordinator(), dc, "D1: {id} and {other} at {at:?}");
+        self.chances_to_compare += 1;
+        if !self.chances_to_compare.is_multiple_of(self.compares_every) {
+            return;
+        }
         let theirs = m.controller.replica().cib();
         let pair = (id.min(*other), id.max(*other));
         let (a, b) = if id < *other { (cib, theirs) } else { (theirs, cib) };

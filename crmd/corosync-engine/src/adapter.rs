@@ -11,6 +11,7 @@ use crm_messaging::config::Keyring;
 use crm_messaging::group::{Event, NodeId, SendError};
 use crm_messaging::quorum::NodeList;
 
+use crate::confirmations::Confirmations;
 use crate::lease::{Grants, Lease};
 use crate::order::{Order, Received};
 use crate::outbox::Outbox;
@@ -47,6 +48,8 @@ pub enum Output {
     Multicast(Bytes),
     /// Store that ring numbers below this one may be used, then call [`Adapter::reserved`].
     Reserve(u64),
+    /// Set Corosync's key `quorum.cancel_wait_for_all`.
+    CancelWaitForAll,
     /// Pass this to the controller.
     Event(Event),
     /// Leave the process group. Nothing follows.
@@ -123,6 +126,7 @@ pub struct Adapter {
     candidacy: Candidacy,
     numbers: Numbers,
     votes: Votes,
+    confirmations: Confirmations,
     view: LastView,
     /// Present while the last view delivers messages through CPG.
     order: Option<Order>,
@@ -155,6 +159,7 @@ impl Adapter {
             candidacy: Candidacy::default(),
             numbers: Numbers::new(config.numbers),
             votes: Votes::new(config.list),
+            confirmations: Confirmations::default(),
             view: LastView::default(),
             order: None,
             lease: Some(Lease::new(now, config.timing.lease())),
@@ -182,8 +187,14 @@ impl Adapter {
         }
     }
 
-    /// Ends the daemon's own `wait_for_all`. Corosync's is not affected.
+    /// This node has been fenced or confirmed as off.
+    pub fn declare_off(&mut self, node: NodeId) {
+        self.confirmations.declare_off(node);
+    }
+
+    /// Ends the daemon's own `wait_for_all`, and Corosync's if all absent nodes are declared off.
     pub fn stop_waiting(&mut self) {
+        self.confirmations.stop_waiting();
         self.candidacy.wants_round |= self.votes.stop_waiting();
     }
 
@@ -278,6 +289,7 @@ impl Adapter {
             }
             Notice::Ring { id, nodes } => {
                 self.candidacy.restarts = None;
+                self.confirmations.on_ring(&nodes);
                 self.ring = Some(Ring { id, nodes, since: now });
                 self.restart_round();
             }
@@ -289,6 +301,7 @@ impl Adapter {
         self.check_lease(now);
         self.check_restarts(now);
         if self.life != Life::Stopped {
+            self.follow_confirmations();
             if self.can_send() {
                 self.take_part_in_round(now);
                 self.send_messages();

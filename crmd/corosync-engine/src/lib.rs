@@ -5,6 +5,7 @@
 //! [`library`] loads Corosync's client libraries at run time. `docs/design/corosync-engine.md` explains the protocol.
 
 mod adapter;
+mod confirmations;
 mod corosync;
 mod lease;
 pub mod library;

@@ -105,6 +105,14 @@ impl Connection {
         })
     }
 
+    /// Ends Corosync's `wait_for_all` in this partition, if it applies.
+    ///
+    /// # Errors
+    /// Corosync is forming a ring, does not answer, or does not let this user change its keys.
+    pub fn cancel_wait_for_all(&self) -> Result<(), Error> {
+        self.0.set_byte("quorum.cancel_wait_for_all", 1)
+    }
+
     /// Sends a frame to the group.
     ///
     /// # Errors

@@ -37,6 +37,8 @@ struct State {
     adapter: Adapter,
     /// Frames that Corosync has not accepted yet.
     frames: VecDeque<Bytes>,
+    /// Corosync has yet to be told to end its `wait_for_all`.
+    cancels_wait: bool,
     /// Taken when the engine stops.
     sinks: Option<Sinks>,
     /// When the timer thread wakes up next.
@@ -91,6 +93,10 @@ impl Shared {
                 }
                 Output::Multicast(_) => {}
                 Output::Reserve(upto) => _ = sinks.numbers.send(upto),
+                Output::CancelWaitForAll => {
+                    state.cancels_wait = true;
+                    let _ = self.wake_client.write(1);
+                }
                 Output::Event(_) if self.backlog.load(Ordering::Relaxed) > MAX_BACKLOG => {
                     self.stop(
                         state,
@@ -177,6 +183,7 @@ pub fn start(config: &EngineConfig, incarnation: u64) -> Result<Connection, Stri
     let state = State {
         adapter: Adapter::new(adapter, Duration::ZERO),
         frames: VecDeque::new(),
+        cancels_wait: false,
         sinks: Some(Sinks { events, numbers }),
         alarm: None,
         corosync: client.settings.clone(),
@@ -249,9 +256,11 @@ impl Engine for Shared {
         self.lock().adapter.timing().token
     }
 
-    /// Corosync's failure detection takes no hints.
-    fn declare_dead(&self, _node: NodeId) {}
+    fn declare_dead(&self, node: NodeId) {
+        self.update(|adapter, _| adapter.declare_off(node));
+    }
 
+    /// Corosync's failure detection takes no hints.
     fn presume_dead(&self, _node: NodeId) {}
 
     fn stop_waiting(&self) {

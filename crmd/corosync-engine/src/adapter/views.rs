@@ -7,8 +7,9 @@ use std::time::Duration;
 use crm_messaging::group::{Departure, Event, NodeId, RingId, View};
 use crm_messaging::totem::RESERVE;
 
-use super::{Adapter, Life};
+use super::{Adapter, Life, Output};
 use crate::Process;
+use crate::confirmations::Step;
 use crate::lease::{self, Lease};
 use crate::order::Order;
 use crate::round::{Proposal, Round};
@@ -159,6 +160,21 @@ impl Adapter {
     fn current_verdict(&self) -> Option<bool> {
         let ((judged, quorate), ring) = (self.verdict?, self.ring.as_ref()?);
         (judged == ring.id).then_some(quorate)
+    }
+
+    /// Does what follows from an operator's confirmation that the absent nodes are off.
+    pub(super) fn follow_confirmations(&mut self) {
+        while self.confirmations.is_pending()
+            && let Some(ring) = &self.ring
+        {
+            let absent = &self.votes.listed() - &self.view.members;
+            let has_verdict = self.current_verdict() == Some(true);
+            match self.confirmations.next_step(absent, &ring.nodes, has_verdict) {
+                Some(Step::CancelWaitForAll) => self.outputs.push(Output::CancelWaitForAll),
+                Some(Step::ContinueWithout(nodes)) => self.continue_without(nodes),
+                None => break,
+            }
+        }
     }
 
     /// Sends the offer or confirmation that is due, one at a time.

@@ -266,6 +266,7 @@ functions! {
         cmap_initialize(*mut Handle);
         cmap_finalize(Handle);
         cmap_get(Handle, *const c_char, *mut u8, *mut usize, *mut c_int);
+        cmap_set_uint8(Handle, *const c_char, u8);
     }
 }
 
@@ -389,6 +390,11 @@ impl Client {
                 outcome.map(|()| Some((kind, value)))
             }
         }
+    }
+
+    pub fn set_byte(&self, key: &str, value: u8) -> Result<(), Error> {
+        let key = CString::new(key).unwrap_or_default();
+        call!(self, cmap_set_uint8(self.cmap, key.as_ptr(), value))
     }
 
     pub fn exists(&self, key: &str) -> Result<bool, Error> {

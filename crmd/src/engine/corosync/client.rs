@@ -90,7 +90,9 @@ fn exchange(connection: &Connection, shared: &Shared) -> Result<(), Error> {
         // Only resets the counter, so it may find nothing to read.
         let _ = shared.wake_client.read();
         has_joined = has_joined || unless_busy(connection.join())?.is_some();
-        let is_busy = !has_joined || unless_busy(send_frames(connection, shared))?.is_none();
+        let send =
+            || cancel_wait(connection, shared).and_then(|()| send_frames(connection, shared));
+        let is_busy = !has_joined || unless_busy(send())?.is_none();
         if shared.lock().sinks.is_none() {
             break;
         }
@@ -115,6 +117,22 @@ fn exchange(connection: &Connection, shared: &Shared) -> Result<(), Error> {
             }
         }
     }
+    Ok(())
+}
+
+/// A refusal leaves the partition without quorum, which is no reason for the daemon to exit.
+fn cancel_wait(connection: &Connection, shared: &Shared) -> Result<(), Error> {
+    if !shared.lock().cancels_wait {
+        return Ok(());
+    }
+    match connection.cancel_wait_for_all() {
+        Ok(()) => {}
+        Err(error @ (Error::Busy | Error::NotRunning)) => return Err(error),
+        Err(error) => tracing::warn!(
+            "cannot end Corosync's wait_for_all: {error}. Run 'corosync-cmapctl -s quorum.cancel_wait_for_all u8 1'"
+        ),
+    }
+    shared.lock().cancels_wait = false;
     Ok(())
 }
 

@@ -257,6 +257,7 @@ impl Model {
                         .entry(node)
                         .and_modify(|daemon| daemon.storing.push_back((done, upto)));
                 }
+                Output::CancelWaitForAll => self.corosync.stop_waiting(node),
                 Output::Event(Event::Gap) if self.flaw == Some(Flaw::NoEcho) => {}
                 Output::Event(mut event) => {
                     if let (Event::View(view), Some(ring), Some(Flaw::CorosyncRingIds)) =

@@ -225,8 +225,9 @@ fn has_addresses() -> bool {
         .any(|list| !list.is_empty())
 }
 
-/// SIGKILL is never sent: the other nodes would fence this one for it. The daemon ignores SIGTERM while it has
-/// lockspaces, so the signal is repeated.
+/// SIGKILL is never sent, nor SIGTERM while a lockspace exists: the daemon ignores that signal only if it is idle.
+/// Otherwise it exits and abandons the lockspace, and this node is fenced. A signal that arrives just before the daemon
+/// becomes idle has no effect until the next one, so it is repeated.
 fn stop(context: &Context) -> Outcome {
     let deadline = Instant::now() + context.timeout().mul_f32(0.9);
     loop {
@@ -237,17 +238,19 @@ fn stop(context: &Context) -> Outcome {
             (true, Some(names)) => {
                 return failed(format!("only a reboot can free the abandoned lockspaces {names}"));
             }
-            (false, _) if Instant::now() < deadline => {}
+            (false, None) if Instant::now() < deadline => {
+                for pid in running {
+                    // It may have exited meanwhile.
+                    let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
+                }
+            }
+            (false, Some(_)) if Instant::now() < deadline => {}
             (false, Some(names)) => {
                 return failed(format!(
                     "the lockspaces {names} are still in use; order their users after this resource"
                 ));
             }
             (false, None) => return failed(format!("{} does not exit", daemon(context))),
-        }
-        for pid in running {
-            // It may have exited meanwhile.
-            let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
         }
         sleep(POLL);
     }

@@ -1,7 +1,7 @@
 //! A stop that returns 0 has left nothing behind, whatever happened before it.
 
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -25,6 +25,7 @@ pub const CASES: &[Case] = &[
     ("block_device_is_unmounted_after_its_links_are_removed", removed_links),
     ("ipaddr2_leaves_a_namespace_that_lost_its_name", unnamed_namespace),
     ("ipaddr2_is_found_while_other_addresses_change", changing_addresses),
+    ("controld_gets_no_signal_while_a_lockspace_exists", lingering_lockspace),
 ];
 
 /// The number of moments at which a start is killed.
@@ -343,4 +344,28 @@ fn changing_addresses() {
     remover.join().unwrap();
     address(&ip(999).to_string()).param("cidr_netmask", "32").must("stop", 0);
     assert_eq!(addresses().len(), 499);
+}
+
+/// The stand-in exits at SIGTERM whatever lockspaces there are, as a busy `dlm_controld` does.
+fn lingering_lockspace() {
+    let lockspace = "/sys/kernel/dlm/data";
+    mount(Some("tmpfs"), "/sys/kernel", Some("tmpfs"), MsFlags::empty(), None::<&str>).unwrap();
+    fs::create_dir_all(lockspace).unwrap();
+    // The agent finds its daemon by name among all processes of the machine.
+    let program = std::env::temp_dir().join(format!("dlm-{}", std::process::id()));
+    fs::write(&program, "#!/bin/sh\necho\nread -r line\n").unwrap();
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+    let mut daemon =
+        Command::new(&program).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    std::io::Read::read_exact(daemon.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+    let agent = || Call::ours("controld").param("daemon", program.to_str().unwrap());
+
+    let refusal = agent().set("OCF_RESKEY_CRM_meta_timeout", "1000").must("stop", 1);
+    assert!(refusal.stderr.contains("the lockspaces data are still in use"), "{}", refusal.stderr);
+    assert_eq!(daemon.try_wait().unwrap(), None);
+
+    let mut stop = agent().command("stop").spawn().unwrap();
+    fs::remove_dir(lockspace).unwrap();
+    assert!(stop.wait().unwrap().success());
+    assert!(daemon.try_wait().unwrap().is_some());
 }

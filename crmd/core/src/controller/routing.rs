@@ -474,6 +474,8 @@ impl Controller {
 
     /// The outcome of a fencing job has been delivered.
     fn on_fenced(&mut self, fenced: &Fenced) {
+        let failure = fencing::as_ineffective(&self.context, fenced);
+        let fenced = failure.as_ref().unwrap_or(fenced);
         let recorded = match self.reconfiguration.is_disputed(&self.context, &fenced.target) {
             true => Recorded::UnknownNode,
             false => self.fencing.record(&mut self.context.status(), fenced),

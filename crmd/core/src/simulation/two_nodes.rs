@@ -256,6 +256,20 @@ fn such_a_stop_ends_once_no_other_node_can_count_on_the_watchdog() {
 }
 
 #[test]
+fn a_client_is_not_told_that_sbd_has_reset_a_stopped_node_that_runs_services() {
+    let mut w = pair_with_unmanaged_service(Quorum::TwoNode);
+    w.stop(N2);
+    w.run_to("n2 has left", |w| !w.is_up(N2));
+    w.run_for(3_000);
+    let id = w.request_fencing(N1, N2, "reboot");
+    w.run_to("the answer", |w| w.answers.contains_key(&id));
+    assert!(!w.acknowledged(id) && !w.fence_calls.is_empty());
+    w.crash(N2);
+    w.confirm_off(N2);
+    w.run_to("the failover", |w| w.runs_where("a") == [N1]);
+}
+
+#[test]
 fn both_nodes_stop_in_maintenance_mode_with_sbd() {
     for quorum in [Quorum::TwoNode, Quorum::TieBreaker] {
         let mut w = pair(quorum, Fencing::Sbd, N2).w;

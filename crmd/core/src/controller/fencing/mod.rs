@@ -34,7 +34,7 @@ use jobs::{Job, Runner, State};
 pub use log::{log_need, log_record};
 use orders::Orders;
 use records::{OPERATOR, new_record};
-pub use records::{Recorded, clean_up_history, declare_dead};
+pub use records::{Recorded, as_ineffective, clean_up_history, declare_dead};
 
 /// How long a job waits for the record of an earlier order that would make it unnecessary.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);

@@ -7,8 +7,8 @@ use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Fenced, Forget};
 
-use super::WATCHDOG;
 use super::orders::Orders;
+use super::{SCHEDULER, WATCHDOG};
 use crate::controller::Effect;
 use crate::controller::cib::calls::Host;
 use crate::controller::context::{Context, StatusWriter};
@@ -141,6 +141,25 @@ fn may_outlive_fencing(cx: &Context, node: NodeId, device: &str) -> bool {
             || Devices::new(cx.document(), cx.moment())
                 .find(device)
                 .is_some_and(|d| is_self_fencing(d.kind())))
+}
+
+/// The failure that replaces the success of a client's fencing, if the target has disarmed its watchdog and is known to have
+/// left resources running (R3). A plan can go on instead, because it holds those resources.
+pub fn as_ineffective(cx: &Context, fenced: &Fenced) -> Option<Fenced> {
+    let (node, name) = find_node(cx, &fenced.target)?;
+    let is_ineffective = attempt(fenced).has_fenced()
+        && fenced.client != SCHEDULER
+        && cx.all_support(Capability::Release03)
+        && !cx.is_member(node)
+        && may_outlive_fencing(cx, node, &fenced.device)
+        && status::holds::on_member(cx.document(), node).next().is_some();
+    is_ineffective.then(|| {
+        let message = format!(
+            "{name} was not reset: its cluster is stopped, so it has no armed watchdog, and unmanaged resources \
+             may still run there. Power it off, and run 'crm node clearstate {name}'"
+        );
+        Fenced { success: false, unnoticed_in: None, message, ..fenced.clone() }
+    })
 }
 
 /// Erases fencing history. No plan depends on it.

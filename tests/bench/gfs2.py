@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
 """Measure how long writes to GFS2 pause when one of three nodes fails.
 
-Sets up GFS2 on shared LVM in the guest lab, as docs/guide/cluster-fs.md describes, under crm or under Corosync and
-Pacemaker. All nodes append synced lines to one file, and this process records their acknowledgements. After each crash
-or partition the victim rejoins. The exit status is 0 if every victim was fenced exactly once, no other node was fenced,
-no acknowledged line is missing and fsck.gfs2 is clean.
+Sets up GFS2 on shared LVM in the guest lab, as docs/guide/cluster-fs.md describes, under crm with either engine, or
+under Corosync and Pacemaker. All nodes append synced lines to one file, and this process records their acknowledgements.
+After each crash or partition the victim rejoins. With --stops, nodes are first stopped cleanly and started again, in turn.
+The exit status is 0 if every victim was fenced exactly once, no other node was fenced, no acknowledged line is missing
+and fsck.gfs2 is clean.
 
 Run it as root, with LABVM_CACHE naming the lab's image:
 
     cargo xtask bench gfs2 --stack crm --crashes 10 --partitions 10
+    cargo xtask bench gfs2 --stack crm-on-corosync --crashes 2 --partitions 2 --stops 3
     cargo xtask bench gfs2 --stack pacemaker --crashes 3 --partitions 0
 
 Pacemaker needs an image of its own, built with LABVM_EXTRA_PKGS=corosync,pacemaker,pacemaker-cli-utils.
@@ -50,7 +52,7 @@ DEVICE = "/dev/store/data"
 MOUNT = "/srv/shared"
 CLONE_NEWNET = 0x40000000
 # Seconds after which a step counts as hung.
-LIMIT = 240.0
+LIMIT = 600.0
 # DLM's default. For this many seconds after a node has joined, DLM postpones fencing and therefore recovery.
 POST_JOIN_DELAY = 30.0
 
@@ -61,6 +63,8 @@ modprobe -a gfs2 dm-mod
 mkdir -p /run/lvm /run/resource-agents
 ln -sfn . /dev/misc
 """
+
+COROSYNC_LOGGING = "logging {\nto_logfile: yes\nlogfile: /var/log/corosync/corosync.log\ntimestamp: hires\n}\n"
 
 LVM_CONF = """
 activation { udev_sync = 0 udev_rules = 0 monitoring = 0 }
@@ -140,6 +144,19 @@ def address(node: str) -> str:
     return f"{NET}.1.{11 + NODES.index(node)}"
 
 
+def corosync_conf(token: int | None) -> str:
+    """The sections that corosync.conf and cluster.conf have in common."""
+    timeout = "" if token is None else f"token: {token}\n"
+    members = "".join(
+        f"node {{\nname: {node}\nnodeid: {number}\nring0_addr: {address(node)}\n}}\n"
+        for number, node in enumerate(NODES, 1)
+    )
+    return (
+        f"totem {{\nversion: 2\ncluster_name: web\ncrypto_cipher: none\ncrypto_hash: none\n{timeout}}}\n"
+        f"quorum {{\nprovider: corosync_votequorum\n}}\nnodelist {{\n{members}}}\n"
+    )
+
+
 class Lab:
     """The guests, and the power switch that their fence agent calls."""
 
@@ -181,8 +198,8 @@ class Lab:
         return self.run("exec", node, f"set -e\n{script}")
 
     def wait(self, node: str, condition: str) -> None:
-        """Wait inside the guest, because every new connection costs it several processes."""
-        self.on(node, f"until {condition}; do sleep 1; done")
+        """Wait inside the guest, because every new connection costs it several processes. So would `sleep`."""
+        self.on(node, f"coproc {{ read -r; }}; until {condition}; do read -rt 1 -u $COPROC || true; done")
 
     def write(self, node: str, path: str, text: str, mode: str = "644") -> None:
         self.on(node, f"printf %s {shlex.quote(text)} > {path}; chmod {mode} {path}")
@@ -241,8 +258,9 @@ class Lab:
 class Stack(ABC):
     """A cluster manager with its membership layer."""
 
-    # Shell commands: start a node, wait until the cluster is idle, unmount on all nodes, and print the log.
+    # Shell commands: start a node, stop it, wait until the cluster is idle, unmount on all nodes, and print the log.
     start: str
+    stop: str
     settle: str
     unmount: str
     log: str
@@ -265,13 +283,29 @@ class Stack(ABC):
 
 class Crm(Stack):
     start = "crm cluster start < /dev/null > /var/log/start.log 2>&1"
-    settle = "crm cluster wait 200"
+    stop = "crm cluster stop"
+    settle = "crm cluster wait 500"
     unmount = "crm resource stop shared-clone"
     log = "crm history log"
 
     def set_up(self) -> None:
         lab, first = self.lab, NODES[0]
         in_parallel(lambda node: lab.on(node, "cp /share/crm /usr/local/sbin/crm; crm links /usr/sbin"))
+        self._form()
+        lab.on(
+            first,
+            f"""
+            crm configure primitive fence stonith:fence_guest params pcmk_host_list={",".join(NODES)}
+            crm configure property stonith-enabled=true
+            crm script run dlm lvm=true
+            {self.settle}
+            {FORMAT}
+            crm script run cluster-fs device={DEVICE} directory={MOUNT} vg=store
+            """,
+        )
+
+    def _form(self) -> None:
+        lab, first = self.lab, NODES[0]
         lab.on(first, f"crm cluster init name=web address={address(first)}")
         for node in NODES[1:]:
             invitation = lab.on(first, "crm cluster token")
@@ -285,40 +319,39 @@ class Crm(Stack):
             lab.on(node, r"printf 'system {\n    corosync_api: yes\n}\n' >> /etc/crm/cluster.conf")
         for node in NODES:
             lab.on(node, f"crm cluster restart; {self.settle}")
-        lab.on(
-            first,
-            f"""
-            crm configure primitive fence stonith:fence_guest params pcmk_host_list={",".join(NODES)}
-            crm configure property stonith-enabled=true
-            crm script run dlm lvm=true
-            {self.settle}
-            {FORMAT}
-            crm script run cluster-fs device={DEVICE} directory={MOUNT} vg=store
-            """,
-        )
+
+
+class CrmOnCorosync(Crm):
+    start = (
+        "pgrep -x corosync > /dev/null || /opt/corosync/usr/sbin/corosync < /dev/null > /var/log/corosync/start.log 2>&1\n"
+        f"until grep -q @votequorum /proc/net/unix; do sleep 0.2; done; {Crm.start}"
+    )
+    log = f"{Crm.log}; cat /var/log/corosync/corosync.log"
+
+    def _form(self) -> None:
+        lab, conf, key = self.lab, corosync_conf(self.token), os.urandom(128).hex()
+        for node in NODES:
+            lab.on(node, "test -d /opt/corosync || { echo 'the image has no Corosync; build it again'; false; }")
+            lab.on(node, "mkdir -p /etc/crm /etc/corosync /var/lib/corosync /var/log/corosync")
+            lab.write(node, "/etc/corosync/corosync.conf", conf + COROSYNC_LOGGING)
+            lab.write(node, "/etc/crm/cluster.conf", conf + "system {\nengine: corosync\n}\n")
+            lab.write(node, "/etc/crm/authkey", key, "400")
+        in_parallel(lambda node: lab.on(node, self.start))
+        lab.wait(NODES[0], f"crm_mon -1 | grep -q 'Online: . {' '.join(NODES)} '")
 
 
 class Pacemaker(Stack):
     start = "corosync < /dev/null > /var/log/start.log 2>&1; setsid pacemakerd < /dev/null > /dev/null 2>&1 &"
-    settle = "crm_resource --wait --timeout 200s"
+    stop = "for name in pacemakerd corosync; do killall --wait $name; done"
+    settle = "crm_resource --wait --timeout 500s"
     unmount = "crm_resource --resource shared-clone --meta --set-parameter target-role --parameter-value Stopped"
     log = "cat /var/log/corosync/corosync.log /var/log/pacemaker/pacemaker.log"
 
     def set_up(self) -> None:
         lab, first = self.lab, NODES[0]
-        token = "" if self.token is None else f"token: {self.token}\n"
-        members = "".join(
-            f"node {{\nname: {node}\nnodeid: {number}\nring0_addr: {address(node)}\n}}\n"
-            for number, node in enumerate(NODES, 1)
-        )
-        conf = (
-            f"totem {{\nversion: 2\ncluster_name: web\ncrypto_cipher: none\ncrypto_hash: none\n{token}}}\n"
-            "logging {\nto_logfile: yes\nlogfile: /var/log/corosync/corosync.log\ntimestamp: hires\n}\n"
-            f"quorum {{\nprovider: corosync_votequorum\n}}\nnodelist {{\n{members}}}\n"
-        )
         for node in NODES:
             lab.on(node, "command -v pacemakerd || { echo 'the image has no Pacemaker; see --help'; false; }")
-            lab.write(node, "/etc/corosync/corosync.conf", conf)
+            lab.write(node, "/etc/corosync/corosync.conf", corosync_conf(self.token) + COROSYNC_LOGGING)
         in_parallel(lambda node: lab.on(node, self.start))
         lab.wait(first, "crm_mon -1 | grep -q 'Current DC: node'")
         hosts = self._pairs("fence", pcmk_host_list=",".join(NODES))
@@ -360,6 +393,13 @@ class Pacemaker(Stack):
             )
         xml = f"<configuration><resources>{clone}</resources><constraints>{constraints}</constraints></configuration>"
         self.lab.on(NODES[0], f"cibadmin --modify --allow-create --scope configuration --xml-text {shlex.quote(xml)}")
+
+
+STACKS: dict[str, Callable[[Lab, int | None], Stack]] = {
+    "crm": Crm,
+    "crm-on-corosync": CrmOnCorosync,
+    "pacemaker": Pacemaker,
+}
 
 
 class Writer:
@@ -450,7 +490,7 @@ class Trial:
             raise Failure(f"fenced during the setup: {[node for _, node in self.lab.fencings]}")
 
     def _wait_for_mount(self, node: str) -> None:
-        self.lab.wait(node, f"grep -q ' {MOUNT} ' /proc/mounts")
+        self.lab.wait(node, f"[[ $(< /proc/mounts) == *' {MOUNT} '* ]]")
 
     def start_writer(self, node: str) -> None:
         writer = Writer(self.lab, node, len(self.writers))
@@ -461,6 +501,26 @@ class Trial:
     def _wait_out_join(self) -> None:
         """Let post_join_delay pass. The random part keeps the faults out of step with DLM's one-second timer."""
         time.sleep(max(0.0, self.last_join + POST_JOIN_DELAY + 1 - time.monotonic()) + random.random())
+
+    def stop_and_start(self, node: str) -> None:
+        """Stop one node cleanly while the others write, and let it rejoin. No node may be fenced."""
+        lab, before = self.lab, len(self.lab.fencings)
+        lab.on(node, "touch /run/stop-writer")
+        until(f"the writer on {node} exits", lambda: not self.current[node].reader.is_alive())
+        start = time.monotonic()
+        with ThreadPoolExecutor(1) as pool:
+            stopping = pool.submit(lab.on, node, f"rm /run/stop-writer; {self.stack.stop}")
+            until(f"{node} has stopped", lambda: stopping.done() or len(lab.fencings) > before)
+            if len(lab.fencings) > before:
+                say(f"fenced during the clean stop of {node}: {[name for _, name in lab.fencings[before:]]}")
+            stopping.result()
+        say(f"clean stop of {node} in {time.monotonic() - start:5.2f} s, load {os.getloadavg()[0]:4.1f}")
+        for other in NODES:
+            if other != node:
+                self.current[other].wait_for_progress()
+        self._start(node)
+        if len(lab.fencings) > before:
+            raise Failure(f"fenced after a clean stop of {node}: {[name for _, name in lab.fencings[before:]]}")
 
     def inject(self, kind: str, hit_coordinator: bool) -> None:
         """Fail one node under writes, measure the recovery, and let the node rejoin."""
@@ -511,7 +571,11 @@ class Trial:
         self.current[node].close()
         self.lab.run("ctl", "join", node, "1")
         self.lab.power_on(node)
-        self.lab.on(node, BOOT + self.stack.start)
+        self.lab.on(node, BOOT)
+        self._start(node)
+
+    def _start(self, node: str) -> None:
+        self.lab.on(node, self.stack.start)
         self.lab.wait(node, "[ -d /sys/kernel/config/dlm/cluster/comms/1 ]")
         self.last_join = time.monotonic()
         self._wait_for_mount(node)
@@ -568,23 +632,26 @@ class Trial:
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--stack", choices=("crm", "pacemaker"), default="crm")
+    parser.add_argument("--stack", choices=STACKS, default="crm")
     parser.add_argument("--crashes", type=int, default=10, metavar="N", help="default: 10")
     parser.add_argument("--partitions", type=int, default=10, metavar="N", help="default: 10")
+    parser.add_argument("--stops", type=int, default=0, metavar="N", help="clean stops; default: 0")
     parser.add_argument("--token", type=int, metavar="MS", help="set totem.token instead of using the stack's default")
     parser.add_argument("--output", type=Path, metavar="DIRECTORY", help="save faults.json and the guests' logs there")
     parser.add_argument("--hold", action="store_true", help="at the end, keep the guests up until interrupted")
     options = parser.parse_args()
-    if min(options.crashes, options.partitions) < 0:
+    if min(options.crashes, options.partitions, options.stops) < 0:
         parser.error("the number of faults cannot be negative")
     return options
 
 
-def measure(trial: Trial, crashes: int, partitions: int) -> list[str]:
+def measure(trial: Trial, crashes: int, partitions: int, stops: int) -> list[str]:
     trial.set_up()
     for node in NODES:
         trial.start_writer(node)
     say("all nodes are writing; * marks the coordinator")
+    for node in itertools.islice(itertools.cycle(NODES), stops):
+        trial.stop_and_start(node)
     for number in range(max(crashes, partitions)):
         for kind, count in (("crash", crashes), ("partition", partitions)):
             if number < count:
@@ -599,14 +666,14 @@ def main() -> int:
     # The guests' disks are in this directory, so it should not be in memory as /tmp often is.
     with tempfile.TemporaryDirectory(prefix="gfs2-", dir=os.environ.get("TMPDIR", "/var/tmp")) as directory:
         lab = Lab(Path(directory))
-        if options.stack == "crm":
+        if options.stack != "pacemaker":
             shutil.copy(executable(), lab.share / "crm")
-        trial = Trial(lab, Crm(lab, options.token) if options.stack == "crm" else Pacemaker(lab, options.token))
+        trial = Trial(lab, STACKS[options.stack](lab, options.token))
         say(f"{options.stack} with LABVM_RUN={lab.state}")
         problems = ["interrupted"]
         try:
             try:
-                problems = measure(trial, options.crashes, options.partitions)
+                problems = measure(trial, options.crashes, options.partitions, options.stops)
             except Failure as error:
                 problems = [str(error)]
             trial.summarize()

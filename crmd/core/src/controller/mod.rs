@@ -277,11 +277,13 @@ impl Controller {
         self.watchdogs.health(&self.context, &self.execution, is_fence_target)
     }
 
-    /// The same while the engine may be holding back a view. One of two nodes has then lost its peer, which may be
-    /// fencing it.
+    /// The same while the engine may be holding back a view. This node has then lost a peer, which may be fencing it
+    /// if it is one of two or ignores quorum.
     pub fn health_with(&self, is_view_withheld: bool) -> Health {
         let health = self.health();
-        let has_lost_peer = is_view_withheld && health.quorate && self.context.is_two_node();
+        let has_lost_peer = is_view_withheld
+            && health.quorate
+            && (self.context.is_two_node() || self.context.ignores_quorum());
         Health { contested: health.contested || has_lost_peer, ..health }
     }
 

@@ -134,6 +134,17 @@ fn one_of_two_nodes_without_its_sbd_disk_resets_itself_while_its_view_is_withhel
     w.run_to("the failover", |w| SERVICES.iter().all(|id| w.runs_where(id) == [N1]));
 }
 
+#[test]
+fn a_node_without_its_sbd_disk_resets_itself_before_a_minority_that_ignores_quorum_takes_over() {
+    let scenario = Scenario { policy: "ignore", ..Scenario::new(2, Quorum::Ffsplit, Fencing::Sbd) };
+    let mut w = start(scenario, 1, 3000, None).w;
+    assert!(SERVICES.iter().any(|id| w.runs_where(id) == [N2]));
+    w.self_fencing.no_disk.insert(N2);
+    w.pause_corosync(N1, 60_000);
+    w.run_to("the failover", |w| SERVICES.iter().all(|id| w.runs_where(id) == [N1]));
+    assert_eq!(w.power_losses(N2), 1);
+}
+
 /// The first node has renewed its own lease, and feeds its watchdog until that has expired.
 #[test]
 fn a_half_that_gets_the_vote_of_the_device_waits_for_the_lease_of_the_other() {

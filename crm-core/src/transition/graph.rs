@@ -270,6 +270,13 @@ impl Graph {
         }
     }
 
+    /// Ends the dependency of `then` on `first`.
+    pub fn remove_order(&mut self, first: ActionIx, then: ActionIx) {
+        if let Some(edge) = self.actions.find_edge(first, then) {
+            self.actions.remove_edge(edge);
+        }
+    }
+
     /// Makes an action a pseudo action: nobody carries it out, and what waits for it proceeds.
     pub fn waive(&mut self, ix: ActionIx) {
         if let Some(action) = self.actions.node_weight_mut(ix) {

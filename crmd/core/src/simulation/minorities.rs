@@ -37,6 +37,20 @@ fn a_stop_does_not_wait_for_a_demotion_or_a_stop_on_a_lost_node() {
 }
 
 #[test]
+fn a_clone_stops_although_another_member_cannot_be_fenced() {
+    let scenario = Scenario::new(4, Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { clone: true, ..scenario }.build(1);
+    constrain(&mut w, &[B_ON_N2]);
+    (w.fencing_works, w.broken_stop) = (false, Some("b"));
+    w.change(N1, |configuration| set_meta(configuration, "b", "target-role", "Stopped"));
+    w.run_to("n2 must be fenced", |w| w.fence_calls.iter().any(|call| call.2 == N2));
+    assert!(w.runs_where("p").contains(&N1));
+    [N3, NodeId(4)].into_iter().for_each(|node| w.crash(node));
+    w.run_for(5_000);
+    assert!(!w.runs_where("p").contains(&N1));
+}
+
+#[test]
 fn a_resource_that_needs_no_quorum_is_not_taken_from_a_lost_node() {
     let mut w = Scenario::new(3, Quorum::Majority, Fencing::Power).build(1);
     w.change(N1, |configuration| set_meta(configuration, "b", "requires", "nothing"));

@@ -8,7 +8,7 @@ use crm_core::model::status::{self, NodeState, Standing, StatusMut, remote_state
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Requires;
 use crm_core::scheduler::{self, Input};
-use crm_core::transition::{Action, ActionKind, Executor};
+use crm_core::transition::{Action, ActionKind, Executor, Graph};
 use crm_messaging::group::NodeId;
 
 use crate::controller::context::Context;
@@ -43,6 +43,26 @@ pub(super) fn hide_unreachable_resources(cib: &Element, view: &mut Element) {
         |state: NodeState<'_>| state.name().is_some_and(|name| unreachable.contains(name)),
         |mut state| state.retain_resources(|it| unrestricted.contains(history::base(it.id()))),
     );
+}
+
+/// A clone begins to stop only when every node on which it has to be fenced is off. In a minority, the other instances must
+/// not wait for that, because the fencing may never succeed (R4). Those on its target still count as stopped only afterwards.
+pub(super) fn stop_before_fencing(cx: &Context, graph: &mut Graph) {
+    if cx.has_quorum() || cx.ignores_quorum() || cx.freezes_without_quorum() {
+        return;
+    }
+    let is_fencing =
+        |action: &Action| action.operation == "stonith" && action.kind != ActionKind::Pseudo;
+    let begins_stops = |action: &Action| action.operation == "stop" && action.node.is_none();
+    let fencings: Vec<_> =
+        graph.included().filter(|(_, it)| is_fencing(it)).map(|(ix, _)| ix).collect();
+    for fencing in fencings {
+        for next in graph.dependents(fencing) {
+            if graph.get(next).is_some_and(begins_stops) {
+                graph.remove_order(fencing, next);
+            }
+        }
+    }
 }
 
 /// The members of a frozen minority that must not take over a resource. A majority may take them for down, and would

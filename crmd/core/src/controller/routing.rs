@@ -102,7 +102,10 @@ impl Controller {
             self.step(|c| c.route_request(id, request));
         }
         // Stops have a deadline, and run on every member, with or without a coordinator.
-        self.step(|c| c.leases.enforce(&c.context, &c.lifecycle, &c.execution, &mut c.out));
+        self.step(|c| {
+            let is_reset_assumed = c.watchdogs.is_reset_assumed(&c.context);
+            c.leases.enforce(&c.context, &c.lifecycle, &c.execution, is_reset_assumed, &mut c.out);
+        });
         // The next daemon must find a ticket change that is acknowledged below.
         self.step(|c| c.saved_status.save(&c.context, &c.lifecycle, &mut c.out));
         // These two ask which nodes and devices are busy with fencing, which delivered messages have decided.

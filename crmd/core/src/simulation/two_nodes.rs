@@ -218,6 +218,27 @@ fn sbd_does_not_release_what_a_stopped_node_still_runs() {
     assert_eq!(w.runs_where("a"), [active]);
 }
 
+#[test]
+fn sbd_does_not_release_what_the_last_node_to_stop_still_runs() {
+    let mut w = Scenario::new(3, Quorum::Majority, Fencing::Sbd).build(1);
+    let active = w.location("a");
+    let others: Vec<NodeId> = w.listed().into_iter().filter(|node| *node != active).collect();
+    w.change(active, |it| set_property(it, "maintenance-mode", Some("true")));
+    w.rest();
+    for &node in others.iter().chain([&active]) {
+        w.stop(node);
+        w.run_to("the node has left", |w| !w.is_up(node));
+        w.run_for(1_000);
+    }
+    others.iter().for_each(|node| w.crash(*node));
+    others.iter().for_each(|node| w.boot(*node));
+    w.run_for(3_000);
+    w.change(others[0], |it| set_property(it, "maintenance-mode", None));
+    w.run_for(LONG);
+    assert!(!w.fence_calls.is_empty(), "startup fencing was expected");
+    assert_eq!(w.runs_where("a"), [active]);
+}
+
 /// A pair with SBD, in which `a` runs on n2 and that node is in maintenance.
 fn pair_with_unmanaged_service(quorum: Quorum) -> World {
     let mut w = pair(quorum, Fencing::Sbd, N2).w;

@@ -195,9 +195,10 @@ impl Leases {
         cx: &Context,
         lifecycle: &Lifecycle,
         execution: &Execution,
+        is_reset_assumed: bool,
         out: &mut Outbox,
     ) {
-        self.terms.update(cx, lifecycle, execution, out);
+        self.terms.update(cx, lifecycle, execution, is_reset_assumed, out);
         let has_passed = |at: &mut Option<Duration>| at.take_if(|at| cx.now.mono >= *at).is_some();
         if has_passed(&mut self.join_by) {
             match is_recovered_after_lease(cx) {

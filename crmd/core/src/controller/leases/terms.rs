@@ -123,10 +123,12 @@ impl Terms {
         cx: &Context,
         lifecycle: &Lifecycle,
         execution: &Execution,
+        is_reset_assumed: bool,
         out: &mut Outbox,
     ) {
-        // With fencing, terms matter only when this node leaves cleanly with unmanaged resources still running.
-        self.analyse(cx, cx.relies_on_leases() || lifecycle.is_stopping());
+        // With fencing, terms matter only when this node leaves cleanly with unmanaged resources still running. That disarms
+        // its watchdog, so nodes that would assume a reset have to know them even if they stop first.
+        self.analyse(cx, cx.relies_on_leases() || is_reset_assumed || lifecycle.is_stopping());
         if std::mem::take(&mut self.has_changed) {
             self.choose(cx, execution);
         }

@@ -15,7 +15,9 @@ fn a_node_without_quorum_stops_its_resources_if_the_coordinator_has_not() {
     assert!(matches!(events[..], [Event::LeaseStarted]));
     let stops = [499, 1].map(|ms| {
         pass(&mut cx, ms);
-        output(|out| leases.enforce(&cx, &Lifecycle::default(), &execution, out)).events.len()
+        output(|out| leases.enforce(&cx, &Lifecycle::default(), &execution, false, out))
+            .events
+            .len()
     });
     assert_eq!(stops, [0, 1]);
 }

@@ -189,13 +189,20 @@ impl Watchdogs {
         }
     }
 
+    /// Whether the cluster may take a node for reset without asking it: through sbd, or by waiting for its watchdog.
+    pub fn is_reset_assumed(&mut self, cx: &Context) -> bool {
+        cx.is_fencing_enabled() && (self.uses_sbd(cx) || are_wanted(cx))
+    }
+
+    fn uses_sbd(&mut self, cx: &Context) -> bool {
+        let version = cx.replica().version().configuration();
+        self.has_sbd_device.take_if(|(known, _)| *known != version);
+        self.has_sbd_device.get_or_insert_with(|| (version, has_sbd_device(cx))).1
+    }
+
     /// A slot outlasts the settings of its node, so a device cannot tell whether anything reads it.
     fn publish_sbd(&mut self, cx: &Context, out: &mut Outbox) {
-        let version = cx.replica().version().configuration();
-        if self.has_sbd_device.is_none_or(|(known, _)| known != version) {
-            self.has_sbd_device = Some((version, has_sbd_device(cx)));
-        }
-        if self.has_sbd_device != Some((version, true)) {
+        if !self.uses_sbd(cx) {
             return;
         }
         let ignores = self.own.ignores_sbd;

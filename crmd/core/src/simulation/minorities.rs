@@ -51,6 +51,23 @@ fn a_clone_stops_although_another_member_cannot_be_fenced() {
 }
 
 #[test]
+fn an_unseen_node_that_could_not_be_fenced_and_joins_with_a_hung_daemon_is_still_unclean() {
+    let scenario = Scenario::new(3, Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { policy: "freeze", ..scenario }.build(1);
+    constrain(&mut w, &[A_ON_N1]);
+    w.fencing_works = false;
+    w.split(&[N1]);
+    [N2, N3].into_iter().for_each(|node| w.crash(node));
+    [N2, N3].into_iter().for_each(|node| w.boot(node));
+    w.run_for(25_000);
+    assert!(!w.fence_calls.is_empty(), "startup fencing was expected");
+    w.hang(N1);
+    w.merge_all();
+    w.run_for(15_000);
+    assert_eq!(w.runs_where("a"), [N1]);
+}
+
+#[test]
 fn a_resource_that_needs_no_quorum_is_not_taken_from_a_lost_node() {
     let mut w = Scenario::new(3, Quorum::Majority, Fencing::Power).build(1);
     w.change(N1, |configuration| set_meta(configuration, "b", "requires", "nothing"));

@@ -56,6 +56,7 @@ pub fn write_node_states(
     let (excluded, silent) =
         (cx.membership.excluded.clone(), cx.membership.silent_members().clone());
     let uniform = cx.all_support(Capability::UniformStatus);
+    let is_release_03 = cx.all_support(Capability::Release03);
     let is_leased = view.quorate && !cx.is_fencing_enabled() && !cx.lacks_required_fencing();
     let gone = if is_leased { Standing::Leased } else { Standing::Lost };
     let has_leases = uniform && cx.relies_on_leases() && !cx.needs_confirmation();
@@ -67,7 +68,9 @@ pub fn write_node_states(
         for (&node, name) in &nodes {
             let is_excluded = excluded.contains(&node);
             let has_history = status::is_known_to_run(status.document(), node);
-            let standing = match status::standing(status.document(), node) {
+            // A failed fencing also gives a state to a node that has never been seen.
+            let is_unseen = is_release_03 && removed::is_unseen(status.document(), node);
+            let standing = match status::standing(status.document(), node).filter(|_| !is_unseen) {
                 None if uniform && silent.contains(&node) => {
                     // All daemons that knew what it runs have restarted.
                     status.set_standing(node, name, Standing::Member);

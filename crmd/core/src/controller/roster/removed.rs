@@ -79,7 +79,7 @@ pub fn still_active(
 }
 
 /// Whether nothing is known of a node. Its state may exist only to record that its fencing has failed.
-fn is_unseen(cib: &Element, node: NodeId) -> bool {
+pub fn is_unseen(cib: &Element, node: NodeId) -> bool {
     status::node_state(cib, node).is_none_or(|state| state.membership().is_present.is_none())
 }
 

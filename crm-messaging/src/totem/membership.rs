@@ -18,6 +18,9 @@ use crate::quorum::Told;
 const SMALL_PROBES: u32 = 3;
 /// So many ring numbers must be left before this node enters another ring.
 const NUMBERS_AHEAD: u64 = 16;
+/// With more nodes than this, some probe is always late, and the cost of probes and of judging them grows with the square of
+/// the number. A member is suspected only if all others miss it, so such a ring can afford the lower rate.
+const LARGE: usize = 16;
 
 impl Ring {
     /// Tells everybody whom this node hears.
@@ -50,11 +53,11 @@ impl Ring {
     pub(super) fn plan_next_probe(&mut self, now: Time) {
         let complete = self.roster.set(&self.circle.members) == self.roster.all();
         let changes = self.leaving.is_some() || self.changing.is_some() || self.choice.is_some();
-        let calm = complete
-            && self.working().is_some()
+        let calm = self.working().is_some()
             && !changes
             && !self.register.has_device()
-            && self.detector.misses_nothing(self.config.timing.calm_probe(), now);
+            && (self.roster.len() > LARGE
+                || complete && self.detector.misses_nothing(self.config.timing.calm_probe(), now));
         if !calm {
             self.be_alert(now);
         }
@@ -159,7 +162,8 @@ impl Ring {
 
     /// Looks whether somebody must go or can be taken in.
     pub(super) fn judge(&mut self, now: Time) {
-        self.next_judgement = now + self.config.timing.probe / 5;
+        let is_at_rest = self.roster.len() > LARGE && now >= self.calm_from;
+        self.next_judgement = now + self.config.timing.probe / if is_at_rest { 1 } else { 5 };
         match &self.state {
             State::Operational if self.register.is_overtaken_by_device() => self.gather(now),
             State::Operational => {

@@ -19,6 +19,9 @@ pub struct CibQuery {
     /// Answer from this node's copy even without quorum (always done today; kept for readers).
     #[prost(bool, tag = "2")]
     pub local: bool,
+    /// Leave the operation history out of the whole CIB: it grows with nodes x resources. Older daemons ignore this.
+    #[prost(bool, tag = "3")]
+    pub without_history: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CibReply {

@@ -6,6 +6,7 @@ use crm_api::history_query::Part;
 use crm_api::proto::cluster_server::Cluster;
 use crm_api::proto::{self, Event};
 use crm_core::cib::{Element, Version};
+use crm_core::model::status::StatusMut;
 use crmd_core::controller::{Reply, Request as Wanted};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -75,12 +76,12 @@ impl Cluster for Service {
         request: Request<proto::CibQuery>,
     ) -> Result<Response<proto::CibReply>, Status> {
         let caller = self.access.caller(Origin::of(&request)).await?;
-        let section = request.into_inner().section;
-        let reply = |cib: &Element, version, quorate| proto::CibReply {
-            xml: cib.to_string(),
-            version: Some(wire_version(version)),
-            quorate,
-            partial: false,
+        let proto::CibQuery { section, without_history, .. } = request.into_inner();
+        let reply = move |cib: &Element, version, quorate| {
+            let mut cib = cib.clone();
+            StatusMut::new(&mut cib).change_nodes(|_| without_history, |mut it| it.erase_history());
+            let version = Some(wire_version(version));
+            proto::CibReply { xml: cib.to_string(), version, quorate, partial: false }
         };
         if caller.is_exempt() {
             return match self.controller.ask(Wanted::QueryCib { section }, REQUEST_TIMEOUT).await? {

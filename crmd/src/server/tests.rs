@@ -158,3 +158,32 @@ async fn who_is_in_no_group_sees_the_open_status_and_changes_nothing() {
     assert_eq!(denied.code(), Code::PermissionDenied);
     assert!(denied.message().contains("haclient"), "{}", denied.message());
 }
+
+#[tokio::test]
+async fn a_query_without_history_keeps_the_rest_of_the_status() {
+    let document = |history: &str| {
+        let text = format!(
+            "<cib epoch='1'><configuration/><status><node_state id='1' uname='n1'>\
+             <transient_attributes id='1'/>{history}</node_state></status></cib>"
+        );
+        parse(&text).unwrap()
+    };
+    let whole = document("<lrm id='1'><lrm_resources/></lrm>");
+    let directory = tempfile::tempdir().unwrap();
+    let socket = directory.path().join("crm.sock");
+    let (ask, mut requests) = mpsc::channel(16);
+    let cib = whole.clone();
+    tokio::spawn(async move {
+        while let Some(ToController::Request(_, answer)) = requests.recv().await {
+            let (cib, version) = (cib.clone(), Version::of(&cib));
+            answer.send(Reply::Cib { cib, version, quorate: true }).unwrap();
+        }
+    });
+    start(&socket, ask, Watchers::default(), Archive::default(), "n1", false).unwrap();
+    let mut client = client(&socket).await;
+    for (without_history, expected) in [(true, document("")), (false, whole)] {
+        let query = proto::CibQuery { without_history, ..Default::default() };
+        let shown = client.query_cib(query).await.unwrap().into_inner().xml;
+        assert_eq!(parse(&shown).unwrap(), expected);
+    }
+}

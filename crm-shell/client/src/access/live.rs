@@ -150,8 +150,7 @@ impl LiveAccess {
     }
 
     /// The CIB as the user may see it, and its version.
-    fn query(&mut self) -> Result<(Element, Option<proto::Version>)> {
-        let query = proto::CibQuery::default();
+    fn query(&mut self, query: proto::CibQuery) -> Result<(Element, Option<proto::Version>)> {
         let reply =
             self.call(self.timeout, async |c| Ok(c.query_cib(query).await?.into_inner()))?;
         let cib = parse(&reply.xml)
@@ -160,13 +159,20 @@ impl LiveAccess {
         Ok((cib, reply.version))
     }
 
+    /// Reads a CIB on which a commit may be based.
+    fn read(&mut self, query: proto::CibQuery) -> Result<Element> {
+        let (cib, _) = self.query(query)?;
+        self.last_read.insert(cib.clone()).retain(|section| section.name() == "configuration");
+        Ok(cib)
+    }
+
     /// The version that a commit on top of `base` must name. Access control lists may hide the version attributes;
     /// then the current version is used, provided that the visible configuration is still that of `base`.
     fn base_version(&mut self, base: &Element) -> Result<proto::Version> {
         if base.attr("epoch").is_some() {
             return Ok(version_of(base));
         }
-        let (current, version) = self.query()?;
+        let (current, version) = self.query(proto::CibQuery::default())?;
         version
             .filter(|_| current.child("configuration") == base.child("configuration"))
             .ok_or_else(|| AccessError::Stale("the part that you can read has changed".into()))
@@ -303,9 +309,11 @@ impl Access for LiveAccess {
     }
 
     fn cib(&mut self) -> Result<Element> {
-        let (cib, _) = self.query()?;
-        self.last_read.insert(cib.clone()).retain(|section| section.name() == "configuration");
-        Ok(cib)
+        self.read(proto::CibQuery::default())
+    }
+
+    fn cib_without_history(&mut self) -> Result<Element> {
+        self.read(proto::CibQuery { without_history: true, ..proto::CibQuery::default() })
     }
 
     fn sight(&mut self) -> Result<Sight> {
@@ -317,7 +325,7 @@ impl Access for LiveAccess {
             }
             (true, Some(_)) => {
                 let mut own = LiveAccess { user: None, ..LiveAccess::new(self.socket.clone()) };
-                let (cib, _) = own.query()?;
+                let (cib, _) = own.query(proto::CibQuery::default())?;
                 Ok(if own.is_partial { Sight::Part } else { Sight::PartOf(cib) })
             }
         }

@@ -174,6 +174,15 @@ pub trait Access {
     /// See [`AccessError`].
     fn cib(&mut self) -> Result<Element>;
 
+    /// As [`cib`](Access::cib), for a caller that does not read the operation history, which may be left out. In a large
+    /// cluster it is nearly all of the document.
+    ///
+    /// # Errors
+    /// See [`AccessError`].
+    fn cib_without_history(&mut self) -> Result<Element> {
+        self.cib()
+    }
+
     /// Whether access control lists have hidden anything from the last [`cib`](Access::cib). A prediction needs all of it.
     ///
     /// # Errors

@@ -186,7 +186,7 @@ fn names(run: &mut Run<'_>, command: &Command) -> Result<Vec<String>, Failure> {
         (None, Some(pattern), _) => Regex::new(pattern)
             .map_err(|e| usage(NAME, &format!("'{pattern}' is not a pattern: {e}")))?,
     };
-    let (node, cib) = (run.node()?, run.cib()?);
+    let (node, cib) = (run.node()?, run.cib_without_history()?);
     let matching = Target::matching(node.clone(), pattern.clone());
     matching.check_node(&cib)?;
     let written = matching.pairs(&cib).filter_map(|pair| pair.attr("name")).map(str::to_string);

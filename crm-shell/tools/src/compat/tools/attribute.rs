@@ -146,7 +146,7 @@ fn standby(run: &mut Run<'_>) -> Done {
         of(false).change(run, None)?;
         return of(true).change(run, None);
     }
-    let cib = run.cib()?;
+    let cib = run.cib_without_history()?;
     let permanent = of(false);
     permanent.check_node(&cib)?;
     if permanent.pairs(&cib).next().is_some() {
@@ -364,13 +364,13 @@ impl Target {
         let transient = matches!(place, Place::Node { transient: true, .. });
         if run.options.has("name")
             && run.options.has("pattern")
-            && run.cib().is_ok()
+            && run.cib_without_history().is_ok()
             && run.is_newer()
         {
             return Err(usage(NAME, "Error: --name and --pattern cannot be used at the same time"));
         }
         let is_permanent_pattern = matches!(which, Which::Matching(_)) && changes && !transient;
-        if is_permanent_pattern && (run.cib().is_err() || !run.is_newer()) {
+        if is_permanent_pattern && (run.cib_without_history().is_err() || !run.is_newer()) {
             let text =
                 "Error: pattern can only be used with query, or with till-reboot update or delete";
             return Err(usage(NAME, text));
@@ -403,7 +403,7 @@ impl Target {
         let mut node = run.node()?;
         // Only a name in capitals is worth reading the CIB for: agents call this often.
         if node != node.to_ascii_lowercase()
-            && let Ok(cib) = run.cib()
+            && let Ok(cib) = run.cib_without_history()
             && node_id(&cib, &node).is_none()
         {
             let entries =
@@ -452,7 +452,7 @@ impl Target {
     }
 
     fn query(&self, run: &mut Run<'_>, default: Option<&str>) -> Done {
-        let cib = run.cib()?;
+        let cib = run.cib_without_history()?;
         self.check_node(&cib)?;
         let text = |p: &Element, name: &str| p.attr(name).unwrap_or_default().to_string();
         let mut found: Vec<(String, String)> =
@@ -490,7 +490,7 @@ impl Target {
 
     /// Sets, or without a value deletes, the attribute.
     pub(super) fn change(&self, run: &mut Run<'_>, value: Option<&str>) -> Done {
-        let cib = run.cib()?;
+        let cib = run.cib_without_history()?;
         self.check_node(&cib)?;
         let names: Vec<String> = match &self.which {
             Which::Named(name) => vec![name.clone()],
@@ -515,7 +515,7 @@ impl Target {
         name: &str,
         value: Option<&str>,
     ) -> Result<(), Failure> {
-        let cib = run.cib()?;
+        let cib = run.cib_without_history()?;
         let text = |p: &Element, name: &str| p.attr(name).unwrap_or_default().to_string();
         let is = |p: &&Element| p.attr("name") == Some(name);
         let transient = matches!(self.place, Place::Node { transient: true, .. });

@@ -484,11 +484,14 @@ fn section<'a>(run: &Run<'_>, cib: &'a Element) -> Result<&'a Element, Failure> 
 }
 
 fn query(run: &mut Run<'_>) -> Done {
-    let mut cib = run.cib()?;
+    let no_children = run.options.has("no-children");
+    let scope = run.options.last("scope").unwrap_or_default();
+    let is_configuration = scope == "configuration" || SECTIONS.contains(&scope);
+    let shows_history = run.options.has("xpath") || !(is_configuration || no_children);
+    let mut cib = if shows_history { run.cib()? } else { run.cib_without_history()? };
     if run.access.is_live() {
         cib = in_usual_order(cib);
     }
-    let no_children = run.options.has("no-children");
     let shown = |e: &Element| if no_children { edit::without_children(e) } else { e.clone() };
     if let Some(path) = run.options.last("xpath").map(str::to_string) {
         let found = selected(&path, &cib)?;

@@ -93,7 +93,7 @@ fn failcount(run: &mut Run<'_>) -> Done {
     let end = if operation.is_none() { "(#|$)" } else { "$" };
     let pattern = Regex::new(&format!("^{}{end}", regex::escape(&name)))
         .map_err(|e| usage("crm_failcount", &e.to_string()))?;
-    let cib = run.cib()?;
+    let cib = run.cib_without_history()?;
     let target = Target::matching(node, pattern);
     target.check_node(&cib)?;
     let total: i64 = target

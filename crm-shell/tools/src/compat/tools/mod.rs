@@ -335,6 +335,13 @@ impl Run<'_> {
         Ok(cib)
     }
 
+    /// As [`Run::cib`], for the commands that agents run: their cost must not grow with nodes × resources.
+    fn cib_without_history(&mut self) -> Result<Element, AccessError> {
+        let cib = self.access.cib_without_history()?;
+        self.out.follow(Release::of(&cib));
+        Ok(cib)
+    }
+
     /// Whether the output follows Pacemaker 3.
     fn is_newer(&self) -> bool {
         self.out.release() == Release::V3

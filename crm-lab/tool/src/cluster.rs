@@ -22,7 +22,7 @@ const STATE_DISK: u64 = 128 << 20;
 const HIDDEN: [&str; 4] = ["etc/default", "etc/sysconfig", "etc/corosync", "etc/pacemaker"];
 /// How long a command on a node may take, in seconds.
 pub const COMMAND_LIMIT: u32 = 120;
-/// How long the cluster may take to settle, in seconds.
+/// How long a small cluster may take to settle, in seconds.
 pub const SETTLE_LIMIT: u64 = 300;
 const DEFAULT_TOKEN: u32 = 3300;
 /// How often a wait reports progress.
@@ -84,6 +84,11 @@ impl Cluster {
     /// The failure detection timeout.
     pub fn token(&self) -> Duration {
         Duration::from_millis(self.setup.token.unwrap_or(DEFAULT_TOKEN).into())
+    }
+
+    /// How long the cluster may take to settle, in seconds. All nodes share the machine's processors.
+    pub fn settle_limit(&self) -> u64 {
+        settle_limit(self.setup.nodes.len())
     }
 
     /// Fails unless all of `names` are nodes of the lab.
@@ -166,6 +171,7 @@ impl Cluster {
         mut is_done: impl FnMut() -> Result<bool>,
     ) -> Result {
         let (start, mut reported) = (Instant::now(), Instant::now());
+        let mut polled = start;
         while !is_done()? {
             if start.elapsed().as_secs() >= seconds {
                 let status = self.run(&["crm", "status"]).unwrap_or_else(|e| e.to_string());
@@ -175,7 +181,14 @@ impl Cluster {
                 reported = Instant::now();
                 progress(format!("waiting for {what} ({} s)", start.elapsed().as_secs()))?;
             }
-            std::thread::sleep(Duration::from_millis(200));
+            // Polling must leave most of the machine to the cluster.
+            let cost = if self.setup.nodes.len() > node::LARGE {
+                polled.elapsed()
+            } else {
+                Duration::ZERO
+            };
+            std::thread::sleep(Duration::from_millis(200) + (cost * 2).min(PROGRESS));
+            polled = Instant::now();
         }
         Ok(())
     }
@@ -193,7 +206,7 @@ impl Cluster {
     /// Installs the stand-ins and replaces the configuration. The first load also takes over the placement.
     pub fn load(&self, rehearsal: Rehearsal, progress: Progress<'_>) -> Result {
         if lock(&self.source).is_none() {
-            self.wait_for("the nodes to form a cluster", SETTLE_LIMIT, progress, || {
+            self.wait_for("the nodes to form a cluster", self.settle_limit(), progress, || {
                 self.nodes().try_for_each(|name| self.check_daemon(name))?;
                 Ok(self.is_settled())
             })?;
@@ -280,7 +293,7 @@ impl Cluster {
         for name in names {
             let run = |program| node::run(&self.lab, name, COMMAND_LIMIT, program);
             run(&["crm", "cluster", "restart"])?;
-            self.wait(SETTLE_LIMIT, progress)?;
+            self.wait(self.settle_limit(), progress)?;
             self.check_daemon(name)?;
             let version = run(&["crm", "--version"])?;
             progress(format!("{name} runs {}", version.lines().next().unwrap_or_default()))?;
@@ -322,6 +335,11 @@ impl Cluster {
         let nodes = self.nodes().map(describe).collect();
         Status { name: self.setup.name.clone(), fencing: *lock(&self.fencing), nodes }
     }
+}
+
+/// See [`Cluster::settle_limit`].
+pub fn settle_limit(nodes: usize) -> u64 {
+    SETTLE_LIMIT * nodes.div_ceil(node::LARGE).max(1) as u64
 }
 
 /// Atomically replaces `path` with a hard link to `file`.

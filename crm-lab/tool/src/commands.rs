@@ -13,7 +13,7 @@ use crm_shell::assess::input;
 use crate::arguments::{
     Arguments, CANNOT_RUN, ChaosArguments, Command, Creation, Loading, NodeList, check_nodes,
 };
-use crate::cluster::SETTLE_LIMIT;
+use crate::cluster::settle_limit;
 use crate::connection::{Connection, Started, print};
 use crate::production::Production;
 use crate::protocol::{Chaos, Fencing, HeldRole, NodeStatus, Rehearsal, Request, Setup, Status};
@@ -152,7 +152,8 @@ fn load(lab: &Connection, source: Source<'_>, options: &Loading, creation: &Crea
     if let Some(started) = configure(lab, source, options, creation)? {
         started.keep()?;
     }
-    lab.ask::<()>(&Request::Wait { seconds: SETTLE_LIMIT })?;
+    let nodes = lab.ask::<Status>(&Request::Status)?.nodes.len();
+    lab.ask::<()>(&Request::Wait { seconds: settle_limit(nodes) })?;
     if let Some(before) = before {
         let actions = changes::actions(&before, &lab.ask::<Vec<HeldRole>>(&Request::Roles)?);
         if actions.is_empty() {

@@ -1,5 +1,6 @@
 //! Commands on a node, and what can be observed of it from outside.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::DirEntryExt;
 use std::path::Path;
 use std::process::Stdio;
@@ -15,6 +16,8 @@ pub const STATE: &str = "run/lab";
 pub const AS_RECORDED: &str = "recorded";
 /// The script that a node runs at boot.
 pub const BOOT: &str = "/opt/lab/boot";
+/// A lab with more nodes than this is polled less thoroughly, and gets more time to settle.
+pub const LARGE: usize = 8;
 
 /// Runs a program on a node for at most `seconds`, and returns its output.
 pub fn run(lab: &Lab, node: &str, seconds: u32, program: &[&str]) -> Result<String> {
@@ -38,7 +41,22 @@ pub fn run(lab: &Lab, node: &str, seconds: u32, program: &[&str]) -> Result<Stri
 
 /// The CIB as a node's daemon has it.
 pub fn cib(lab: &Lab, node: &str, seconds: u32) -> Result<Element> {
-    let text = run(lab, node, seconds, &["crm", "cibadmin", "-Q"])?;
+    query(lab, node, seconds, &[])
+}
+
+/// The root element of a node's CIB, without its contents.
+pub fn cib_root(lab: &Lab, node: &str, seconds: u32) -> Result<Element> {
+    query(lab, node, seconds, &["--no-children"])
+}
+
+/// A node's CIB without the status section, which is most of it in a large cluster.
+pub fn cib_without_status(lab: &Lab, node: &str, seconds: u32) -> Result<Element> {
+    let root = cib_root(lab, node, seconds)?;
+    Ok(root.with_child(query(lab, node, seconds, &["--scope=configuration"])?))
+}
+
+fn query(lab: &Lab, node: &str, seconds: u32, options: &[&str]) -> Result<Element> {
+    let text = run(lab, node, seconds, &[&["crm", "cibadmin", "-Q"], options].concat())?;
     parse(&text).map_err(|error| format!("the CIB of {node} is not XML: {}", error.message).into())
 }
 
@@ -107,7 +125,16 @@ pub fn roles(root: &Path) -> Vec<(Role, u64)> {
 
 /// Whether a node's daemon has exactly these members, has fenced the others if it can, and has nothing left to do.
 pub fn is_settled(lab: &Lab, node: &str, members: &[&str]) -> bool {
-    let status = run(lab, node, 20, &["crm", "crm_mon", "-1", "--output-as=xml"]);
+    let is_idle = |dc: &str| {
+        run(lab, node, 20, &["crm", "crmadmin", "-S", dc]).is_ok_and(|it| it.contains("S_IDLE"))
+    };
+    // In a large cluster, the last member speaks for all: the status takes seconds to read.
+    if members.len() > LARGE && members.last() != Some(&node) {
+        let partition = run(lab, node, 20, &["crm", "crm_node", "--partition"]).unwrap_or_default();
+        return BTreeSet::from_iter(partition.split_whitespace())
+            == BTreeSet::from_iter(members.iter().copied());
+    }
+    let status = run(lab, node, 60, &["crm", "crm_mon", "-1", "--output-as=xml"]);
     let Some(status) = status.ok().and_then(|text| parse(&text).ok()) else { return false };
     let nodes = || status.child("nodes").into_iter().flat_map(Element::children);
     let is = |element: &Element, name| element.attr(name) == Some("true");
@@ -118,9 +145,6 @@ pub fn is_settled(lab: &Lab, node: &str, members: &[&str]) -> bool {
     if !is_complete && !coordinator.is_some_and(|dc| is(dc, "with_quorum")) {
         return !has_strangers;
     }
-    let is_idle = |dc| {
-        run(lab, node, 20, &["crm", "crmadmin", "-S", dc]).is_ok_and(|it| it.contains("S_IDLE"))
-    };
     !has_strangers
         && online().count() == members.len()
         && !nodes().any(|n| is(n, "unclean"))

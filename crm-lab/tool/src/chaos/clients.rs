@@ -30,7 +30,7 @@ impl Clients {
 
     /// Reads the configuration's version from `host`.
     pub fn read(&mut self, lab: &Lab, host: &str) {
-        if let Ok(cib) = node::cib(lab, host, TIMEOUT) {
+        if let Ok(cib) = node::cib_root(lab, host, TIMEOUT) {
             self.record(host, &cib);
         }
     }
@@ -60,7 +60,7 @@ impl Clients {
     /// An acknowledged commit is lost, a version went back, or a member does not answer.
     pub fn check(&mut self, lab: &Lab, members: &[&str]) -> Result {
         for host in members {
-            let cib = node::cib(lab, host, COMMAND_LIMIT)?;
+            let cib = node::cib_without_status(lab, host, COMMAND_LIMIT)?;
             self.record(host, &cib);
             let names = properties(&cib);
             acknowledged_is_kept(&self.acknowledged, |name| names.contains(&name))

@@ -13,6 +13,7 @@ use crate::lock;
 use crate::node::{self, Role};
 
 const INTERVAL: Duration = Duration::from_millis(20);
+const LARGE_INTERVAL: Duration = Duration::from_millis(100);
 /// Far more than one fault causes.
 const MAX_STRETCHES: usize = 4096;
 
@@ -63,12 +64,13 @@ impl Observer {
     pub fn start(lab: Arc<Lab>, start: Instant) -> Observer {
         let observer = Observer { record: Arc::default(), stop: Arc::default() };
         let (record, stop) = (observer.record.clone(), observer.stop.clone());
+        let interval = if lab.names().len() > node::LARGE { LARGE_INTERVAL } else { INTERVAL };
         std::thread::spawn(move || {
             while !stop.load(Ordering::Relaxed) {
                 scan(&lab, start, &record);
                 let asleep = Instant::now();
-                std::thread::sleep(INTERVAL);
-                let stall = asleep.elapsed().saturating_sub(INTERVAL);
+                std::thread::sleep(interval);
+                let stall = asleep.elapsed().saturating_sub(interval);
                 let mut record = lock(&record);
                 record.longest_stall = record.longest_stall.max(stall);
             }

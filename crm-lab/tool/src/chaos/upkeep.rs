@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crm_core::cib::Element;
 
 use super::faults::repair;
-use crate::cluster::{Cluster, Progress, SETTLE_LIMIT};
+use crate::cluster::{Cluster, Progress};
 use crate::node::{self, Role};
 use crate::production::value;
 use crate::protocol::Fencing;
@@ -60,9 +60,11 @@ fn quoted(word: &str) -> String {
 /// Undoes all faults, and waits until all nodes are members and idle.
 pub fn repair_all(cluster: &Cluster, say: Progress<'_>) -> Result {
     for name in cluster.nodes() {
-        cluster.wait_for("a node to stay on", SETTLE_LIMIT, say, || repair(&cluster.lab, name))?;
+        cluster.wait_for("a node to stay on", cluster.settle_limit(), say, || {
+            repair(&cluster.lab, name)
+        })?;
     }
-    cluster.wait_for("all nodes to rejoin", SETTLE_LIMIT, say, || is_whole(cluster, say))
+    cluster.wait_for("all nodes to rejoin", cluster.settle_limit(), say, || is_whole(cluster, say))
 }
 
 /// Waits until the cluster is whole and everything in `baseline` runs again, or until `check` fails.
@@ -73,14 +75,15 @@ pub fn await_recovery(
     check: impl Fn() -> Result,
 ) -> Result {
     let mut missing = Vec::new();
-    let recovered = cluster.wait_for("all resources to run again", SETTLE_LIMIT, say, || {
-        check()?;
-        let is_settled = is_whole(cluster, say)?;
-        let now = active(cluster);
-        let short = baseline.iter().filter(|(role, count)| now.get(role) < Some(count));
-        missing = short.map(|(role, _)| describe(role)).collect();
-        Ok(is_settled && missing.is_empty())
-    });
+    let recovered =
+        cluster.wait_for("all resources to run again", cluster.settle_limit(), say, || {
+            check()?;
+            let is_settled = is_whole(cluster, say)?;
+            let now = active(cluster);
+            let short = baseline.iter().filter(|(role, count)| now.get(role) < Some(count));
+            missing = short.map(|(role, _)| describe(role)).collect();
+            Ok(is_settled && missing.is_empty())
+        });
     recovered.map_err(|error| format!("not recovered: {}; {error}", missing.join(", ")).into())
 }
 
@@ -106,7 +109,7 @@ fn is_whole(cluster: &Cluster, say: Progress<'_>) -> Result<bool> {
 /// Runs a command that commits. A daemon takes a moment to notice that its disk has room again.
 pub fn run_when_writable(cluster: &Cluster, command: &[&str], say: Progress<'_>) -> Result {
     let mut last = Ok(String::new());
-    let waited = cluster.wait_for("a commit to succeed", SETTLE_LIMIT, say, || {
+    let waited = cluster.wait_for("a commit to succeed", cluster.settle_limit(), say, || {
         last = cluster.run(command);
         Ok(last.is_ok())
     });

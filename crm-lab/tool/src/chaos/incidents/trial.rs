@@ -12,7 +12,7 @@ use super::totals::Case;
 use super::verdict::{self, Circumstances, Grade};
 use crate::chaos::faults;
 use crate::chaos::observer::{Condition, Observer};
-use crate::cluster::{COMMAND_LIMIT, Cluster, Progress, SETTLE_LIMIT};
+use crate::cluster::{COMMAND_LIMIT, Cluster, Progress};
 use crate::node::{self, Role};
 use crate::{Result, failures};
 
@@ -174,7 +174,7 @@ impl Trial<'_> {
         let is_timed = self.fault.kind.has_length();
         std::thread::sleep(if is_timed { cluster.token().max(SHORT) } else { SHORT });
         let mut idle_since = None;
-        cluster.wait_for("the cluster to react", SETTLE_LIMIT, log, || {
+        cluster.wait_for("the cluster to react", cluster.settle_limit(), log, || {
             if !failures::are_noticed(cluster) || !cluster.is_settled() {
                 idle_since = None;
                 return Ok(false);

@@ -222,6 +222,10 @@ impl Coordinator {
                 let ending = if success { Ending::Done } else { Ending::Failed };
                 if !self.transitions.finish_fencing(&target, &action, ending) || !success {
                     self.replan(cx, "a node has been fenced, or could not be");
+                } else if action != "on" && maintenance::is_configured_for(cx, &target) {
+                    // The plan that ordered the fencing has left the node's resources unmanaged.
+                    let reason = "a node in maintenance has been fenced";
+                    self.planner.request(cx, reason, Urgency::Later);
                 }
             }
             Change::FencingAbandoned { target, action, reason } => {

@@ -132,6 +132,12 @@ fn withhold_for_duplicates(
     })
 }
 
+/// Whether the configuration has the attribute `maintenance` for a node, with any value.
+pub(super) fn is_configured_for(cx: &Context, node: &str) -> bool {
+    node_entries(cx.document())
+        .any(|entry| entry.attr("uname") == Some(node) && value_of(entry, "maintenance").is_some())
+}
+
 /// A quick test that spares most plans the analysis.
 fn may_leave_a_node_alone(cx: &Context) -> bool {
     let cib = cx.document();

@@ -313,6 +313,20 @@ fn a_minority_stops_its_clone_instances_while_another_node_restarts() {
     assert!(w.runs_on(home).is_empty() && w.runs_on(peer).is_empty(), "{:?}", w.runs_where("disk"));
 }
 
+#[test]
+fn the_resources_of_a_node_in_maintenance_start_elsewhere_as_soon_as_it_is_fenced() {
+    let mut w = three(Fencing::Power).build(1);
+    prefer(&mut w, &[("b", N3, 100)]);
+    w.change(N1, |configuration| {
+        edits::set_node_attribute(configuration, "n3", "maintenance", Some("true"))
+    });
+    w.rest();
+    w.crash(N3);
+    w.run_to("the fencing", |w| w.fencings == 1);
+    w.run_for(1_000);
+    assert!(matches!(w.runs_where("b")[..], [N1 | N2]), "{:?}", w.runs_where("b"));
+}
+
 /// The node would leave with its resources running, and the next cold start would forget them.
 #[test]
 fn a_node_in_maintenance_is_not_removed_while_it_runs_resources() {

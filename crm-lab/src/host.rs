@@ -318,7 +318,7 @@ impl Lab {
         // In the host's PID namespace, -1 means all of the host's processes and no others.
         let script = format!("kill -s {} -- -1", if paused { "STOP" } else { "CONT" });
         // It fails only if there is no process to signal.
-        enter(init, &["sh", "-c", &script])
+        enter(init, "enter", &["sh", "-c", &script])
             .stdin(Stdio::null())
             .output()
             .doing(format!("signalling the processes of {name}"))?;
@@ -360,7 +360,18 @@ impl Lab {
     /// # Errors
     /// The host is unknown or off.
     pub fn command(&self, name: &str, program: &[&str]) -> Result<Command> {
-        Ok(enter(self.locked().init(name)?, program))
+        Ok(enter(self.locked().init(name)?, "enter", program))
+    }
+
+    /// As [`command`](Lab::command), in a session of its own and without input. The kernel may share processors by
+    /// session, so daemons that were started in the caller's would get one share between them.
+    ///
+    /// # Errors
+    /// The host is unknown or off.
+    pub fn detached_command(&self, name: &str, program: &[&str]) -> Result<Command> {
+        let mut command = enter(self.locked().init(name)?, "enter-detached", program);
+        command.stdin(Stdio::null());
+        Ok(command)
     }
 
     /// Addresses of a host, asked of the kernel; none if it is off.
@@ -450,9 +461,9 @@ impl Lab {
 }
 
 /// A command that runs in the namespaces of the process `init`.
-fn enter(init: Pid, program: &[&str]) -> Command {
+fn enter(init: Pid, step: &str, program: &[&str]) -> Command {
     let mut command = Command::new("/proc/self/exe");
-    command.args([STAGE, "enter", &init.to_string(), "--"]).args(program);
+    command.args([STAGE, step, &init.to_string(), "--"]).args(program);
     command
 }
 

@@ -28,6 +28,9 @@ pub fn run_stage(arguments: &[String]) -> ExitCode {
             init(name, Path::new(root), Path::new(program), boot_id, rest)
         }
         ["enter", pid, "--", program @ ..] => run_in(Path::new(&format!("/proc/{pid}")), program),
+        ["enter-detached", pid, "--", program @ ..] => setsid()
+            .doing("starting a session")
+            .and_then(|_| run_in(Path::new(&format!("/proc/{pid}")), program)),
         ["web", directory, port] => match port.parse() {
             Ok(port) => web::serve(Path::new(directory), port).map(|()| ExitCode::SUCCESS),
             Err(_) => Err(LabError::Host(format!("'{port}' is not a port"))),

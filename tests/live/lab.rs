@@ -66,6 +66,11 @@ fn private(lab: &Lab) -> Result<(), Failed> {
     // The first process, the shell itself, and nothing of the machine.
     let seen = sh(lab, "a", "set -- /proc/[0-9]*; echo $#")?;
     expect(seen, "2".into())?;
+    let group = |mut command: std::process::Command| command.output().map(|it| it.stdout);
+    let words = ["sh", "-c", "read group rest < /proc/self/autogroup; echo $group"];
+    let shared = group(lab.command("a", &words)?)?;
+    // Some kernels do not group processes by session.
+    expect(shared == b"\n" || shared != group(lab.detached_command("a", &words)?)?, true)?;
     expect(sh(lab, "a", "echo x > /usr/bin/crm-lab-test").is_err(), true)
 }
 

@@ -86,7 +86,7 @@ impl Cluster {
         Duration::from_millis(self.setup.token.unwrap_or(DEFAULT_TOKEN).into())
     }
 
-    /// How long the cluster may take to settle, in seconds. All nodes share the machine's processors.
+    /// How long the cluster may take to settle, in seconds.
     pub fn settle_limit(&self) -> u64 {
         settle_limit(self.setup.nodes.len())
     }
@@ -339,7 +339,7 @@ impl Cluster {
 
 /// See [`Cluster::settle_limit`].
 pub fn settle_limit(nodes: usize) -> u64 {
-    SETTLE_LIMIT * nodes.div_ceil(node::LARGE).max(1) as u64
+    SETTLE_LIMIT * u64::from(node::slowness(nodes))
 }
 
 /// Atomically replaces `path` with a hard link to `file`.

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::os::unix::fs::DirEntryExt;
 use std::path::Path;
-use std::process::Stdio;
 
 use crm_core::cib::{Element, parse};
 use crm_lab::Lab;
@@ -19,6 +18,11 @@ pub const BOOT: &str = "/opt/lab/boot";
 /// A lab with more nodes than this is polled less thoroughly, and gets more time to settle.
 pub const LARGE: usize = 8;
 
+/// How many times longer things may take in a lab of this size. All nodes share the machine's processors.
+pub fn slowness(nodes: usize) -> u32 {
+    u32::try_from(nodes.div_ceil(LARGE)).unwrap_or(u32::MAX).max(1)
+}
+
 /// Runs a program on a node for at most `seconds`, and returns its output.
 pub fn run(lab: &Lab, node: &str, seconds: u32, program: &[&str]) -> Result<String> {
     if lab.is_paused(node) {
@@ -26,7 +30,7 @@ pub fn run(lab: &Lab, node: &str, seconds: u32, program: &[&str]) -> Result<Stri
     }
     let limit = seconds.to_string();
     let words = [&["timeout", &limit], program].concat();
-    let output = lab.command(node, &words)?.stdin(Stdio::null()).output()?;
+    let output = lab.detached_command(node, &words)?.output()?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim_end().to_owned();
     let command = program.join(" ");
     match output.status.code() {

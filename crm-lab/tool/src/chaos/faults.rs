@@ -82,7 +82,8 @@ impl<'a> Fault<'a> {
     /// # Errors
     /// The lab itself has failed.
     pub fn inject(self, lab: &Lab, host: &str) -> Result<bool> {
-        let run = |program: &[&str]| node::run(lab, host, 20, program).is_ok();
+        let seconds = 20 * node::slowness(lab.names().len());
+        let run = |program: &[&str]| node::run(lab, host, seconds, program).is_ok();
         let signal = |name| {
             let daemon = node::daemons(lab, host).pop();
             daemon.is_some_and(|pid| run(&["sh", "-c", &format!("kill -{name} {pid}")]))

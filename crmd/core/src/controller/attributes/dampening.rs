@@ -94,9 +94,16 @@ impl Dampening {
         self.waiting.len() >= MAX_WAITING
     }
 
-    /// A value has taken effect, which supersedes the pending one of its node.
+    /// A value has taken effect, which supersedes the pending one of its node. A dampened value supersedes only itself: a
+    /// newer one may have been announced while the message that ends its wait was on its way.
     pub(super) fn settled(&mut self, change: &AttributeChange) {
-        self.waiting.remove(&(change.name.clone(), change.node.clone()));
+        let key = (change.name.clone(), change.node.clone());
+        let is_same = |waiting: &AttributeChange| {
+            AttributeChange { request: change.request, ..waiting.clone() } == *change
+        };
+        if !change.damped || self.waiting.get(&key).is_some_and(is_same) {
+            self.waiting.remove(&key);
+        }
     }
 
     /// When the next wait ends here.

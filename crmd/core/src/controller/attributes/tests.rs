@@ -39,6 +39,28 @@ fn a_dampened_value_is_visible_to_clients_before_it_takes_effect() {
 }
 
 #[test]
+fn a_value_that_is_announced_while_its_predecessor_takes_effect_is_not_lost() {
+    let (mut cx, mut attributes) = (context(&[]), Attributes::default());
+    let end_wait = |attributes: &mut Attributes, cx: &mut Context| {
+        pass(cx, 500);
+        let sent = output(|out| attributes.apply_dampened(cx, out));
+        let [Body::Settle(settle)] = &sent.sent()[..] else { panic!("{sent:?}") };
+        settle.changes.clone()
+    };
+    set(&mut attributes, &mut cx, "n2", Some(500));
+    let first = end_wait(&mut attributes, &mut cx);
+    let deletion = AttributeChange { value: None, request: 99, ..first[0].clone() };
+    output(|out| attributes.on_change(&mut cx.status(), N1, &deletion, out));
+    output(|out| attributes.on_batch(&mut cx.status(), N1, &first, out));
+    assert_eq!(transient(cx.document(), N2, "pingd"), Some("1"));
+
+    let second = end_wait(&mut attributes, &mut cx);
+    output(|out| attributes.on_batch(&mut cx.status(), N1, &second, out));
+    assert_eq!(transient(cx.document(), N2, "pingd"), None);
+    assert!(!attributes.dampening.knows("pingd"));
+}
+
+#[test]
 fn a_value_that_the_scheduler_reads_ends_the_transition_at_once() {
     let mut cx = context(&[]);
     let mut attributes = Attributes::default();

@@ -222,6 +222,7 @@ impl Controller {
             facts::migrations::on_view(&mut c.context.status(), &mut c.out);
         });
         self.step(|c| c.remotes.on_sync(&mut c.context.status(), &mut c.out));
+        self.attributes.on_sync();
         let changes = self.out.recorder.end_view_change();
         self.coordination.take_over_after_view(
             &self.context,

@@ -7,6 +7,7 @@
 mod chaos;
 mod cold_starts;
 mod coverage;
+mod dampening;
 mod digest;
 mod durability;
 mod edits;

@@ -21,6 +21,9 @@ pub(super) struct Dampening {
     delays: BTreeMap<String, Duration>,
     /// When this node applies the pending values of each attribute.
     due: BTreeMap<String, Duration>,
+    /// The newest value that was announced since the members synchronized; none once it is superseded. Unlike `waiting`, this
+    /// is the same on all members, so the replica may depend on it.
+    agreed: BTreeMap<(String, String), Option<AttributeChange>>,
 }
 
 /// How many values may be pending. Further ones take effect at once.
@@ -52,6 +55,9 @@ impl Dampening {
     /// A value has been announced; `due` is set on the member that ends its wait.
     pub(super) fn announced(&mut self, change: &AttributeChange, due: Option<Duration>) {
         let key = (change.name.clone(), change.node.clone());
+        if self.agreed.len() < MAX_WAITING || self.agreed.contains_key(&key) {
+            self.agreed.insert(key.clone(), Some(change.clone()));
+        }
         self.waiting.insert(key, change.clone());
         if let Some(due) = due {
             self.due.entry(change.name.clone()).or_insert(due);
@@ -98,12 +104,26 @@ impl Dampening {
     /// newer one may have been announced while the message that ends its wait was on its way.
     pub(super) fn settled(&mut self, change: &AttributeChange) {
         let key = (change.name.clone(), change.node.clone());
-        let is_same = |waiting: &AttributeChange| {
-            AttributeChange { request: change.request, ..waiting.clone() } == *change
+        let supersedes = |waiting: &AttributeChange| {
+            !change.damped
+                || AttributeChange { request: change.request, ..waiting.clone() } == *change
         };
-        if !change.damped || self.waiting.get(&key).is_some_and(is_same) {
+        if self.waiting.get(&key).is_some_and(supersedes) {
             self.waiting.remove(&key);
         }
+        if let Some(newest) = self.agreed.get_mut(&key) {
+            newest.take_if(|newest| supersedes(newest));
+        }
+    }
+
+    /// Whether this dampened value, or a newer one, has taken effect already. Several members may end the same wait.
+    pub(super) fn is_outdated(&self, change: &AttributeChange) -> bool {
+        change.damped && self.agreed.get(&(change.name.clone(), change.node.clone())) == Some(&None)
+    }
+
+    /// The members have synchronized. Some may have missed the earlier announcements.
+    pub(super) fn on_sync(&mut self) {
+        self.agreed.clear();
     }
 
     /// When the next wait ends here.

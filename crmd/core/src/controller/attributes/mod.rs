@@ -179,6 +179,9 @@ impl Attributes {
     ) {
         let mut changed = Vec::new();
         for change in changes {
+            if self.dampening.is_outdated(change) && cx.all_support(Capability::Release03) {
+                continue;
+            }
             let applied = self.apply(cx, change, out);
             changed.extend(applied.is_changed.then_some(change));
             if from == cx.local() {
@@ -261,6 +264,11 @@ impl Attributes {
             ),
             None => {}
         }
+    }
+
+    /// All members have the same replica from here on.
+    pub fn on_sync(&mut self) {
+        self.dampening.on_sync();
     }
 
     /// Drops the dampened values of a node that has departed.

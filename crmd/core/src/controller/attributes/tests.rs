@@ -38,15 +38,43 @@ fn a_dampened_value_is_visible_to_clients_before_it_takes_effect() {
     ));
 }
 
+/// The values that are sent after 500 ms.
+fn end_wait(attributes: &mut Attributes, cx: &mut Context) -> Vec<AttributeChange> {
+    pass(cx, 500);
+    let sent = output(|out| attributes.apply_dampened(cx, out));
+    let [Body::Settle(settle)] = &sent.sent()[..] else { panic!("{sent:?}") };
+    settle.changes.clone()
+}
+
+#[test]
+fn a_lagging_member_does_not_restore_an_older_value() {
+    for damped in [true, false] {
+        let (mut cx, mut attributes) = (context(&[]), Attributes::default());
+        set(&mut attributes, &mut cx, "n2", Some(500));
+        let late = end_wait(&mut attributes, &mut cx);
+        let newer = AttributeChange { value: Some("2".into()), damped, ..late[0].clone() };
+        output(|out| attributes.on_change(&mut cx.status(), N2, &newer, out));
+        output(|out| attributes.on_batch(&mut cx.status(), N2, &[newer], out));
+        output(|out| attributes.on_batch(&mut cx.status(), N1, &late, out));
+        assert_eq!(transient(cx.document(), N2, "pingd"), Some("2"));
+    }
+}
+
+#[test]
+fn a_member_that_has_missed_an_announcement_applies_the_same_values_as_the_others() {
+    let (mut cx, mut attributes) = (context(&[]), Attributes::default());
+    set(&mut attributes, &mut cx, "n2", Some(500));
+    let seen = end_wait(&mut attributes, &mut cx);
+    output(|out| attributes.on_batch(&mut cx.status(), N1, &seen, out));
+    attributes.on_sync();
+    let missed = AttributeChange { value: Some("2".into()), ..seen[0].clone() };
+    output(|out| attributes.on_batch(&mut cx.status(), N2, &[missed], out));
+    assert_eq!(transient(cx.document(), N2, "pingd"), Some("2"));
+}
+
 #[test]
 fn a_value_that_is_announced_while_its_predecessor_takes_effect_is_not_lost() {
     let (mut cx, mut attributes) = (context(&[]), Attributes::default());
-    let end_wait = |attributes: &mut Attributes, cx: &mut Context| {
-        pass(cx, 500);
-        let sent = output(|out| attributes.apply_dampened(cx, out));
-        let [Body::Settle(settle)] = &sent.sent()[..] else { panic!("{sent:?}") };
-        settle.changes.clone()
-    };
     set(&mut attributes, &mut cx, "n2", Some(500));
     let first = end_wait(&mut attributes, &mut cx);
     let deletion = AttributeChange { value: None, request: 99, ..first[0].clone() };

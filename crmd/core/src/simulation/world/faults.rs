@@ -73,20 +73,33 @@ impl World {
 
     /// A client of `node` sets a transient attribute.
     pub fn set_transient(&mut self, node: NodeId, name: &str, value: &str) {
-        self.set_transient_of(node, NodeId(1), name, value);
+        self.set_transient_of(node, NodeId(1), name, value, None);
     }
 
     /// The same for that node itself.
     pub fn set_own_transient(&mut self, node: NodeId, name: &str, value: &str) {
-        self.set_transient_of(node, node, name, value);
+        self.set_transient_of(node, node, name, value, None);
     }
 
-    fn set_transient_of(&mut self, node: NodeId, owner: NodeId, name: &str, value: &str) {
+    /// The same with dampening.
+    pub fn set_dampened(&mut self, node: NodeId, name: &str, value: &str, delay: Ms) {
+        self.set_transient_of(node, node, name, value, Some(delay));
+    }
+
+    fn set_transient_of(
+        &mut self,
+        node: NodeId,
+        owner: NodeId,
+        name: &str,
+        value: &str,
+        delay_ms: Option<Ms>,
+    ) {
         let update = proto::AttributeUpdate {
             node: World::name(owner),
             name: name.into(),
             value: Some(value.into()),
             transient: true,
+            delay_ms,
             ..Default::default()
         };
         self.number += 1;

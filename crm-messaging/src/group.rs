@@ -115,6 +115,13 @@ pub enum Silence {
         /// Every member's release allows for a node that is excluded before the timeout has expired.
         may_end_early: bool,
     },
+    /// A member stays suspected, but a late report shows that its silence is shorter.
+    Revised {
+        /// The member.
+        node: NodeId,
+        /// What is left of the failure timeout.
+        remaining: Duration,
+    },
     /// A suspected member is heard again.
     Ended {
         /// The member.

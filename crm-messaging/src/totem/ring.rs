@@ -15,6 +15,7 @@ use super::nodeset::{NodeSet, Roster};
 use super::pack::{Outbox, Reassembly};
 use super::parts::Assemblies;
 use super::recovery::{Forming, Recovery};
+use super::suspicion::Suspect;
 use super::timing::Timing;
 use super::types::{Effect, Incarnation, RingConfig, Seq, Target, Time};
 use super::wire::{Packet, WireError};
@@ -96,8 +97,8 @@ pub struct Ring {
     /// Members whose word of leaving was delivered.
     pub(super) left: BTreeSet<NodeId>,
     pub(super) detector: Detector,
-    /// The members that are suspected, and when each was last heard.
-    pub(super) suspects: BTreeMap<NodeId, Time>,
+    /// The members that are suspected.
+    pub(super) suspects: BTreeMap<NodeId, Suspect>,
     pub(super) roster: Roster,
     /// This node's place in the roster.
     pub(super) me: usize,

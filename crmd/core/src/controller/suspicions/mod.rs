@@ -83,6 +83,10 @@ impl Suspicions {
                 self.records.entry(node).or_default().count();
                 (Code::Suspected, node, "is suspected: it has been silent for", length, timeout)
             }
+            Silence::Revised { node, remaining } => {
+                self.suspects.entry(node).and_modify(|it| it.expires_at = now + remaining);
+                return;
+            }
             Silence::Ended { node, length, timeout } => {
                 self.end(node, out);
                 self.records.entry(node).or_default().note_silence(now, length);

@@ -160,6 +160,17 @@ fn a_view_cancels_the_queries_and_names_when_the_timeout_would_have_expired() {
 }
 
 #[test]
+fn a_revised_silence_moves_the_timeout_and_keeps_the_query() {
+    let mut bench = Bench::new(&power("a"));
+    let (began, queries) = (bench.cx.now.mono, bench.suspect(N3, 3300));
+    assert!(bench.report(Silence::Revised { node: N3, remaining: MS(3100) }).is_empty());
+    assert!(bench.answer(&queries[0], PowerStatus::Off));
+    let mut early = Vec::new();
+    output(|out| early = bench.suspicions.begin_view(&bench.cx, &view(2, 2), out));
+    assert_eq!(early, [(N3, began + MS(3100))]);
+}
+
+#[test]
 fn the_longest_silence_is_reported_for_a_day() {
     let mut bench = Bench::new("");
     let mut after = |hours: u64, length: u64| {

@@ -142,11 +142,11 @@ impl Driver {
         let (heartbeat, notices) = supervision.split();
         Ok(tokio::select! {
             biased;
-            // First, so that a busy loop is not mistaken for a hung one.
+            // These two come first, so that a busy loop is not mistaken for a hung disk or a hung daemon.
+            Some(stored) = disk.next_report() => Some(Input::Stored(stored)),
             () = heartbeat.next_second() => self.every_second(),
             input = group.next() => return self.on_group(input),
             Some(result) = results.recv() => Some(Input::Operation(Box::new(result))),
-            Some(stored) = disk.next_report() => Some(Input::Stored(stored)),
             Some(completion) = completions.recv() => self.on_completion(completion),
             Some(input) = remotes.recv() => Some(input),
             Some(request) = clients.recv(), if held.is_none() => {

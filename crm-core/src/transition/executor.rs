@@ -46,12 +46,20 @@ pub struct Executor {
     ready_pseudo: BTreeSet<ActionIx>,
     rank: BTreeMap<ActionIx, usize>,
     in_flight: BTreeSet<ActionIx>,
+    /// What is in flight on each node.
+    loads: BTreeMap<String, Load>,
     withheld: BTreeSet<ActionIx>,
     done: usize,
     limits: Limits,
     /// Operations at a time on nodes that take fewer than others.
     rooms: BTreeMap<String, usize>,
     abort: Option<Abort>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Load {
+    all: usize,
+    migrations: usize,
 }
 
 /// How much may be in flight at a time.
@@ -87,6 +95,7 @@ impl Executor {
             ready: BTreeSet::new(),
             ready_pseudo: BTreeSet::new(),
             in_flight: BTreeSet::new(),
+            loads: BTreeMap::new(),
             withheld: BTreeSet::new(),
             done: 0,
             limits,
@@ -135,10 +144,11 @@ impl Executor {
             }
             if pseudo {
                 self.complete(ix);
-            } else if self.in_flight.len() >= self.limits.all || !self.has_room(ix) {
+            } else if self.in_flight.len() >= self.limits.all || !self.has_room(action) {
                 held.push(entry);
             } else {
                 self.in_flight.insert(ix);
+                self.count(ix, 1);
                 started.push(ix);
             }
         }
@@ -148,25 +158,25 @@ impl Executor {
 
     /// Whether the nodes of an operation have room for it (as Pacemaker's controller counts: an
     /// operation counts where it runs, both halves of a migration on both its nodes).
-    fn has_room(&self, ix: ActionIx) -> bool {
-        let unlimited = self.limits.node == usize::MAX && self.limits.migrations == usize::MAX;
-        if unlimited && self.rooms.is_empty() {
-            return true;
-        }
-        let nodes_of = |ix: ActionIx| self.graph.get(ix).map(loads).unwrap_or_default();
-        let migrates =
-            |ix: ActionIx| self.graph.get(ix).is_some_and(|a| a.operation.starts_with("migrate_"));
-        nodes_of(ix).into_iter().all(|node| {
-            let there = self.in_flight.iter().filter(|&&other| nodes_of(other).contains(&node));
-            let (mut all, mut migrations) = (0, 0);
-            for &other in there {
-                all += 1;
-                migrations += usize::from(migrates(other));
-            }
+    fn has_room(&self, action: &Action) -> bool {
+        loads(action).all(|node| {
+            let load = self.loads.get(node).copied().unwrap_or_default();
             let most = self.rooms.get(node).copied().unwrap_or(usize::MAX);
-            all < most.min(self.limits.node)
-                && (!migrates(ix) || migrations < self.limits.migrations)
+            load.all < most.min(self.limits.node)
+                && (!is_migration(action) || load.migrations < self.limits.migrations)
         })
+    }
+
+    /// Adds an action to the loads of its nodes (1), or takes it off (−1).
+    fn count(&mut self, ix: ActionIx, change: isize) {
+        let Some(action) = self.graph.get(ix) else { return };
+        for node in loads(action) {
+            let load = self.loads.entry(node.into()).or_default();
+            load.all = load.all.saturating_add_signed(change);
+            if is_migration(action) {
+                load.migrations = load.migrations.saturating_add_signed(change);
+            }
+        }
     }
 
     /// Takes the end of an action. Returns false, and changes nothing, if it is not in flight.
@@ -174,6 +184,7 @@ impl Executor {
         if !self.in_flight.remove(&ix) {
             return false;
         }
+        self.count(ix, -1);
         match outcome {
             Ending::Done => self.complete(ix),
             Ending::Unexpected | Ending::Failed => {
@@ -196,8 +207,10 @@ impl Executor {
 
     /// Forgets actions in flight that nobody waits for any more.
     pub fn abandon(&mut self, unwanted: impl Fn(&Action) -> bool) {
-        let graph = &self.graph;
-        self.in_flight.retain(|&ix| !graph.get(ix).is_some_and(&unwanted));
+        let is_unwanted = |ix: &ActionIx| self.graph.get(*ix).is_some_and(&unwanted);
+        for ix in self.in_flight.extract_if(.., is_unwanted).collect::<Vec<_>>() {
+            self.count(ix, -1);
+        }
     }
 
     /// Leaves actions out: they never start, nor does what waits for them.
@@ -282,18 +295,21 @@ impl Executor {
     }
 }
 
+fn is_migration(action: &Action) -> bool {
+    action.operation.starts_with("migrate_")
+}
+
 /// The nodes that an action is work for.
-fn loads(action: &Action) -> Vec<&str> {
-    if action.kind != ActionKind::RscOp {
-        return Vec::new();
-    }
+fn loads(action: &Action) -> impl Iterator<Item = &str> {
     let at = action.router.as_deref().or(action.node.as_ref().map(|n| &*n.name));
     let other = match &*action.operation {
         "migrate_to" => action.meta("migrate_target"),
         "migrate_from" => action.meta("migrate_source"),
         _ => None,
     };
-    at.into_iter().chain(other.filter(|o| at != Some(o))).collect()
+    at.into_iter()
+        .chain(other.filter(|o| at != Some(o)))
+        .filter(|_| action.kind == ActionKind::RscOp)
 }
 
 #[cfg(test)]

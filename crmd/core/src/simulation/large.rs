@@ -14,7 +14,7 @@ use prost::Message;
 
 use super::*;
 use crate::controller::hooks::{inspect, tamper};
-use crate::controller::{Effect, Input};
+use crate::controller::{Controller, Effect, Input, Now};
 
 /// Three nodes that count as many, and whose plans take ten seconds. The one that crashes is not the coordinator.
 fn crash_with(property: Option<(&str, &str)>) -> (World, NodeId) {
@@ -63,6 +63,39 @@ impl Stopwatch {
 
     pub(super) fn elapsed(&self) -> Duration {
         Stopwatch::start().0.saturating_sub(self.0)
+    }
+}
+
+/// Adds up the CPU time of some calls. It is off until it is first read.
+#[derive(Default)]
+pub struct Meter(Option<Duration>);
+
+impl Meter {
+    pub(super) fn read(&mut self) -> Duration {
+        *self.0.get_or_insert_default()
+    }
+
+    pub(super) fn time<T>(&mut self, call: impl FnOnce() -> T) -> T {
+        let Some(sum) = &mut self.0 else { return call() };
+        let watch = Stopwatch::start();
+        let result = call();
+        *sum += watch.elapsed();
+        result
+    }
+
+    /// Handles an input. A daemon also asks for the next timer each time.
+    pub(super) fn handle(
+        &mut self,
+        controller: &mut Controller,
+        now: Now,
+        input: Input,
+    ) -> Vec<Effect> {
+        let is_on = self.0.is_some();
+        self.time(|| {
+            let effects = controller.handle(now, input);
+            std::hint::black_box(is_on.then(|| controller.wake_at()));
+            effects
+        })
     }
 }
 

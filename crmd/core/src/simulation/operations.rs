@@ -41,6 +41,23 @@ fn the_first_result_of_a_delayed_monitor_needs_no_plan() {
 }
 
 #[test]
+fn a_monitor_whose_first_run_ends_during_a_plan_is_not_ordered_again() {
+    for slow_monitor in [300, 600, 900] {
+        let mut w = world(2, 1, true);
+        (w.slow_plan, w.slow_monitor) = (500, slow_monitor);
+        w.operations.clear();
+        w.change(NodeId(1), |configuration| {
+            configuration.find_id_mut("am").unwrap().set_attr("interval", "2s");
+        });
+        let orders = |w: &World| w.operations.iter().filter(|it| it.2 == "monitor a").count();
+        w.run_while(5_000, |w| orders(w) == 0);
+        w.set_own_transient(NodeId(1), "unrelated", "1");
+        w.run_for(20_000);
+        assert_eq!(orders(&w), 1, "with monitors of {slow_monitor} ms");
+    }
+}
+
+#[test]
 fn a_new_agent_probes_its_resource_before_the_start() {
     let mut w = world(2, 1, true);
     let node = w.location("b");

@@ -38,6 +38,7 @@ use crm_sim::Generators;
 
 use super::coverage::Coverage;
 use super::digest::Digest;
+use super::large::Meter;
 use super::planted::{Bug, forget_pending};
 use crate::controller::hooks::{Inspector, inspect, tamper};
 use crate::controller::replica::Replica;
@@ -203,6 +204,8 @@ pub struct World {
     /// the list of all nodes or resources at its next change, which would dominate a benchmark.
     pub compares_every: usize,
     chances_to_compare: usize,
+    /// For a benchmark: the CPU time of the controllers and the scheduler, without that of the simulator and its checks.
+    pub meter: Meter,
     /// Reads that were sent when a node dropped a commit: when, and the version that the node had shown.
     reads: BTreeMap<u64, (Ms, Version)>,
     /// Nodes whose messages are those of the version before eras.
@@ -254,6 +257,8 @@ pub struct World {
     pub is_large: bool,
     /// A plan takes so much longer.
     pub slow_plan: Ms,
+    /// The first run of every recurring operation takes this much longer.
+    pub slow_monitor: Ms,
     /// The result of a start of this one never comes.
     pub lost_result: Option<&'static str>,
     /// Nodes that have had an input since the invariants were checked.
@@ -332,6 +337,7 @@ impl World {
             agreed: BTreeMap::new(),
             compares_every: 1,
             chances_to_compare: 0,
+            meter: Meter::default(),
             reads: BTreeMap::new(),
             before_eras: BTreeSet::new(),
             full_disk: BTreeSet::new(),
@@ -358,6 +364,7 @@ impl World {
             twice: None,
             is_large: seed % 2 == 1,
             slow_plan: 0,
+            slow_monitor: 0,
             lost_result: None,
             touched: BTreeSet::new(),
             supervisors: Supervisors::default(),
@@ -450,7 +457,7 @@ impl World {
             }
             _ => false,
         };
-        let effects = n.controller.handle(now, input);
+        let effects = self.meter.handle(&mut n.controller, now, input);
         if let Some(digest) = &mut self.digest {
             effects.iter().for_each(|effect| digest.record(self.now, node, effect));
             digest.record(self.now, node, &n.controller.wake_at());
@@ -623,7 +630,7 @@ impl World {
             Later::Recur(op, call) => self.recur(node, op, call),
             Later::Plan(generation, cib, now_s) => {
                 let now = Moment { epoch: i64::try_from(now_s).unwrap(), offset: 0 };
-                let graph = schedule(&SchedulerInput::new(&cib, now)).graph;
+                let graph = self.meter.time(|| schedule(&SchedulerInput::new(&cib, now)).graph);
                 if self.log {
                     for (_, a) in graph.included() {
                         let on = a.node.as_ref().map_or("", |n| &n.name);

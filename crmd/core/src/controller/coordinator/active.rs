@@ -180,6 +180,9 @@ impl Coordinator {
             // The plan that ordered a monitor has assumed this result, even if it has not waited for it. Another plan
             // would abort unrelated actions, and would loop where the scheduler moves instances back and forth.
             Change::Result { result, failed: false, is_first_run: true } => {
+                if self.transitions.owns(cx, &result.key) {
+                    self.planner.note_first_run(cx, &result.resource);
+                }
                 self.transitions.on_result(cx, &result.key, None);
             }
             Change::Result { result, failed, .. } => self.on_result(cx, &result, failed),

@@ -162,6 +162,15 @@ impl Planner {
         }
     }
 
+    /// A plan that is being made has seen a monitor of this resource as pending, and would order it again. The resource is
+    /// left to the plan after that.
+    pub(super) fn note_first_run(&mut self, cx: &Context, resource: &str) {
+        if self.running.is_some() {
+            self.note_resource(resource);
+            self.request(cx, "a monitor of an earlier transition has started", Urgency::Soon);
+        }
+    }
+
     /// A plan that is being made may fence this node, which has just been done.
     pub(super) fn note_fenced(&mut self, node: &str) {
         if self.running.is_some() {

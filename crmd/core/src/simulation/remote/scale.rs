@@ -33,12 +33,13 @@ fn configure(configuration: &mut Element, count: usize) {
 
 /// Runs until `is_done`, and prints how long that took.
 fn phase(w: &mut World, name: &str, is_done: impl Fn(&World) -> bool) {
-    let (watch, time, plans) = (Stopwatch::start(), w.time(), w.plans);
+    let (watch, time, plans, own) = (Stopwatch::start(), w.time(), w.plans, w.meter.read());
     w.run_while(3_600_000, |w| !is_done(w));
     assert!(is_done(w), "{name}: {:?}", w.troubles());
     let (simulated, plans) = (w.time() - time, w.plans - plans);
     println!(
-        "{name}: {simulated} ms simulated, {plans} plans, {:.1?} to simulate",
+        "{name}: {simulated} ms simulated, {plans} plans, {:.2?} in the daemons, {:.2?} with the simulator",
+        w.meter.read() - own,
         watch.elapsed()
     );
     w.rest();

@@ -67,7 +67,7 @@ impl World {
         }
         n.recurring.insert((op.resource.clone(), op.action.clone(), op.interval), (call, None));
         let delay = u64::try_from(op.start_delay.as_millis()).unwrap();
-        self.schedule_at(node, 1 + delay, Later::Recur(op, call));
+        self.schedule_at(node, 1 + delay + self.slow_monitor, Later::Recur(op, call));
     }
 
     /// Returns how long the agent takes.

@@ -223,6 +223,7 @@ impl Driver {
                     self.parts.running.stamp_quorum();
                 }
                 self.parts.fetch.on_view(&view);
+                self.controller.set_external_timeout(self.parts.group.engine().external_timeout());
                 Some(Input::View(view))
             }
             GroupInput::Event(Event::Message { from, data }) => Some(Input::Message { from, data }),

@@ -54,6 +54,11 @@ pub trait Engine: Send + Sync {
         false
     }
 
+    /// The time from the failure of a node until the view without it, unless cluster.conf determines that.
+    fn external_timeout(&self) -> Option<Duration> {
+        None
+    }
+
     /// How soon the other members may exclude this node if its process stops running now.
     fn time_to_exclusion(&self) -> Duration;
 

@@ -1,9 +1,10 @@
 //! Which partitions keep quorum. The ring's own [`Electorate`] counts the votes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crm_core::scheduler::model::{Cluster, NodeKind};
-use crm_messaging::config::{ClusterConf, DeviceModel, DeviceTieBreaker};
+use crm_messaging::config::{ClusterConf, DeviceModel, DeviceTieBreaker, EngineKind};
 use crm_messaging::group::NodeId;
 use crm_messaging::quorum::Electorate;
 use crm_messaging::totem::Timing;
@@ -25,7 +26,11 @@ pub struct Voting {
 
 impl Voting {
     /// As cluster.conf has it, with these nodes online.
-    pub fn configured(conf: &ClusterConf, online: &Nodes) -> Result<Voting, Error> {
+    pub fn configured(
+        conf: &ClusterConf,
+        reported_timeout: Option<Duration>,
+        online: &Nodes,
+    ) -> Result<Voting, Error> {
         let id = |name: &Name| {
             let node = conf.nodes.iter().find(|node| node.name.eq_ignore_ascii_case(name));
             node.map(|node| (name.clone(), node.id))
@@ -34,7 +39,10 @@ impl Voting {
         let ids: BTreeMap<Name, NodeId> = online.iter().map(id).collect::<Result<_, _>>()?;
         let electorate = conf.node_list().settled_electorate(&ids.values().copied().collect());
         let device = conf.device.as_ref().map(|device| device.model.clone());
-        let detection = ms(Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after);
+        let detection = ms(match reported_timeout {
+            Some(timeout) if conf.engine == EngineKind::Corosync => timeout,
+            _ => Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after,
+        });
         Ok(Voting { ids, electorate, device, detection })
     }
 

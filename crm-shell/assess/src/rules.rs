@@ -33,6 +33,8 @@ pub struct Settings {
     pub is_outdated: bool,
     /// How long a fence device takes, instead of the defaults.
     pub fence_time: Option<Duration>,
+    /// The failure timeout that the daemon reports. It counts on the Corosync engine, where cluster.conf does not set it.
+    pub reported_timeout: Option<Duration>,
 }
 
 /// The cluster nodes that are online, or those that are not.
@@ -76,7 +78,7 @@ impl Rules {
     pub fn new(cib: &Element, cluster: &Cluster, settings: &Settings) -> Result<Rules, Error> {
         let online = members(cluster, true);
         let voting = match &settings.conf {
-            Some(conf) => Voting::configured(conf, &online)?,
+            Some(conf) => Voting::configured(conf, settings.reported_timeout, &online)?,
             None => Voting::assumed(cluster, &online),
         };
         let options = &cluster.options;

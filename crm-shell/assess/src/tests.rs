@@ -4,7 +4,7 @@ mod all_clear;
 mod questions;
 
 use crm_core::cib::{Element, parse};
-use crm_messaging::config::ClusterConf;
+use crm_messaging::config::{ClusterConf, EngineKind};
 
 use crate::*;
 
@@ -155,6 +155,20 @@ fn edited(cib: &Element, from: &str, to: &str) -> Element {
     let text = cib.to_string();
     assert!(text.contains(from), "no {from} in {text}");
     parse(&text.replace(from, to)).unwrap()
+}
+
+#[test]
+fn on_corosync_detection_takes_the_time_that_the_daemon_reports() {
+    let layout = Layout::drbd();
+    let outage = |engine| {
+        let mut settings = layout.settings();
+        settings.conf.as_mut().unwrap().engine = engine;
+        settings.reported_timeout = Some(std::time::Duration::from_millis(17_600));
+        let baseline = Baseline::new(&layout.cib(), &settings).unwrap();
+        let report = assess(&baseline, &Scope::default(), &|_, _| true).unwrap();
+        impact(&report, "n1 fails", "web").outage_ms.unwrap()
+    };
+    assert_eq!(outage(EngineKind::Corosync) - outage(EngineKind::default()), 17_600 - 3_300);
 }
 
 #[test]

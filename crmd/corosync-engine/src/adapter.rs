@@ -244,6 +244,14 @@ impl Adapter {
         self.timing
     }
 
+    /// The time from the failure of a node until the view without it is delivered.
+    pub fn failure_timeout(&self) -> Duration {
+        match self.watchdog {
+            Duration::ZERO => self.timing.token + self.timing.consensus,
+            watchdog => self.timing.lease() + watchdog,
+        }
+    }
+
     /// The newest node list.
     pub fn list(&self) -> &NodeList {
         self.votes.newest()

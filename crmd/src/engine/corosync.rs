@@ -252,6 +252,10 @@ impl Engine for Shared {
         self.lock().adapter.withholds_view()
     }
 
+    fn external_timeout(&self) -> Option<Duration> {
+        Some(self.lock().adapter.failure_timeout())
+    }
+
     fn time_to_exclusion(&self) -> Duration {
         self.lock().adapter.timing().token
     }

@@ -175,6 +175,10 @@ impl Engine for Layer {
         self.inner.is_quorate()
     }
 
+    fn external_timeout(&self) -> Option<Duration> {
+        self.inner.external_timeout()
+    }
+
     fn withholds_view(&self) -> bool {
         self.inner.withholds_view()
     }

@@ -1,6 +1,7 @@
 //! What a prediction needs to know besides the CIB.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::access::Access;
 use crm_api::proto::{FileQuery, StateReply};
@@ -50,5 +51,9 @@ pub(super) fn settings_of(
             .is_some_and(|it| it.in_trouble),
         is_outdated: state.is_some_and(|state| state.quorate && has_started_alone(state)),
         fence_time: None,
+        reported_timeout: state
+            .and_then(|state| state.ring.as_ref())
+            .map(|ring| Duration::from_millis(ring.failure_timeout_ms))
+            .filter(|timeout| !timeout.is_zero()),
     }
 }

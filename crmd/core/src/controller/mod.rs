@@ -251,6 +251,11 @@ impl Controller {
         self.notices.quorum_device = Some(device);
     }
 
+    /// Records the failure timeout of an engine that does not follow cluster.conf.
+    pub fn set_external_timeout(&mut self, timeout: Option<Duration>) {
+        self.notices.external_timeout = timeout;
+    }
+
     /// The replicated document.
     pub fn replica(&self) -> &Replica {
         self.context.replica()

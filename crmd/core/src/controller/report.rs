@@ -20,6 +20,8 @@ pub struct Notices {
     /// Protections that cluster.conf asks for and this daemon does not provide.
     pub unprotected: Vec<String>,
     pub quorum_device: Option<QuorumDevice>,
+    /// The failure timeout of an engine that does not follow cluster.conf.
+    pub external_timeout: Option<std::time::Duration>,
 }
 
 impl Controller {

@@ -20,7 +20,7 @@ impl Controller {
     pub(super) fn on_view(&mut self, view: View) {
         self.begin_view_events(view.ring);
         let cx = &mut self.context;
-        membership::log_view(cx, &view, &mut self.out);
+        membership::log_view(cx, &view, self.notices.external_timeout, &mut self.out);
         let early = self.suspicions.begin_view(cx, &view, &mut self.out);
         cx.membership.note_early_exclusions(&view, early);
         for (node, _) in &view.departed {
@@ -37,7 +37,7 @@ impl Controller {
         let (cx, out) = (&mut self.context, &mut self.out);
         cx.membership.drop_departed(&view);
         self.held_migrations.abandon(cx, out);
-        self.leases.begin_view(&view);
+        self.leases.begin_view(&view, cx.now.mono);
         self.commits.begin_view();
         cx.cib.end_era(&view.members, &view.joined);
         for (node, how) in &view.departed {

@@ -40,6 +40,28 @@ fn assert_unchanged(w: &World) {
 }
 
 #[test]
+fn other_views_do_not_extend_the_time_for_a_restart() {
+    let time_until_fenced = |has_other_views: bool| {
+        let mut w = world(5, 1, true);
+        let start = w.time();
+        w.announce_restart(N3);
+        w.run_for(15_000);
+        if has_other_views {
+            let coordinator = w.coordinator_id();
+            w.stop(coordinator);
+        }
+        w.run_while(600_000, |w| !w.fenced.contains(&N3));
+        assert!(w.fenced.contains(&N3));
+        w.time() - start
+    };
+    let (undisturbed, disturbed) = (time_until_fenced(false), time_until_fenced(true));
+    assert!(
+        undisturbed > 16_000 && undisturbed.abs_diff(disturbed) < 2_000,
+        "{undisturbed}, {disturbed}"
+    );
+}
+
+#[test]
 fn an_announced_restart_keeps_attributes_and_fail_counts() {
     for (nodes, fencing) in [(1, true), (1, false), (2, true), (2, false), (3, true), (3, false)] {
         let mut w = with_attributes(nodes, fencing);

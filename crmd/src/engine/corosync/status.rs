@@ -21,6 +21,12 @@ pub(super) fn add(reply: &mut StateReply, state: &State, now: Duration) {
         packets_out: stats.frames_out,
         packets_in: stats.frames_in,
         refused: refused.map(|(reason, packets)| Refused { reason: reason.into(), packets }).into(),
+        failure_timeout_ms: state
+            .adapter
+            .failure_timeout()
+            .as_millis()
+            .try_into()
+            .unwrap_or(u64::MAX),
         ..RingState::default()
     });
     let node = &reply.local_node;

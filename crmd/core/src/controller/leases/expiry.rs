@@ -34,16 +34,20 @@ pub(super) struct Expiry {
     heard: BTreeSet<NodeId>,
     /// Absent nodes that were lost, as opposed to having left the ring.
     lost: BTreeSet<NodeId>,
+    /// When each absent node departed, if this member has had quorum ever since, and so would have seen it return.
+    departed_at: BTreeMap<NodeId, Duration>,
     /// On the coordinator: when the lease or the announced restart of each absent node expires.
     timers: BTreeMap<NodeId, Duration>,
 }
 
 impl Expiry {
-    pub(super) fn begin_view(&mut self, view: &View) {
+    pub(super) fn begin_view(&mut self, view: &View, now: Duration) {
         self.heard.clear();
         let lost = view.departed.iter().filter(|(_, how)| *how == Departure::Lost);
         self.lost.extend(lost.map(|(node, _)| *node));
         self.lost.retain(|node| !view.members.contains(node));
+        self.departed_at.extend(view.departed.iter().map(|(node, _)| (*node, now)));
+        self.departed_at.retain(|node, _| view.quorate && !view.members.contains(node));
     }
 
     pub(super) fn note_heard(&mut self, from: NodeId) {
@@ -75,7 +79,7 @@ impl Expiry {
         if cx.needs_confirmation() {
             return self.stop_timers();
         }
-        let wait = |&node| Some((node, wait_for(cx, node, self.lost.contains(&node))?));
+        let wait = |&node| Some((node, self.wait_for(cx, node)?));
         let waits: BTreeMap<NodeId, Duration> = cx.nodes().keys().filter_map(wait).collect();
         self.timers.retain(|node, _| waits.contains_key(node));
         let now = cx.now.mono;
@@ -93,26 +97,32 @@ impl Expiry {
             }
         }
     }
-}
 
-/// How long it takes until a node has stopped its resources, if the coordinator is waiting for that.
-fn wait_for(cx: &Context, node: NodeId, is_lost: bool) -> Option<Duration> {
-    let (is_silent, lease) = (cx.membership.is_silent(node), || longest_lease(cx, [&node]));
-    match cx.standing(node)? {
-        Standing::Leased if is_silent => Some(lease() + HUNG_MARGIN),
-        // Under `no-quorum-policy=ignore` an unreachable node stops nothing, so there is nothing to wait for.
-        Standing::Leased if !cx.is_member(node) && cx.ignores_quorum() => Some(Duration::ZERO),
-        Standing::Leased if !cx.membership.is_active(node) => Some(stopped_within(cx, [&node])),
-        Standing::Away if is_lost && cx.is_fencing_enabled() => {
-            Some(Duration::from_secs(status::away_seconds(cx.document(), node)?).min(LOST_RESTART))
+    /// How long it takes until a node has stopped its resources, if the coordinator is waiting for that.
+    fn wait_for(&self, cx: &Context, node: NodeId) -> Option<Duration> {
+        let (is_silent, lease) = (cx.membership.is_silent(node), || longest_lease(cx, [&node]));
+        match cx.standing(node)? {
+            Standing::Leased if is_silent => Some(lease() + HUNG_MARGIN),
+            // Under `no-quorum-policy=ignore` an unreachable node stops nothing, so there is nothing to wait for.
+            Standing::Leased if !cx.is_member(node) && cx.ignores_quorum() => Some(Duration::ZERO),
+            Standing::Leased if !cx.membership.is_active(node) => Some(stopped_within(cx, [&node])),
+            Standing::Away if self.lost.contains(&node) && cx.is_fencing_enabled() => Some(
+                Duration::from_secs(status::away_seconds(cx.document(), node)?).min(LOST_RESTART),
+            ),
+            // While its daemon is still a member, it finishes its operations and monitors its resources.
+            Standing::Away if is_silent || !cx.membership.is_active(node) => {
+                // If the daemon does not return, its supervisor begins to stop the resources at the announced time.
+                let stopping =
+                    if cx.relies_on_leases() { lease() + MARGIN } else { Duration::ZERO };
+                // Every view restarts the timers. That must not postpone the fencing of the node.
+                let since = self.departed_at.get(&node).filter(|_| cx.is_fencing_enabled());
+                let elapsed =
+                    since.map_or(Duration::ZERO, |since| cx.now.mono.saturating_sub(*since));
+                let announced = Duration::from_secs(status::away_seconds(cx.document(), node)?);
+                Some(announced.saturating_sub(elapsed) + stopping)
+            }
+            _ => None,
         }
-        // While its daemon is still a member, it finishes its operations and monitors its resources.
-        Standing::Away if is_silent || !cx.membership.is_active(node) => {
-            // If the daemon does not return, its supervisor begins to stop the resources at the announced time.
-            let stopping = if cx.relies_on_leases() { lease() + MARGIN } else { Duration::ZERO };
-            Some(Duration::from_secs(status::away_seconds(cx.document(), node)?) + stopping)
-        }
-        _ => None,
     }
 }
 

@@ -296,8 +296,8 @@ impl Leases {
     }
 
     /// A view begins, in which no member has spoken yet.
-    pub fn begin_view(&mut self, view: &View) {
-        self.expiry.begin_view(view);
+    pub fn begin_view(&mut self, view: &View, now: Duration) {
+        self.expiry.begin_view(view, now);
     }
 
     /// A message of a member has been delivered in the current view.

@@ -1,5 +1,7 @@
 //! The events and alerts for a change of the membership.
 
+use std::time::Duration;
+
 use crm_api::event::Code;
 use crm_api::proto::Event;
 use crm_core::model::status::history;
@@ -31,13 +33,14 @@ pub fn loss(cx: &Context, code: Code, node: &Host, text: String) -> Event {
 }
 
 /// Logs how `view` differs from the current one, and raises the alerts.
-pub fn log_view(cx: &Context, view: &View, out: &mut Outbox) {
+pub fn log_view(cx: &Context, view: &View, external_timeout: Option<Duration>, out: &mut Outbox) {
     for (node, how) in &view.departed {
         let (name, conf) = (cx.name_of(*node), &cx.settings().conf);
         let id = out.record(match how {
             Departure::Left => Event::new(Code::Left, &name, format!("{name} has left")),
             Departure::Lost => {
-                let timeout = Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after;
+                let timeout = external_timeout
+                    .unwrap_or_else(|| Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after);
                 Event {
                     interval_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
                     ..loss(

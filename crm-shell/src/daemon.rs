@@ -14,6 +14,7 @@ use nix::fcntl::{Flock, FlockArg};
 use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::session::{Failure, Outcome, Session};
+use crate::systemd;
 
 /// How long a supervisor may take to restart a daemon that has crashed.
 const SUCCESSOR_WITHIN: Duration = Duration::from_secs(10);
@@ -70,9 +71,7 @@ pub fn start_local(session: &mut Session, wait_for_all: bool) -> Outcome {
     if matches!(conf.try_exists(), Ok(false))
         && !std::path::Path::new("/etc/corosync/corosync.conf").exists()
     {
-        return Err(Message::error(format!("this machine is not in a cluster: there is no {}", conf.display()))
-            .help("'crm cluster init' creates one, 'crm cluster join' joins one, and 'crm cluster import' takes over from Pacemaker")
-            .into());
+        return Err(not_in_cluster());
     }
     if !wait_for_all {
         return start_here(session);
@@ -84,6 +83,30 @@ pub fn start_local(session: &mut Session, wait_for_all: bool) -> Outcome {
         .and_then(|()| std::fs::write(&flag, ""));
     created.map_err(|error| format!("{}: {error}", flag.display()))?;
     start_here(session).inspect_err(|_| _ = std::fs::remove_file(&flag))
+}
+
+fn not_in_cluster() -> Failure {
+    let conf = crm_client::paths::cluster_conf();
+    Message::error(format!("this machine is not in a cluster: there is no {}", conf.display()))
+        .help("'crm cluster init' creates one, 'crm cluster join' joins one, and 'crm cluster import' takes over from Pacemaker")
+        .into()
+}
+
+/// Waits while systemd is about to start the daemon, as after a restart of Corosync.
+pub fn wait_for_unit(session: &mut Session, limit: Duration) {
+    let end = Instant::now() + limit;
+    while matches!(session.access.state(None), Err(AccessError::NoDaemon { .. }))
+        && !systemd::property("crm.service", "Job").is_empty()
+        && Instant::now() < end
+        && !crm_client::sys::interrupted()
+    {
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// Whether the last daemon has been an active member, and has not handed over its resources.
+pub fn has_left_resources() -> bool {
+    socket_path().with_file_name(crm_api::MEMBER_FILE).exists()
 }
 
 /// Starts the daemon of this node and waits until it answers.
@@ -98,6 +121,12 @@ pub fn start_here(session: &mut Session) -> Outcome {
     }
     if std::path::Path::new("/run/systemd/system").is_dir() && has_unit() {
         service("start")?;
+        // The unit for the Corosync engine is skipped even if there is a corosync.conf.
+        if !crm_client::paths::cluster_conf().exists()
+            && systemd::property("crm.service", "ConditionResult") == "no"
+        {
+            return Err(not_in_cluster());
+        }
         // That does nothing while the previous daemon is still exiting, because its unit is still active.
         return wait_until_up(session, Duration::from_secs(30), || service("start"));
     }
@@ -216,7 +245,7 @@ pub fn stop(session: &mut Session, before: &StateReply, limit: Duration) -> Outc
 /// The incarnation of the daemon that replaces one that has crashed; none if it has left the cluster cleanly.
 fn successor(session: &mut Session) -> Result<Option<String>, Failure> {
     let end = Instant::now() + SUCCESSOR_WITHIN;
-    while socket_path().with_file_name(crm_api::MEMBER_FILE).exists() {
+    while has_left_resources() {
         if let Ok(state) = session.access.state(None) {
             return Ok(Some(state.incarnation));
         }

@@ -35,6 +35,7 @@ pub mod settings;
 pub mod setup;
 mod skill;
 pub mod status;
+mod systemd;
 pub mod table;
 pub mod unit;
 mod what_if;

@@ -153,6 +153,8 @@ class Upgrade(LabTest):
 
 
 class OnCorosync(LabTest):
+    early_start: str
+
     @classmethod
     def prepare(cls) -> None:
         nodes = "".join(f"node {{\nname: {host}\nnodeid: {host.number}\nring0_addr: {host.address}\n}}\n" for host in cls.hosts)
@@ -164,6 +166,7 @@ class OnCorosync(LabTest):
         for host in cls.hosts:
             host.install(FOR_COROSYNC)
             host.write("/etc/corosync/corosync.conf", conf)
+            cls.early_start = host.attempt("crm cluster start").output
             host.write("/etc/crm/cluster.conf", conf + "system {\nengine: corosync\n}\n")
             host.write("/etc/crm/authkey", key, mode="400")
             host.run("systemctl restart corosync; systemctl start crm")
@@ -176,11 +179,18 @@ class OnCorosync(LabTest):
         host = self.hosts[0]
         for command in ("systemctl restart corosync", "apt-get -qy --reinstall install corosync"):
             daemon = main_pid(host, "crm")
-            host.run(command)
+            host.run(f"{command}; crm cluster wait")
             self.assertNotEqual(main_pid(host, "crm"), daemon)
             host.wait_for("crm cluster health")
             self.assertEqual([main_pid(host, "nginx") for host in self.hosts], services)
         self.assert_nobody_fenced()
+
+    def test_a_start_without_cluster_conf_names_that_file(self) -> None:
+        self.assertIn("there is no /etc/crm/cluster.conf", self.early_start)
+
+    def test_the_failure_timeout_is_that_of_corosync(self) -> None:
+        seconds = self.hosts[0].run("crm metrics | grep ^crm_failure_timeout_seconds").split()[-1]
+        self.assertAlmostEqual(float(seconds), 2.2 * TOKEN / 1000)
 
 
 class Rpm(OneHost):

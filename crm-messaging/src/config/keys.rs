@@ -148,6 +148,7 @@ const TOTEM: Kind = Kind {
             YES,
             "packets from nodes outside the node list are always dropped",
         ),
+        none("cluster_uuid", "only pcs reads it"),
         none("config_version", "use `crm corosync diff` to compare the files of the nodes"),
         none("token_warning", "the status shows how long each node has been silent"),
         none("token_retransmit", TIMES),

@@ -16,7 +16,7 @@ const COROSYNC: &str = "/usr/sbin/corosync";
 /// # Errors
 /// A unit that would keep it from starting cannot be disabled.
 pub(crate) fn clear(session: &mut Session) -> Outcome {
-    if !units::manages_machine() {
+    if !crate::systemd::manages_machine() {
         return Ok(());
     }
     units::disable_replaced(session)?;

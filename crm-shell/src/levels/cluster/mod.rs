@@ -459,6 +459,12 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
         Ok(state) => state,
         Err(AccessError::NoDaemon { .. }) => {
             session.note("the cluster is stopped here already");
+            if crate::daemon::has_left_resources() {
+                session.warn(
+                    "the daemon has exited without handing over its resources, so they may still run here, and this \
+                     node may be fenced: run 'crm cluster start', then stop it again",
+                );
+            }
             return Ok(());
         }
         Err(error) => return Err(error.into()),
@@ -566,6 +572,7 @@ fn wait_for_startup(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 fn wait(session: &mut Session, call: &Call<'_>) -> Outcome {
     let limit = seconds(call, 120)?;
+    crate::daemon::wait_for_unit(session, limit);
     idle_within(session, limit)
 }
 

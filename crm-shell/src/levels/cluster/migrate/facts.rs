@@ -152,7 +152,7 @@ impl Facts {
             conflicts,
             running: PROCESSES.into_iter().filter(|name| neighbors::find(name).is_some()).collect(),
             agents,
-            machine: units::manages_machine().then(Machine::gather),
+            machine: crate::systemd::manages_machine().then(Machine::gather),
         })
     }
 

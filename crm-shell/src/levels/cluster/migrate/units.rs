@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crm_client::paths;
@@ -15,6 +14,7 @@ use super::findings::{DAEMONS, Level, Plan, Step, list};
 use super::pacemaker::{failed, write};
 use crate::daemon::has_unit;
 use crate::session::{Failure, Outcome, Session};
+use crate::systemd::{has_systemd, property, systemctl};
 
 /// The administrator's units, and the links that enable units.
 const LOCAL: &str = "/etc/systemd/system";
@@ -37,30 +37,6 @@ pub(super) struct Units {
     /// Other units that require one of the two.
     dependent: BTreeSet<String>,
     drop_ins: Vec<PathBuf>,
-}
-
-/// Whether the daemon is this machine's cluster manager. One with a cluster.conf elsewhere leaves the machine alone.
-pub fn manages_machine() -> bool {
-    paths::cluster_conf() == Path::new("/etc/crm/cluster.conf")
-}
-
-fn has_systemd() -> bool {
-    manages_machine() && Path::new("/run/systemd/system").is_dir()
-}
-
-/// The output of `systemctl`, or its error.
-pub(super) fn systemctl(words: &[&str]) -> Result<String, String> {
-    if !has_systemd() {
-        return Err("this machine does not run systemd".into());
-    }
-    let output =
-        Command::new("systemctl").args(words).output().map_err(|e| format!("systemctl: {e}"))?;
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
-}
-
-fn property(unit: &str, name: &str) -> String {
-    systemctl(&["show", "--value", "--property", name, "--", unit]).unwrap_or_default()
 }
 
 fn is_active(unit: &str) -> bool {

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use super::index::Index;
+
 /// What an element contains, in document order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Child {
@@ -21,12 +23,13 @@ pub struct Element {
     name: Arc<str>,
     attributes: Vec<(Arc<str>, Box<str>)>,
     children: Vec<Child>,
+    index: Index,
 }
 
 impl Element {
     /// An element without attributes and children.
     pub fn new(name: impl Into<Arc<str>>) -> Element {
-        Element { name: name.into(), attributes: Vec::new(), children: Vec::new() }
+        Element::with_parts(name.into(), Vec::new())
     }
 
     /// The same element with one attribute more (or replaced); for building.
@@ -100,6 +103,7 @@ impl Element {
 
     /// Everything inside, to rearrange.
     pub fn nodes_mut(&mut self) -> &mut Vec<Child> {
+        self.index = Index::default();
         &mut self.children
     }
 
@@ -121,7 +125,7 @@ impl Element {
 
     /// The nested elements, to change. Each one that is visited is unshared.
     pub fn children_mut(&mut self) -> impl DoubleEndedIterator<Item = &mut Element> {
-        self.children.iter_mut().filter_map(|c| match c {
+        self.nodes_mut().iter_mut().filter_map(|c| match c {
             Child::Element(e) => Some(Arc::make_mut(e)),
             Child::Comment(_) | Child::Text(_) => None,
         })
@@ -140,10 +144,7 @@ impl Element {
 
     /// The first nested element that satisfies `wanted`, to change. Only that one is unshared.
     pub fn find_child_mut(&mut self, wanted: impl Fn(&Element) -> bool) -> Option<&mut Element> {
-        self.children.iter_mut().find_map(|c| match c {
-            Child::Element(e) if wanted(e) => Some(Arc::make_mut(e)),
-            Child::Element(_) | Child::Comment(_) | Child::Text(_) => None,
-        })
+        self.position(wanted).map(|at| self.element_at_mut(at))
     }
 
     /// The first nested element with this tag, made at the end if there is none.
@@ -161,6 +162,26 @@ impl Element {
             self.push(new());
             self.children.len() - 1
         });
+        self.element_at_mut(at)
+    }
+
+    /// The [`position`](Element::position) of the first nested element with this tag and, if given, this ID. For long lists
+    /// that are searched often, since the first search builds an index.
+    pub(crate) fn locate(&self, tag: &str, id: Option<&str>) -> Option<usize> {
+        self.index.find(&self.children, tag, id)
+    }
+
+    /// The nested element at a [`position`](Element::position).
+    pub(crate) fn element_at(&self, at: usize) -> &Element {
+        match &self.children[at] {
+            Child::Element(e) => e,
+            Child::Comment(_) | Child::Text(_) => unreachable!("position() finds elements only"),
+        }
+    }
+
+    /// The same, to change. Only that one is unshared.
+    pub(crate) fn element_at_mut(&mut self, at: usize) -> &mut Element {
+        self.index.note_borrowed(&self.children, at);
         match &mut self.children[at] {
             Child::Element(e) => Arc::make_mut(e),
             Child::Comment(_) | Child::Text(_) => unreachable!("position() finds elements only"),
@@ -200,12 +221,14 @@ impl Element {
 
     /// Appends a nested element.
     pub fn push(&mut self, child: Element) {
-        self.children.push(Child::Element(Arc::new(child)));
+        let child = Child::Element(Arc::new(child));
+        self.index.note_appended(&child);
+        self.children.push(child);
     }
 
     /// Keeps only the nested elements that satisfy `keep`; comments and text stay.
     pub fn retain(&mut self, mut keep: impl FnMut(&Element) -> bool) {
-        self.children.retain(|c| match c {
+        self.nodes_mut().retain(|c| match c {
             Child::Element(e) => keep(e),
             Child::Comment(_) | Child::Text(_) => true,
         });
@@ -240,7 +263,7 @@ impl Element {
     }
 
     pub(super) fn with_parts(name: Arc<str>, attributes: Vec<(Arc<str>, Box<str>)>) -> Element {
-        Element { name, attributes, children: Vec::new() }
+        Element { name, attributes, children: Vec::new(), index: Index::default() }
     }
 }
 

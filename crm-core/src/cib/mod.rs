@@ -5,6 +5,7 @@
 
 pub mod attributes;
 mod element;
+mod index;
 mod lines;
 mod merge;
 mod objects;

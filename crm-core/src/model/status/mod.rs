@@ -89,7 +89,8 @@ pub fn published(cib: &Element) -> Element {
 
 /// A part of the section.
 fn part<'a>(cib: &'a Element, name: &str) -> Option<&'a Element> {
-    section(cib)?.child(name)
+    let section = section(cib)?;
+    section.locate(name, None).map(|at| section.element_at(at))
 }
 
 /// The elements in a part of the section.

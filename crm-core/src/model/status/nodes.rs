@@ -185,7 +185,7 @@ impl<'a> NodeState<'a> {
 
 /// The state with this ID.
 fn wanted(id: &str) -> Wanted<'_> {
-    Wanted { tag: TAG, id, owner: "" }
+    Wanted { tag: TAG, id }
 }
 
 /// The states of all nodes, in document order.

@@ -10,7 +10,7 @@ use super::nodes::{self, NodeState, NodeStateMut};
 use super::ticket_changes::{self, Records};
 use super::transient::{self, AttributeSets};
 use super::{SECTION, StatusMut, part, remove_section, section, tickets};
-use crate::cib::{Child, Element, ParseError, parse};
+use crate::cib::{Element, ParseError, parse};
 
 const RESTART: &str = "restart-s";
 
@@ -21,10 +21,12 @@ pub struct Memory(Element);
 impl Memory {
     fn with_parts(cib: &Element, names: &[&str]) -> Memory {
         let mut memory = Element::new("memory");
-        let is_named =
-            |child: &&Child| matches!(child, Child::Element(e) if names.contains(&e.name()));
-        let parts = section(cib).into_iter().flat_map(Element::nodes);
-        memory.nodes_mut().extend(parts.filter(is_named).cloned());
+        if let Some(section) = section(cib) {
+            let mut parts =
+                Vec::from_iter(names.iter().filter_map(|name| section.locate(name, None)));
+            parts.sort_unstable();
+            memory.nodes_mut().extend(parts.into_iter().map(|at| section.nodes()[at].clone()));
+        }
         Memory(memory)
     }
 

@@ -190,6 +190,6 @@ impl StatusMut<'_> {
         resource: &str,
     ) -> Option<&mut Element> {
         let list = self.existing_node(node)?.0.at_mut(&LIST)?;
-        super::wanted(&node.to_string(), resource).find_mut(list)
+        super::wanted(resource).find_mut(list)
     }
 }

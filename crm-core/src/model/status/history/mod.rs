@@ -359,7 +359,7 @@ impl<'a> NodeState<'a> {
 
     /// The history that is recorded under this name.
     pub fn resource(self, id: &str) -> Option<ResourceHistory<'a>> {
-        wanted(self.id().unwrap_or_default(), id).find(self.0.at(&LIST)?).map(ResourceHistory)
+        wanted(id).find(self.0.at(&LIST)?).map(ResourceHistory)
     }
 
     /// The operations that have been ordered and have not ended, each with its resource.
@@ -370,9 +370,9 @@ impl<'a> NodeState<'a> {
     }
 }
 
-/// The history of a resource in the list of the node with this ID.
-fn wanted<'a>(node: &'a str, resource: &'a str) -> Wanted<'a> {
-    Wanted { tag: RESOURCE, id: resource, owner: node }
+/// The history of a resource in the list of a node.
+fn wanted(resource: &str) -> Wanted<'_> {
+    Wanted { tag: RESOURCE, id: resource }
 }
 
 /// See [`NodeState::resources`].

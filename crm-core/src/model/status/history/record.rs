@@ -120,9 +120,8 @@ impl<'a> NodeStateMut<'a> {
     /// The history of a resource, which is created if it is missing.
     fn into_resource(mut self, call: &Call<'_>) -> &'a mut Element {
         self.assume_history();
-        let node = self.0.id().unwrap_or_default().to_string();
         let list = self.0.child_or_insert(TAG).child_or_insert(LIST[1]);
-        let history = wanted(&node, call.resource).find_or_push(list, |new| new);
+        let history = wanted(call.resource).find_or_push(list, |new| new);
         call.agent.write(history);
         history
     }

@@ -67,6 +67,9 @@ pub struct Remotes {
 
 impl Remotes {
     pub fn wake_at(&self) -> Option<Duration> {
+        if !self.has_waiting {
+            return self.probes.wake_at();
+        }
         let migrations = self.links.values().filter_map(|link| link.migrates_until);
         let takeovers = self.links.values().filter_map(|link| link.minority.as_ref()?.wake_at());
         migrations.chain(takeovers).chain(self.probes.wake_at()).min()

@@ -46,7 +46,8 @@ fn store(directory: &Path, ids: &[&str]) -> Replica {
         let entry = commit(&mut replica, id);
         let version = entry.version;
         sender.send(vec![Job::Append(Box::new(entry), Arc::new(replica.clone()))]).unwrap();
-        assert_eq!(reports.recv().unwrap(), durable(version));
+        let era = replica.mark().era;
+        assert_eq!(reports.recv().unwrap(), durable(version).map(|it| Durable { era, ..it }));
     }
     replica
 }
@@ -263,6 +264,30 @@ fn a_configuration_from_before_eras_is_taken_over() {
     assert!(!dir.path().join("cib.log").exists());
     same(&recover(dir.path()).unwrap().0, &replica);
     same(&store(dir.path(), &["d"]), &recover(dir.path()).unwrap().0);
+}
+
+/// Each sample was copied from a running daemon of its release, beside the configuration that the daemon showed.
+#[test]
+fn what_the_releases_stored_in_format_2_opens_whole() {
+    for release in ["0.1.0", "0.2.0"] {
+        let sample =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("src/storage/sample-2").join(release);
+        let dir = tempfile::tempdir().unwrap();
+        for file in std::fs::read_dir(sample.join("cib")).unwrap().map(Result::unwrap) {
+            std::fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
+        }
+        let (replica, remarks) = recover(dir.path()).unwrap();
+        assert_eq!(remarks, [""; 0], "{release}");
+        let expected = std::fs::read_to_string(sample.join("expected.xml")).unwrap();
+        let expected = crm_core::cib::parse(&expected).unwrap();
+        assert_eq!(replica.cib().child("configuration"), Some(&expected), "{release}");
+        for epoch in 1..=replica.version().epoch {
+            let version = Version { epoch, ..Version::default() };
+            let revision = replica.revisions().around(replica.cib(), replica.chain(), version);
+            assert!(revision.is_ok(), "revision {epoch} of {release}");
+        }
+        same(&store(dir.path(), &["d"]), &recover(dir.path()).unwrap().0);
+    }
 }
 
 #[test]

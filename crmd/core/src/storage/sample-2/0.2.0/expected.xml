@@ -1,0 +1,31 @@
+<configuration>
+  <crm_config>
+    <cluster_property_set id="cib-bootstrap-options">
+      <nvpair name="stonith-enabled" value="false" id="cib-bootstrap-options-stonith-enabled"/>
+      <nvpair id="cib-bootstrap-options-have-watchdog" name="have-watchdog" value="false"/>
+      <nvpair id="cib-bootstrap-options-dc-version" name="dc-version" value="0.2.0"/>
+      <nvpair id="cib-bootstrap-options-cluster-infrastructure" name="cluster-infrastructure" value="corosync"/>
+      <nvpair id="cib-bootstrap-options-cluster-name" name="cluster-name" value="s"/>
+    </cluster_property_set>
+  </crm_config>
+  <nodes>
+    <node id="1" uname="node1"/>
+    <node id="2" uname="node2"/>
+  </nodes>
+  <resources>
+    <primitive id="a" class="ocf" provider="lab-crm" type="Dummy">
+      <operations>
+        <op name="monitor" interval="10s" id="a-monitor-10s"/>
+      </operations>
+    </primitive>
+    <group id="g">
+      <primitive id="b" class="ocf" provider="crm" type="Dummy">
+        <meta_attributes id="b-meta_attributes">
+          <nvpair name="description" value="é&lt;&amp;" id="b-meta_attributes-description"/>
+        </meta_attributes>
+      </primitive>
+      <primitive id="c" class="ocf" provider="crm" type="Dummy"/>
+    </group>
+  </resources>
+  <constraints/>
+</configuration>

@@ -386,7 +386,8 @@ class Pacemaker(Cluster):
     providers = ("linbit", "heartbeat")
 
     def start_daemons(self) -> None:
-        self.lab.write("/etc/corosync/corosync.conf", self.conf)
+        # With real-time priority, Corosync can occupy a guest's only processor for minutes.
+        self.lab.write("/etc/corosync/corosync.conf", self.conf + "system {\nsched_rr: no\n}\n")
         self.lab.write("/etc/corosync/authkey", os.urandom(128).hex(), "400")
         self.lab.on_both("corosync < /dev/null > /var/log/start.log 2>&1\n"
                          "setsid pacemakerd < /dev/null > /dev/null 2>&1 &")

@@ -64,7 +64,11 @@ mkdir -p /run/lvm /run/resource-agents
 ln -sfn . /dev/misc
 """
 
-COROSYNC_LOGGING = "logging {\nto_logfile: yes\nlogfile: /var/log/corosync/corosync.log\ntimestamp: hires\n}\n"
+# With real-time priority, Corosync can occupy a guest's only processor for minutes after a membership change.
+COROSYNC_ONLY = (
+    "system {\nsched_rr: no\n}\n"
+    "logging {\nto_logfile: yes\nlogfile: /var/log/corosync/corosync.log\ntimestamp: hires\n}\n"
+)
 
 LVM_CONF = """
 activation { udev_sync = 0 udev_rules = 0 monitoring = 0 }
@@ -333,7 +337,7 @@ class CrmOnCorosync(Crm):
         for node in NODES:
             lab.on(node, "test -d /opt/corosync || { echo 'the image has no Corosync; build it again'; false; }")
             lab.on(node, "mkdir -p /etc/crm /etc/corosync /var/lib/corosync /var/log/corosync")
-            lab.write(node, "/etc/corosync/corosync.conf", conf + COROSYNC_LOGGING)
+            lab.write(node, "/etc/corosync/corosync.conf", conf + COROSYNC_ONLY)
             lab.write(node, "/etc/crm/cluster.conf", conf + "system {\nengine: corosync\n}\n")
             lab.write(node, "/etc/crm/authkey", key, "400")
         in_parallel(lambda node: lab.on(node, self.start))
@@ -351,7 +355,7 @@ class Pacemaker(Stack):
         lab, first = self.lab, NODES[0]
         for node in NODES:
             lab.on(node, "command -v pacemakerd || { echo 'the image has no Pacemaker; see --help'; false; }")
-            lab.write(node, "/etc/corosync/corosync.conf", corosync_conf(self.token) + COROSYNC_LOGGING)
+            lab.write(node, "/etc/corosync/corosync.conf", corosync_conf(self.token) + COROSYNC_ONLY)
         in_parallel(lambda node: lab.on(node, self.start))
         lab.wait(first, "crm_mon -1 | grep -q 'Current DC: node'")
         hosts = self._pairs("fence", pcmk_host_list=",".join(NODES))
@@ -433,7 +437,9 @@ class Writer:
     def wait_for_progress(self) -> None:
         """Wait for more writes than could have been in flight."""
         wanted = len(self.lines) + 5
-        until(f"{self.node} writes", lambda: len(self.lines) >= wanted)
+        until(f"{self.node} writes", lambda: len(self.lines) >= wanted or not self.reader.is_alive())
+        if len(self.lines) < wanted:
+            raise Failure(f"the writer on {self.node} has exited")
 
     def longest_gap(self, since: float) -> tuple[float, float]:
         """Return the start and the end of the longest gap between acknowledgements that ended after `since`."""

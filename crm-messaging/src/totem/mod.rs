@@ -21,6 +21,7 @@ mod pauses;
 mod recovery;
 mod relist;
 mod ring;
+mod suspect;
 mod suspicion;
 mod timing;
 mod token;

@@ -15,7 +15,7 @@ use super::nodeset::{NodeSet, Roster};
 use super::pack::{Outbox, Reassembly};
 use super::parts::Assemblies;
 use super::recovery::{Forming, Recovery};
-use super::suspicion::Suspect;
+use super::suspect::Suspect;
 use super::timing::Timing;
 use super::types::{Effect, Incarnation, RingConfig, Seq, Target, Time};
 use super::wire::{Packet, WireError};

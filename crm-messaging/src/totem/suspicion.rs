@@ -6,38 +6,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Timing;
 use super::ring::Ring;
+use super::suspect::Suspect;
 use super::types::{Effect, Time};
 use crate::group::{NodeId, Silence};
-
-/// When a suspected member was last heard. Other members report the age of their contact, so a report that is delayed on its way
-/// moves that time forward, although the member is still silent.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Suspect {
-    /// As known when the suspicion began.
-    initial: Time,
-    /// As known to the layer above.
-    reported: Time,
-}
-
-impl Suspect {
-    fn new(last: Time) -> Suspect {
-        Suspect { initial: last, reported: last }
-    }
-
-    /// What has to be reported if the member now counts as heard at `last`.
-    fn review(&mut self, node: NodeId, last: Time, timing: &Timing, now: Time) -> Option<Silence> {
-        let (length, timeout) = (last.since(self.initial), timing.dead_after);
-        if length >= timing.suspect_after() {
-            return Some(Silence::Ended { node, length, timeout });
-        }
-        (last.since(self.reported) > timing.suspect_after() / 2).then(|| {
-            self.reported = last;
-            Silence::Revised { node, remaining: timeout.saturating_sub(now.since(last)) }
-        })
-    }
-}
 
 impl Ring {
     /// Reports the suspicions that have begun or ended. A new view ends them all.
@@ -92,24 +64,5 @@ impl Ring {
             elapsed = silence;
         }
         self.config.timing.dead_after.saturating_sub(elapsed)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_late_report_moves_the_timeout_and_only_a_new_contact_ends_the_suspicion() {
-        let (node, ms) = (NodeId(2), Duration::from_millis);
-        let timing = Timing { dead_after: ms(3300), ..Timing::default() };
-        let at = |time| Time::default() + ms(time);
-        let mut suspect = Suspect::new(at(0));
-        let mut review = |last, now| suspect.review(node, at(last), &timing, at(now));
-        assert_eq!(review(100, 550), None);
-        assert_eq!(review(300, 600), Some(Silence::Revised { node, remaining: ms(3000) }));
-        assert_eq!(review(300, 700), None);
-        let ended = Silence::Ended { node, length: ms(800), timeout: ms(3300) };
-        assert_eq!(review(800, 800), Some(ended));
     }
 }

@@ -91,6 +91,7 @@ impl<'a> Case<'_, 'a> {
             losses.filter(|at| self.log.cause(*at, Code::FencingOrdered).is_none()).collect();
         let mut verdict = self
             .of_losses(&losses)
+            .or_else(|| self.of_failed_restart())
             .or_else(|| self.of_lone_event())
             .or_else(|| self.of_silence())?;
         if self.events.iter().any(|at| self.log.facts[*at].is_off_clock) {
@@ -399,6 +400,28 @@ impl<'a> Case<'_, 'a> {
         };
         let resets = near.clone().filter(|other| *other != at && is_reset(&facts[*other]));
         resets.take(64).filter(is_together).map(|other| facts[other].subject()).collect()
+    }
+
+    /// A daemon that has left in order to restart, and has not returned.
+    fn of_failed_restart(&self) -> Option<Verdict<'a>> {
+        let (anchor, restart) = self.all(Code::RestartAnnounced).next()?;
+        let node = restart.subject();
+        let mut verdict = self.blank(anchor, vec![node]);
+        verdict.evidence.push(format!(
+            "The daemon on {node} announced a restart at {}, and did not return.",
+            clock(restart.time)
+        ));
+        verdict.unknown.push(format!(
+            "Whether {node} failed, or only its daemon did not start. 'journalctl -b -1' there may tell."
+        ));
+        verdict.cause = Cause::NodeLost {
+            node: node.to_string(),
+            nodes: vec![node.to_string()],
+            others: Vec::new(),
+            how: Loss::Unknown,
+            had_power: None,
+        };
+        Some(verdict)
     }
 
     /// A daemon's end or absence for which no other node has recorded a loss.

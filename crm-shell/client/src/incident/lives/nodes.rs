@@ -12,6 +12,9 @@ impl Player<'_, '_> {
         match (fact.what, thread) {
             (Some(Code::Result), _) => self.result(at),
             (Some(Code::Lost | Code::Unresponsive), Some(thread)) => self.doubt_node(at, thread),
+            (Some(Code::Left), Some(thread)) if self.verdicts.contains_key(&thread) => {
+                self.doubt_node(at, thread)
+            }
             (Some(Code::Started), Some(thread)) => self.restart(at, thread),
             (Some(Code::FencingOrdered), _) => _ = self.orders.insert(node, fact.due()),
             (Some(Code::Fenced), Some(thread)) => {

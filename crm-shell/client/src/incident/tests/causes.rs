@@ -306,6 +306,28 @@ fn a_restart_that_disturbs_nothing_is_minor() {
 }
 
 #[test]
+fn a_restart_without_a_return_is_a_failure_whose_outage_may_have_begun_with_it() {
+    for is_fenced in [true, false] {
+        let mut story = Story::new();
+        let restart = story.add(60_000, Code::RestartAnnounced, "n1", &[]).id;
+        let left = story.by("n2 n3").add(60_100, Code::Left, "n1", &[restart]).id;
+        let id = story.only().id;
+        let plan = if is_fenced {
+            story.fence(180_000, "n1", left)
+        } else {
+            let confirmation = story.add(182_000, Code::ConfirmedOff, "n1", &[left]).id;
+            story.plan(182_000, &[confirmation])
+        };
+        story.recover(182_000, plan);
+        let incident = story.only();
+        assert_eq!(how(&incident), ("n1".into(), Loss::Unknown));
+        assert_eq!((incident.class, &incident.id), (Class::Failure, &id));
+        let web = outage(&incident, "web");
+        assert!(web.at_least_ms < 2000 && web.at_most_ms > 120_000, "{}", text(&incident));
+    }
+}
+
+#[test]
 fn a_node_that_misses_all_others_for_a_moment_does_not_blame_them() {
     let mut story = Story::new();
     let silence = |story: &mut Story, observer, node| {

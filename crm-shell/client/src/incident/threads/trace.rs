@@ -76,6 +76,9 @@ impl<'a> Tracer<'_, 'a> {
     fn assign(&mut self, at: usize, code: Code) -> Option<usize> {
         let fact = &self.log.facts[at];
         let inherited = self.log.causes(at).find_map(|cause| self.threads.of_event(cause));
+        if matches!(code, Code::FencingNeeded | Code::ConfirmedOff) {
+            self.fail_restart(fact.subject());
+        }
         Some(match code {
             Code::TransitionBegun => {
                 let mut origins = self.origins(at);
@@ -174,6 +177,16 @@ impl<'a> Tracer<'_, 'a> {
             | Code::PowerUnknown
             | Code::LeaseOverrun => inherited?,
         })
+    }
+
+    /// A restart from which a node has not returned is a failure of that node.
+    fn fail_restart(&mut self, node: &str) {
+        let Some(thread) = self.contacts.of_absent(node) else { return };
+        let thread = self.threads.resolve(thread);
+        let thread = &mut self.threads.all[thread];
+        if self.log.facts[thread.root].is(Code::RestartAnnounced) {
+            thread.kind = Kind::Node;
+        }
     }
 
     fn note_quorum(&mut self, fact: &Fact<'a>, thread: usize) {

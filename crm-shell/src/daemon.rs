@@ -92,16 +92,18 @@ fn not_in_cluster() -> Failure {
         .into()
 }
 
-/// Waits while systemd is about to start the daemon, as after a restart of Corosync.
-pub fn wait_for_unit(session: &mut Session, limit: Duration) {
-    let end = Instant::now() + limit;
+/// Waits while systemd is about to start the daemon, as after a restart of Corosync. Returns the rest of `limit`.
+pub fn wait_for_unit(session: &mut Session, limit: Duration) -> Duration {
+    let (begin, mut left) = (Instant::now(), limit);
     while matches!(session.access.state(None), Err(AccessError::NoDaemon { .. }))
         && !systemd::property("crm.service", "Job").is_empty()
-        && Instant::now() < end
+        && !left.is_zero()
         && !crm_client::sys::interrupted()
     {
         std::thread::sleep(Duration::from_millis(100));
+        left = limit.saturating_sub(begin.elapsed());
     }
+    left
 }
 
 /// Whether the last daemon has been an active member, and has not handed over its resources.

@@ -572,8 +572,8 @@ fn wait_for_startup(session: &mut Session, call: &Call<'_>) -> Outcome {
 
 fn wait(session: &mut Session, call: &Call<'_>) -> Outcome {
     let limit = seconds(call, 120)?;
-    crate::daemon::wait_for_unit(session, limit);
-    idle_within(session, limit)
+    let left = crate::daemon::wait_for_unit(session, limit);
+    idle_within(session, left)
 }
 
 /// Whether the daemon starts with the system is the service manager's business.

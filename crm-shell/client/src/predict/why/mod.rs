@@ -289,7 +289,8 @@ impl Predictor<'_> {
         let all =
             Assessment::new(&upgraded(self.base())?, self.daemon.as_ref(), self.settings.now.epoch)
                 .problems;
-        let is_waiting = all.iter().any(|problem| problem.code == Code::FencingUnconfirmed);
+        let unconfirmed = all.iter().find(|problem| problem.code == Code::FencingUnconfirmed);
+        let confirmation = unconfirmed.map(|problem| problem.help.clone());
         let parts: Vec<RscIx> = plan.descendants(rsc).into_iter().chain([rsc]).collect();
         let is_own = |problem: &Problem| {
             let names = parts.iter().flat_map(|&part| [&plan[part].id, &plan[part].xml_id]);
@@ -299,7 +300,7 @@ impl Predictor<'_> {
         let runs = plan.leaves(rsc).iter().all(|&leaf| plan[leaf].assigned.is_some());
         let is_news = |problem: &Problem| match problem.code {
             Code::ResourceUnclean | Code::ResourceNotPromoted => true,
-            Code::ResourceStopped => is_waiting,
+            Code::ResourceStopped => confirmation.is_some(),
             Code::OperationFailed => runs && !plan[rsc].is_primitive(),
             _ => false,
         };
@@ -314,7 +315,7 @@ impl Predictor<'_> {
                     .text
                     .extend(cause.reasons.iter().map(|reason| format!("\n  because {reason}")));
                 problem.help = cause.remedies.join("; ");
-            } else if !(is_waiting && problem.code == Code::ResourceStopped) {
+            } else if confirmation.as_ref() != Some(&problem.help) {
                 problem.help.clear();
             }
             problem.text = plain(plan, &problem.text);

@@ -86,7 +86,7 @@ impl Plan {
             for (severity, remark) in facts.conf.remarks() {
                 let level =
                     if severity == Severity::Note { Level::Difference } else { Level::Warning };
-                self.add(level, remark);
+                self.add(level, remark.trim_start_matches("warning: "));
             }
         }
         if facts.adds_token && !facts.is_imported {

@@ -79,6 +79,7 @@ class Readme(LabTest):
         host.wait_for_boot()
         self.assert_recovered(host)
         self.assertEqual([line.split()[1:3] for line in self.lab.power_log()[before:]], [["reboot", f"{host},"]])
+        self.assertIn(f"found {host} off before it was fenced", host.run(f"crm incident {host}"))
 
     def reboot(self, host: Host) -> None:
         self.activate(host)

@@ -104,8 +104,10 @@ impl<'a> Contacts<'a> {
             let departures = self.gaps_of(node).filter(|(_, gap)| gap.is_final && !gap.is_over);
             return Vec::from_iter(departures.map(|(_, gap)| gap.thread).max());
         }
-        // A node that has kept its quorum has a life of its own, although the other side still misses it.
-        let is_apart = |gap: &Gap| gap.is_mutual && !self.without_quorum.contains(node);
+        // A node that has kept its quorum has a life of its own, although the other side still misses it. What began
+        // before the loss belongs to it, however late it is reported.
+        let is_apart =
+            |gap: &Gap| gap.is_mutual && gap.onset <= began && !self.without_quorum.contains(node);
         let gaps = self.gaps_of(node).filter(|(_, gap)| gap.until >= began && !is_apart(gap));
         let is_start = fact.is(Code::Started);
         let gaps = gaps.filter(|(_, gap)| !(gap.is_over && gap.is_final));
@@ -160,6 +162,10 @@ impl<'a> Contacts<'a> {
                 self.close(node, fact, |observer, gap| {
                     !gap.is_mutual || fact.is_recorded_by(observer)
                 });
+                // They share a ring again, even if the history lacks the other side's record of that.
+                for recorder in recorders() {
+                    self.close(recorder, fact, |observer, gap| gap.is_mutual && observer == node);
+                }
                 self.accounts.remove(node);
                 self.fencing.remove(node);
             }

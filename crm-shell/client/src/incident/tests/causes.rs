@@ -101,6 +101,20 @@ fn a_paused_node_is_not_cut_off_although_it_misses_the_others() {
 }
 
 #[test]
+fn a_stall_that_is_reported_after_the_return_explains_the_loss() {
+    let mut story = Story::new();
+    let loss = story.by("n2").lose(60_000, "n1");
+    story.add(64_080, Code::Joined, "n1", &[loss]);
+    let pause = story.by("n1").add(64_000, Code::Paused, "n1", &[]);
+    (pause.duration_ms, pause.interval_ms) = (4000, TIMEOUT);
+    let pause = pause.id;
+    story.add(64_100, Code::Lost, "n2", &[pause]).interval_ms = TIMEOUT;
+    story.add(64_110, Code::Joined, "n2", &[]);
+    story.add(64_120, Code::Stalled, "n1", &[]).duration_ms = 4100;
+    assert_eq!(story.only().cause, Cause::DaemonHang { node: "n1".into() });
+}
+
+#[test]
 fn a_daemon_that_is_replaced_after_a_short_pause_has_not_hung() {
     let mut story = Story::new();
     story.by("n3").add(61_200, Code::Paused, "n3", &[]).duration_ms = 1200;
@@ -432,4 +446,16 @@ fn a_clean_stop_is_no_part_of_a_partition_whose_end_one_side_has_not_told() {
     story.start(90_000, "n2", "orderly");
     let all = story.analyze().incidents;
     assert_eq!(all.last().unwrap().cause, Cause::CleanStop { node: "n2".into() });
+}
+
+#[test]
+fn a_crash_is_no_part_of_a_partition_whose_end_one_side_has_not_told() {
+    let mut story = Story::new();
+    let loss = story.by("n1 n2").lose(60_000, "n3");
+    story.by("n3").lose(60_000, "n2");
+    story.by("n1 n2").add(64_000, Code::Joined, "n3", &[loss]);
+    story.lose(120_000, "n3");
+    story.start(150_000, "n3", "reset");
+    let all = story.analyze().incidents;
+    assert_eq!((all.len(), how(all.last().unwrap())), (2, ("n3".into(), Loss::Crashed)));
 }

@@ -13,6 +13,10 @@ use super::graph::{Action, ActionIx, ActionKind, Graph, Mark};
 /// The priority of an abort that only actions of the highest priority survive.
 pub const ABORT_ALL: i32 = 1_000_000;
 
+/// A graph of up to this many actions runs in Pacemaker's order under any limit. The order decides what has happened
+/// when a failure ends the transition, and so the next plan; changing it only pays in a large graph.
+const SMALL_GRAPH: usize = 100;
+
 /// How an action ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Ending {
@@ -39,7 +43,7 @@ pub struct Executor {
     graph: Graph,
     /// Triggers not yet complete, for every action that has not started.
     waiting: BTreeMap<ActionIx, usize>,
-    /// Ready to start, best first: higher priority, then order of emission. In a graph that exceeds the limits,
+    /// Ready to start, best first: higher priority, then order of emission. In a large graph that exceeds the limits,
     /// recurring actions rank last.
     ready: BTreeSet<(std::cmp::Reverse<i32>, usize, ActionIx)>,
     /// The pseudo actions among them, which need no room.
@@ -84,7 +88,7 @@ impl Executor {
     /// Nothing is started yet.
     pub fn new(graph: Graph, limits: Limits) -> Executor {
         let mut order: Vec<_> = graph.included().collect();
-        if order.len() > limits.all.min(limits.node) {
+        if order.len() > limits.all.min(limits.node).max(SMALL_GRAPH) {
             // The first monitor of one resource must not take the room that another one needs for its start.
             order.sort_by_cached_key(|(_, action)| action.is_recurring());
         }
@@ -443,20 +447,22 @@ mod tests {
     }
 
     #[test]
-    fn starts_that_wait_for_room_go_before_first_monitors() {
-        let edges: Vec<_> = (1..=10).map(|resource| (2 * resource - 1, 2 * resource)).collect();
-        let mut e = executor(20, &edges, |a| {
-            if a.id.0 % 2 == 0 {
-                a.operation = "monitor".into();
-                a.attributes.insert("CRM_meta_interval".into(), "10000".into());
+    fn starts_go_before_first_monitors_only_in_a_large_graph() {
+        for (resources, expected) in [(50, [2, 4, 6]), (51, [17, 19, 21])] {
+            let edges: Vec<_> = (1..=resources).map(|it| (2 * it - 1, 2 * it)).collect();
+            let mut e = executor(2 * resources, &edges, |a| {
+                if a.id.0 % 2 == 0 {
+                    a.operation = "monitor".into();
+                    a.attributes.insert("CRM_meta_interval".into(), "10000".into());
+                }
+            });
+            let first = e.start_ready();
+            assert_eq!(ids(&e, &first), [1, 3, 5, 7, 9, 11, 13, 15]);
+            for (done, next) in first.into_iter().zip(expected) {
+                e.finish(done, Ending::Done);
+                let started = e.start_ready();
+                assert_eq!(ids(&e, &started), [next]);
             }
-        });
-        let first = e.start_ready();
-        assert_eq!(ids(&e, &first), [1, 3, 5, 7, 9, 11, 13, 15]);
-        for (done, next) in first.into_iter().zip([17, 19, 2, 4]) {
-            e.finish(done, Ending::Done);
-            let started = e.start_ready();
-            assert_eq!(ids(&e, &started), [next]);
         }
     }
 

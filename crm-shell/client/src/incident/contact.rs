@@ -133,6 +133,12 @@ impl<'a> Contacts<'a> {
         gaps.map(|(_, gap)| gap.thread).max()
     }
 
+    /// The thread in which a node was lost, unless it had returned before `since`.
+    pub fn of_loss(&self, node: &str, since: u64) -> Option<usize> {
+        let gaps = self.gaps_of(node).filter(|(_, gap)| gap.is_lost && gap.until >= since);
+        gaps.map(|(_, gap)| gap.thread).max()
+    }
+
     /// For a join without a recorded cause: the absence or the start of the node or of its recorder.
     pub fn of_join(&self, fact: &Fact<'a>) -> Option<usize> {
         let mut nodes =

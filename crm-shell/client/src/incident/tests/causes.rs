@@ -459,3 +459,12 @@ fn a_crash_is_no_part_of_a_partition_whose_end_one_side_has_not_told() {
     let all = story.analyze().incidents;
     assert_eq!((all.len(), how(all.last().unwrap())), (2, ("n3".into(), Loss::Crashed)));
 }
+
+#[test]
+fn a_demotion_without_an_order_belongs_to_the_loss_before_the_histories_are_merged() {
+    let mut story = Story::new();
+    let loss = story.by("n1 n2").lose(60_000, "n3");
+    story.add(64_000, Code::Joined, "n3", &[loss]);
+    story.fail(64_200, "demote", "db", "n3", 0);
+    assert_eq!(how(&story.only()).0, "n3");
+}

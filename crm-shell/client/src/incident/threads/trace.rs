@@ -204,7 +204,7 @@ impl<'a> Tracer<'_, 'a> {
     }
 
     /// The thread of a quorum loss for which a node has aborted an operation, or stopped a resource by itself. The result
-    /// may arrive only when quorum is back.
+    /// may arrive only when quorum is back, and before the node's own history. Until then, its loss stands in.
     fn without_quorum(&self, fact: &Fact<'_>, transition: Option<usize>) -> Option<usize> {
         let since = match transition {
             Some(transition) if fact.timed_out => self.log.facts[transition].time,
@@ -213,7 +213,9 @@ impl<'a> Tracer<'_, 'a> {
             }
             _ => return None,
         };
-        self.quorum.get(fact.subject()).filter(|(_, until)| *until >= since).map(|it| it.0)
+        let own = self.quorum.get(fact.subject()).filter(|(_, until)| *until >= since);
+        let loss = || self.contacts.of_loss(fact.subject(), since).filter(|_| transition.is_none());
+        own.map(|it| it.0).or_else(loss)
     }
 
     fn begin(&mut self, at: usize, kind: Kind) -> usize {

@@ -133,7 +133,8 @@ impl Hosts {
             let mut command = self.command(host, &["sh", "-c", &script])?;
             feed(&mut command, content.as_bytes())?;
         }
-        Ok(())
+        // A test may cut the power before the kernel writes these files back.
+        self.must(host, "sync").map(drop)
     }
 
     /// Starts the daemon of a guest that is up.

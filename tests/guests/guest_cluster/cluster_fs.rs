@@ -87,6 +87,8 @@ fn follow_guide(cluster: &Cluster, setup: &str) -> Result<(), String> {
         let section = section.replace("/dev/sdc", "/dev/lab/shared").replace("web", "agents");
         Page::new(&section)?.follow(cluster, title)?;
     }
+    // The files that were edited must survive a power loss in the next seconds.
+    on(cluster, "both", "sync")?;
     no_failures(cluster)
 }
 

@@ -468,3 +468,17 @@ fn a_demotion_without_an_order_belongs_to_the_loss_before_the_histories_are_merg
     story.fail(64_200, "demote", "db", "n3", 0);
     assert_eq!(how(&story.only()).0, "n3");
 }
+
+#[test]
+fn a_fencing_that_a_merge_has_overtaken_belongs_to_the_loss() {
+    let mut story = Story::new();
+    let loss = story.by("n2").lose(60_000, "n1");
+    let pause = story.by("n1").add(64_000, Code::Paused, "n1", &[]);
+    (pause.duration_ms, pause.interval_ms) = (4000, TIMEOUT);
+    let pause = pause.id;
+    story.add(64_050, Code::Lost, "n2", &[pause]).interval_ms = TIMEOUT;
+    story.by("n2").add(64_070, Code::Joined, "n1", &[loss]);
+    story.by("n1").add(64_080, Code::FencingNeeded, "n2", &[u64::MAX]);
+    story.add(64_090, Code::Joined, "n2", &[]);
+    assert_eq!(how(&story.only()), ("n1".into(), Loss::Paused));
+}

@@ -391,8 +391,11 @@ impl<'a> Tracer<'_, 'a> {
     }
 
     fn fencing(&mut self, at: usize) -> usize {
-        let node = self.log.facts[at].subject();
-        match (self.closest(at), self.contacts.of_absent(node)) {
+        let (fact, closest) = (&self.log.facts[at], self.closest(at));
+        // If two sides merge right after a plan, its transition is never recorded.
+        let since = fact.began().saturating_sub(REPETITION_MS);
+        let recent = self.contacts.of_loss(fact.subject(), since).filter(|_| closest.is_none());
+        match (closest, self.contacts.of_absent(fact.subject()).or(recent)) {
             (Some((thread, Relation::SameNode)), _) | (_, Some(thread)) => thread,
             (Some((thread, _)), None) if self.is_reason_to_fence(thread) => thread,
             // A node that has not joined after a cold start is fenced, although nobody has seen it fail.

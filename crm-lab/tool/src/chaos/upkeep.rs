@@ -106,11 +106,16 @@ fn is_whole(cluster: &Cluster, say: Progress<'_>) -> Result<bool> {
     Ok(nodes.iter().all(|name| node::is_settled(lab, name, &nodes)))
 }
 
-/// Runs a command that commits. A daemon takes a moment to notice that its disk has room again.
+/// Runs a command that commits, on any node.
 pub fn run_when_writable(cluster: &Cluster, command: &[&str], say: Progress<'_>) -> Result {
-    let mut last = Ok(String::new());
+    retry_commit(cluster, say, || cluster.run(command).map(drop))
+}
+
+/// Repeats a commit until it succeeds. A daemon takes a moment to notice that its disk has room again.
+pub fn retry_commit(cluster: &Cluster, say: Progress<'_>, commit: impl Fn() -> Result) -> Result {
+    let mut last = Ok(());
     let waited = cluster.wait_for("a commit to succeed", cluster.settle_limit(), say, || {
-        last = cluster.run(command);
+        last = commit();
         Ok(last.is_ok())
     });
     last.and(waited)

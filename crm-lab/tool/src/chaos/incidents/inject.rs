@@ -9,7 +9,7 @@ use crm_core::model::status::{self, NodeState};
 use super::fault::{Injected, Kind, Plan, Victim};
 use super::outages::Service;
 use crate::chaos::faults::Fault;
-use crate::chaos::upkeep::{await_recovery, repair_all, run_when_writable};
+use crate::chaos::upkeep::{await_recovery, repair_all, retry_commit, run_when_writable};
 use crate::cluster::{COMMAND_LIMIT, Cluster, Progress};
 use crate::node::{self, Role};
 use crate::protocol::{Action, HeldRole};
@@ -177,7 +177,11 @@ pub fn repair(
         kind if kind.is_failure() => &["crm", "crm_resource", "--cleanup", "-r", resource],
         _ => &[],
     };
-    if !command.is_empty() {
+    if fault.kind == Kind::FullDisk {
+        // The others may commit without this node, which must have recovered before the next fault.
+        let commit = || node::run(&cluster.lab, &fault.node, COMMAND_LIMIT, command).map(drop);
+        retry_commit(cluster, say, commit)?;
+    } else if !command.is_empty() {
         run_when_writable(cluster, command, say)?;
     }
     await_recovery(cluster, baseline, say, || Ok(()))

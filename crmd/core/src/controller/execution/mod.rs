@@ -271,6 +271,11 @@ impl Execution {
         let Some(message) = calls::to_report(cx.document(), &node, &order, message) else {
             return;
         };
+        if is_needless_demotion(&message, result) {
+            let (name, resource) = (cx.local_name(), &order.resource);
+            let text = format!("{resource} needs no demotion on {name}: it has stopped already");
+            return out.log("operation", &name, resource, text);
+        }
         if calls::is_failure(&message) && !calls::is_discovery(&message) {
             let event = recorder::result_id(&cx.local_name(), &message);
             out.push(Effect::LogOutput { result: Box::new(result.clone()), event });
@@ -317,6 +322,14 @@ impl Execution {
             _ => {}
         }
     }
+}
+
+/// Whether a demotion without an order has found its resource stopped. That is no failure: `crmd release` may have
+/// stopped it beside this daemon. The stop that follows is reported.
+fn is_needless_demotion(message: &OpResult, result: &OperationResult) -> bool {
+    message.operation == "demote"
+        && recorder::ordered_by(message).is_none()
+        && (result.status, result.exit) == (ExecutionStatus::Done, ExitCode::NOT_RUNNING)
 }
 
 /// Reports the success of an order that runs no agent.

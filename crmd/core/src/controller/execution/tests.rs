@@ -85,6 +85,30 @@ fn executed(output: Output) -> Operation {
 }
 
 #[test]
+fn a_demotion_without_an_order_does_not_fail_because_the_resource_has_stopped() {
+    let cx = context(NO_FENCING);
+    for (is_ordered, exit, reports) in [
+        (false, ExitCode::NOT_RUNNING, 0),
+        (false, ExitCode::ERROR, 1),
+        (true, ExitCode::NOT_RUNNING, 1),
+    ] {
+        let mut execution = Execution::default();
+        let order = Order { key: "3:12:0:dc".into(), ..agent_order("demote", "Stateful") };
+        execution.inherit([("a".into(), Service { promoted: true, ..service_of(&order) })].into());
+        let demotion = executed(output(|out| match is_ordered {
+            true => execution.execute(&cx, order, out),
+            false => execution.execute_unordered(&cx, operation_of(&order), out),
+        }));
+        let policy = StopPolicy { awaits_plan: false, retried: &BTreeSet::new() };
+        let outcome = output(|out| execution.on_result(&cx, &result(demotion, exit), policy, out));
+        assert_eq!(outcome.sent().len(), reports, "{outcome:?}");
+        let is_failed =
+            |event: &Event| matches!(event, Event::Resource(ResourceEvent::Failed { .. }));
+        assert!(outcome.events.iter().any(is_failed), "the stop would not follow: {outcome:?}");
+    }
+}
+
+#[test]
 fn the_agent_that_started_a_resource_takes_it_down() {
     let (cx, mut execution) = (context(&[]), Execution::default());
     let mut agent_of = |operation, configured| {

@@ -10,6 +10,8 @@ use super::*;
 
 /// The top-level resources that commands name. Not every scenario has the clones.
 const RESOURCES: [&str; 5] = ["a", "b", "g", "all", "disks"];
+/// The attribute that clients set with a delay.
+pub const DAMPENED: &str = "routers";
 
 /// A cluster, and what its clients have been promised.
 pub struct Run {
@@ -118,6 +120,15 @@ pub const WORK: &[Event] = &[
     ("transient attribute", 2, always, |r, n| {
         let value = r.w.random(1000).to_string();
         r.w.set_transient(n, "load", &value);
+    }),
+    ("dampened attribute", 4, always, |r, _| {
+        let delay = 1 + r.w.random(4_000);
+        for node in r.w.listed() {
+            if r.w.is_up(node) && r.w.random(4) > 0 {
+                let value = r.w.random(3).to_string();
+                r.w.set_dampened(node, DAMPENED, &value, delay);
+            }
+        }
     }),
     (
         "connectivity changes",

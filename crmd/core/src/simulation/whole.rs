@@ -12,7 +12,7 @@ mod races;
 
 use crm_core::cib::restart;
 
-use super::chaos::{FAULTS, Run, WORK, revert, set_property};
+use super::chaos::{DAMPENED, FAULTS, Run, WORK, revert, set_property};
 use super::coverage::Coverage;
 use super::planted::Bug;
 use super::scenario::{FENCINGS, Fencing, POLICIES, QUORUMS, Quorum, Scenario};
@@ -66,6 +66,21 @@ impl Run {
         if let Some((id, false)) = self.ticket.filter(|_| !self.tickets_overlap && !may_be_lost) {
             assert!(!w.acknowledged(id) || w.running("t") == 0, "C1: the ticket was revoked");
         }
+    }
+
+    /// No fault has left a wait behind that would swallow or delay later values of a dampened attribute.
+    fn check_dampening(&mut self) {
+        let w = &mut self.w;
+        let (nodes, value) = (w.listed(), w.random(3).to_string());
+        nodes.iter().for_each(|node| w.set_dampened(*node, DAMPENED, &value, 100));
+        // A wait that began before the repair may still be running.
+        let is_missing =
+            |w: &World, node: &NodeId| w.attribute(*node, DAMPENED).as_ref() != Some(&value);
+        w.run_for(200);
+        w.run_while(5_000, |w| nodes.iter().any(|node| is_missing(w, node)));
+        let missing: Vec<_> = nodes.iter().filter(|node| is_missing(w, node)).collect();
+        assert!(missing.is_empty(), "the dampened value has not taken effect on {missing:?}");
+        w.rest();
     }
 
     /// A witness votes for the whole cluster only when the claims of earlier partitions and daemons have expired.
@@ -181,6 +196,7 @@ pub fn life(seed: u64, bug: Option<Bug>) -> Coverage {
     }
     run.w.begin_step("final checks");
     run.recover();
+    run.check_dampening();
     if has_usable_fencing(scenario, &run.w) {
         run.check_restart();
         run.check_commands();

@@ -4,7 +4,7 @@
 //! I/O; the caller watches time-outs. The rules are Pacemaker 2.1's: an action starts when all its
 //! triggers are complete; a failure or an abort stops everything that has not started, except
 //! pseudo actions and actions whose priority reaches that of the abort (the notifications that
-//! tell others what has already happened).
+//! tell others what has already happened). A large graph has one more exception: [`Executor::abort_except_probes`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +24,8 @@ pub enum Ending {
     Done,
     /// Its agent has reported something else. Of what waits for it, only the notifications that close it will start.
     Unexpected,
+    /// The same for a probe that has found its resource active, which does not concern other probes.
+    Discovery,
     /// Its outcome is unknown, or it could not be carried out: nothing that waits for it will start.
     Failed,
 }
@@ -58,6 +60,8 @@ pub struct Executor {
     /// Operations at a time on nodes that take fewer than others.
     rooms: BTreeMap<String, usize>,
     abort: Option<Abort>,
+    /// The ready probes that will start in spite of the abort.
+    spared: BTreeSet<ActionIx>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -105,6 +109,7 @@ impl Executor {
             limits,
             rooms: BTreeMap::new(),
             abort: None,
+            spared: BTreeSet::new(),
             graph,
             rank,
         };
@@ -143,7 +148,7 @@ impl Executor {
             let Some(action) = self.graph.get(ix) else { continue };
             let pseudo = action.kind == ActionKind::Pseudo;
             let stopped = self.abort.as_ref().is_some_and(|a| action.priority < a.priority);
-            if stopped && !pseudo {
+            if stopped && !pseudo && !self.spared.contains(&ix) {
                 continue;
             }
             if pseudo {
@@ -151,6 +156,7 @@ impl Executor {
             } else if self.in_flight.len() >= self.limits.all || !self.has_room(action) {
                 held.push(entry);
             } else {
+                self.spared.remove(&ix);
                 self.in_flight.insert(ix);
                 self.count(ix, 1);
                 started.push(ix);
@@ -189,14 +195,13 @@ impl Executor {
             return false;
         }
         self.count(ix, -1);
+        let reason = || format!("{} failed", self.graph.get(ix).map_or("", |a| &a.key));
         match outcome {
             Ending::Done => self.complete(ix),
-            Ending::Unexpected | Ending::Failed => {
-                let key = self.graph.get(ix).map_or("", |a| &a.key).to_string();
-                self.abort(ABORT_ALL, &format!("{key} failed"));
-            }
+            Ending::Discovery => self.abort_except_probes(&reason()),
+            Ending::Unexpected | Ending::Failed => self.abort(ABORT_ALL, &reason()),
         }
-        if outcome == Ending::Unexpected {
+        if matches!(outcome, Ending::Unexpected | Ending::Discovery) {
             self.release_dependents(ix);
         }
         true
@@ -204,9 +209,28 @@ impl Executor {
 
     /// Starts nothing more below `priority`. The first reason of the highest priority is kept.
     pub fn abort(&mut self, priority: i32, reason: &str) {
+        self.spared.clear();
         if self.abort.as_ref().is_none_or(|a| a.priority < priority) {
             self.abort = Some(Abort { priority, reason: reason.to_string() });
         }
+    }
+
+    /// Aborts, but in a large graph the probes that only wait for room still start, until the next [`Executor::abort`].
+    /// Without limits they would be in flight already. Adopting many resources would otherwise take a plan for each batch.
+    pub fn abort_except_probes(&mut self, reason: &str) {
+        let spared = if self.abort.is_none() && self.rank.len() > SMALL_GRAPH {
+            let ready = self.ready.iter().map(|(_, _, ix)| *ix);
+            ready.filter(|ix| self.graph.get(*ix).is_some_and(Action::is_probe)).collect()
+        } else {
+            std::mem::take(&mut self.spared)
+        };
+        self.abort(ABORT_ALL, reason);
+        self.spared = spared;
+    }
+
+    /// Whether probes have yet to start although it is aborted.
+    pub fn has_spared_probes(&self) -> bool {
+        !self.spared.is_empty()
     }
 
     /// Forgets actions in flight that nobody waits for any more.
@@ -257,6 +281,7 @@ impl Executor {
     /// Nothing is in flight, and nothing can start.
     pub fn is_over(&self) -> bool {
         self.in_flight.is_empty()
+            && self.spared.is_empty()
             && self.ready.iter().all(|&(priority, _, ix)| {
                 let pseudo = self.graph.get(ix).is_some_and(|a| a.kind == ActionKind::Pseudo);
                 !pseudo && self.abort.as_ref().is_some_and(|a| priority.0 < a.priority)
@@ -385,6 +410,29 @@ mod tests {
         e.finish(first[1], Ending::Done);
         assert!(e.is_over());
         assert_eq!(e.aborted().unwrap().reason, "r1_start_0 failed");
+    }
+
+    /// Runs `count` actions with the first `probes` as probes, of which the last waits for the first. Returns how many start.
+    fn started_after_discoveries(count: u32, probes: u32, second: Ending) -> usize {
+        let mut e = executor(count, &[(1, probes)], |a| {
+            a.operation = if a.id.0 <= probes { "monitor" } else { "start" }.into();
+        });
+        let (mut started, mut next) = (e.start_ready(), 0);
+        while let Some(&ix) = started.get(next) {
+            assert!(!e.is_over());
+            e.finish(ix, if next == 1 { second } else { Ending::Discovery });
+            started.extend(e.start_ready());
+            next += 1;
+        }
+        assert!(e.is_over() && e.aborted().is_some());
+        started.len()
+    }
+
+    #[test]
+    fn the_ready_probes_of_a_large_graph_outlive_discoveries_but_no_failure() {
+        assert_eq!(started_after_discoveries(120, 50, Ending::Done), 49);
+        assert_eq!(started_after_discoveries(120, 50, Ending::Unexpected), 9);
+        assert_eq!(started_after_discoveries(100, 50, Ending::Done), 8);
     }
 
     #[test]

@@ -179,6 +179,11 @@ impl Action {
         self.meta("op_no_wait").is_some_and(|v| v == "true")
     }
 
+    /// True for a one-time monitor, which finds out whether its resource is active.
+    pub fn is_probe(&self) -> bool {
+        self.operation == "monitor" && self.interval_ms() == 0
+    }
+
     /// True for an action that the executor repeats (a `cancel` has an interval too but does not).
     pub fn is_recurring(&self) -> bool {
         self.interval_ms() > 0 && self.operation != "cancel"

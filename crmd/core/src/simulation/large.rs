@@ -99,8 +99,8 @@ impl Meter {
     }
 }
 
-/// Starts resources that are probed on every member, and recovers them from the loss of one.
-fn start_and_fail_over(members: usize, count: usize) {
+/// A cluster without resources, and the IDs and the XML of `count` independent ones.
+fn with_resources(members: usize, count: usize) -> (World, Vec<String>, String) {
     let members = u32::try_from(members).unwrap();
     let mut w = World::new(members, 2);
     w.compares_every = setting("SIM_COMPARE_EVERY", count.div_ceil(40));
@@ -108,14 +108,51 @@ fn start_and_fail_over(members: usize, count: usize) {
     w.merge_all();
     w.rest();
     let ids: Vec<String> = (0..count).map(|n| format!("s{n}")).collect();
-    let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
-    let primitive = |id: &&str| {
+    let primitive = |id: &String| {
         format!(
             "<primitive id='{id}' class='ocf' provider='heartbeat' type='Dummy'><operations>\
              <op id='{id}-monitor' name='monitor' interval='30s'/></operations></primitive>"
         )
     };
     let resources: String = ids.iter().map(primitive).collect();
+    (w, ids, format!("{resources}{DEVICE}"))
+}
+
+/// Running resources whose history has just been erased, with room for few probes at a time.
+fn refreshed(count: usize, batch_limit: &str) -> (World, Vec<String>) {
+    let (mut w, ids, resources) = with_resources(3, count);
+    w.configure(&resources, true);
+    w.rest();
+    w.set_property("batch-limit", batch_limit);
+    w.rest();
+    w.plans = 0;
+    w.clean_up(NodeId(1), "", false);
+    (w, ids)
+}
+
+#[test]
+fn adopting_many_resources_takes_few_plans() {
+    let (mut w, ids) = refreshed(60, "8");
+    w.rest();
+    assert!(w.plans <= 3, "{} plans", w.plans);
+    assert!(ids.iter().all(|id| (w.running(id), w.starts(id)) == (1, 1)));
+    w.history_is_true();
+}
+
+#[test]
+fn many_probes_hold_up_the_next_plan_only_for_a_limited_time() {
+    let (mut w, _) = refreshed(100, "1");
+    w.run_for(4_000);
+    assert_eq!(w.plans, 1);
+    w.run_for(2_000);
+    assert_eq!(w.plans, 2);
+    assert!(!w.coordinator().state_reply().idle, "the probes are too fast for this test");
+}
+
+/// Starts resources that are probed on every member, and recovers them from the loss of one.
+fn start_and_fail_over(members: usize, count: usize) {
+    let (mut w, ids, resources) = with_resources(members, count);
+    let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
     let mut phase = |name: &str, cause: &dyn Fn(&mut World)| {
         let (watch, plans) = (Stopwatch::start(), w.plans);
         cause(&mut w);
@@ -123,7 +160,8 @@ fn start_and_fail_over(members: usize, count: usize) {
         println!("{name}: {} plans, {:.1?} to simulate", w.plans - plans, watch.elapsed());
         w.all_run_once(&ids);
     };
-    phase("start", &|w: &mut World| w.configure(&format!("{resources}{DEVICE}"), true));
+    phase("start", &|w: &mut World| w.configure(&resources, true));
+    phase("a refresh", &|w: &mut World| _ = w.clean_up(NodeId(1), "", false));
     phase("a member fails", &|w: &mut World| {
         let victim = w.location("s0");
         w.crash(victim);

@@ -245,11 +245,13 @@ impl Coordinator {
             // Without fencing, only this frees the resources of a lost remote node.
             self.planner.request(cx, "a connection has stopped", Urgency::Later);
         }
-        let reason = match calls::is_discovery(result) {
-            _ if !failed => format!("{} has a new result", result.operation_key),
-            true => format!("{} was found running", result.resource),
-            false => format!("{} failed", result.operation_key),
-        };
+        if failed && calls::is_discovery(result) {
+            let reason = format!("{} was found running", result.resource);
+            self.planner.request(cx, &reason, Urgency::Now);
+            return self.transitions.on_discovery(cx, &result.key, &reason);
+        }
+        let outcome = if failed { "failed" } else { "has a new result" };
+        let reason = format!("{} {outcome}", result.operation_key);
         if !self.transitions.on_result(cx, &result.key, failed.then_some(&reason)) || failed {
             self.replan(cx, &reason);
         } else if result.operation == "delete" {
@@ -571,8 +573,7 @@ impl Coordinator {
         }
         let is_planned = executor.graph().included().any(|(_, action)| {
             let node = || action.node.as_ref().and_then(|node| cx.host_named(&node.name));
-            action.key.ends_with("_monitor_0")
-                && node().is_some_and(|node| newcomers.contains(&node))
+            action.is_probe() && node().is_some_and(|node| newcomers.contains(&node))
         });
         let is_running =
             pending(cx).any(|(node, _, op)| newcomers.contains(&node) && op.name() == "monitor");

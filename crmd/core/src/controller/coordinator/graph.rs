@@ -50,9 +50,8 @@ pub fn probe_before_promoting(mut graph: Graph) -> Graph {
 /// plan takes their resources for stopped. If one is found running, as after a cleanup, the restart is never carried out.
 pub(super) fn probe_before_restarting(mut graph: Graph) -> Graph {
     // A probe without inputs cannot be waiting for the stop.
-    let is_probe = |(ix, action): &(ActionIx, &Action)| {
-        action.operation == "monitor" && action.interval_ms() == 0 && graph.inputs(*ix).is_empty()
-    };
+    let is_probe =
+        |(ix, action): &(ActionIx, &Action)| action.is_probe() && graph.inputs(*ix).is_empty();
     let probes: BTreeSet<ActionIx> = graph.included().filter(is_probe).map(|(ix, _)| ix).collect();
     if probes.is_empty() {
         return graph;
@@ -93,7 +92,7 @@ pub(super) fn probe_before_leaving(mut graph: Graph) -> Graph {
     for (shutdown, node) in leaving {
         let probes: Vec<_> = graph
             .included()
-            .filter(|(_, a)| a.operation == "monitor" && a.interval_ms() == 0 && on(a) == node)
+            .filter(|(_, a)| a.is_probe() && on(a) == node)
             .map(|(ix, _)| ix)
             .collect();
         probes.into_iter().for_each(|p| graph.order(p, shutdown, Presence::Trigger));

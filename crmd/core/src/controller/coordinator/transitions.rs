@@ -1,6 +1,6 @@
 //! Executing transitions: orders to the nodes, and what their results mean for the graph.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crm_core::model::status::history::{self, TransitionKey};
@@ -21,6 +21,8 @@ use crate::controller::outbox::Outbox;
 /// How long the actions of an aborted transition may continue before the next plan is made without their results. Most
 /// finish in this time, and then one plan is enough.
 pub(super) const DRAIN: Duration = Duration::from_millis(200);
+/// How long the remaining probes of an aborted transition may hold up the next plan.
+const PROBING: Duration = Duration::from_secs(5);
 /// How long an action on a node that is not a member is waited for.
 const ABSENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// More productive transitions than this within the window count as a loop (D7).
@@ -34,7 +36,9 @@ struct Transition {
     /// Some of its actions are left to a later transition.
     is_reduced: bool,
     deadlines: BTreeMap<ActionIx, Duration>,
-    /// Since when it has been aborted, while it is the current one.
+    /// Until when it may start probes although it is aborted.
+    probes_until: Option<Duration>,
+    /// Since when it has been aborted and starts nothing more, while it is the current one.
     draining_since: Option<Duration>,
 }
 
@@ -46,6 +50,23 @@ impl Transition {
     fn finish(&mut self, ix: ActionIx, ending: Ending) {
         self.deadlines.remove(&ix);
         self.executor.finish(ix, ending);
+    }
+
+    /// Fencing jobs continue by themselves after an abort, and the next plan finds them running.
+    fn abandon_fencing(&mut self) {
+        self.executor.abandon(|action| action.operation == "stonith");
+        let in_flight: BTreeSet<_> = self.executor.in_flight().collect();
+        self.deadlines.retain(|ix, _| in_flight.contains(ix));
+    }
+
+    /// Whether it is aborted, and its actions have had their time to finish.
+    fn is_drained(&mut self, now: Duration) -> bool {
+        if self.probes_until.take_if(|at| now >= *at).is_some() {
+            self.executor.abort(ABORT_ALL, "the probes take long");
+        }
+        self.executor.aborted().is_some()
+            && !self.executor.has_spared_probes()
+            && now >= *self.draining_since.get_or_insert(now) + DRAIN
     }
 
     /// Ends the selected actions in flight. Returns whether there were any.
@@ -125,7 +146,8 @@ impl Transitions {
     pub(super) fn wake_at(&self) -> Option<Duration> {
         self.all()
             .flat_map(|t| {
-                t.deadlines.values().copied().chain(t.draining_since.map(|at| at + DRAIN))
+                let drained = t.draining_since.map(|at| at + DRAIN);
+                t.deadlines.values().copied().chain(t.probes_until).chain(drained)
             })
             .min()
     }
@@ -158,6 +180,7 @@ impl Transitions {
             number,
             is_reduced,
             deadlines: BTreeMap::new(),
+            probes_until: None,
             draining_since: None,
         });
     }
@@ -166,10 +189,19 @@ impl Transitions {
     pub(super) fn abort(&mut self, reason: &str) {
         let Some(current) = &mut self.current else { return };
         current.executor.abort(ABORT_ALL, reason);
-        // Fencing jobs continue by themselves, and the next plan finds them running.
-        current.executor.abandon(|action| action.operation == "stonith");
-        let in_flight: Vec<_> = current.executor.in_flight().collect();
-        current.deadlines.retain(|ix, _| in_flight.contains(ix));
+        current.abandon_fencing();
+    }
+
+    /// The probe with this key has found its resource active. That aborts the current transition, except for its other probes.
+    pub(super) fn on_discovery(&mut self, cx: &Context, key: &str, reason: &str) {
+        if let Some(current) = &mut self.current {
+            current.executor.abort_except_probes(reason);
+            current.abandon_fencing();
+            if current.executor.has_spared_probes() {
+                current.probes_until.get_or_insert(cx.now.mono + PROBING);
+            }
+        }
+        self.finish(cx, key, Ending::Discovery);
     }
 
     pub(super) fn start_actions(
@@ -298,7 +330,6 @@ impl Transitions {
             return false;
         };
         if let Some(reason) = failure {
-            // The executor's own reason would call a probe that finds its resource a failure.
             transition.executor.abort(ABORT_ALL, reason);
         }
         transition.finish(ix, if failure.is_some() { Ending::Unexpected } else { Ending::Done });
@@ -358,12 +389,7 @@ impl Transitions {
     /// Ends the current transition if it has finished, or was aborted and has not drained in time. What is still running
     /// continues as a tail.
     pub(super) fn end_current(&mut self, now: Duration) -> Option<Ended> {
-        let mut ended = self.current.take_if(|current| {
-            let is_aborted = current.executor.aborted().is_some();
-            let is_drained =
-                is_aborted && now >= *current.draining_since.get_or_insert(now) + DRAIN;
-            is_drained || current.executor.is_over()
-        })?;
+        let mut ended = self.current.take_if(|it| it.is_drained(now) || it.executor.is_over())?;
         let (complete, all) = ended.executor.progress();
         let abort_reason = ended.executor.aborted().map(|abort| abort.reason.clone());
         let summary = Ended {
@@ -374,7 +400,7 @@ impl Transitions {
             abort_reason,
         };
         if !ended.executor.is_over() {
-            ended.draining_since = None;
+            (ended.probes_until, ended.draining_since) = (None, None);
             self.tails.push(ended);
         }
         Some(summary)

@@ -31,18 +31,18 @@ fn configure(configuration: &mut Element, count: usize) {
     add(configuration, "constraints", &constraints);
 }
 
-/// Runs until `is_done`, and prints how long that took.
+/// Runs until `is_done` and the cluster is idle, and prints how long that took.
 fn phase(w: &mut World, name: &str, is_done: impl Fn(&World) -> bool) {
-    let (watch, time, plans, own) = (Stopwatch::start(), w.time(), w.plans, w.meter.read());
+    let (watch, plans, own) = (Stopwatch::start(), w.plans, w.meter.read());
     w.run_while(3_600_000, |w| !is_done(w));
     assert!(is_done(w), "{name}: {:?}", w.troubles());
-    let (simulated, plans) = (w.time() - time, w.plans - plans);
+    w.rest();
     println!(
-        "{name}: {simulated} ms simulated, {plans} plans, {:.2?} in the daemons, {:.2?} with the simulator",
+        "{name}: {} plans, {:.2?} in the daemons, {:.2?} with the simulator",
+        w.plans - plans,
         w.meter.read() - own,
         watch.elapsed()
     );
-    w.rest();
 }
 
 fn fail_over(count: usize) {

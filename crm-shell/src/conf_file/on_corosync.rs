@@ -7,7 +7,7 @@ use crm_messaging::config::{ClusterConf, EngineKind, with_nodes};
 use crm_messaging::config::{entries, without};
 
 use crate::conf_file::read_nodes;
-use crate::session::{Failure, Outcome};
+use crate::session::{Failure, Outcome, Session};
 
 const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
@@ -98,6 +98,15 @@ pub fn setting(path: &str) -> Result<Option<Vec<String>>, Failure> {
             .into());
     }
     Ok(Some(values))
+}
+
+/// Points out that cluster.conf may not have the settings that Corosync uses.
+pub fn note_other_file(session: &mut Session) {
+    if is_selected() {
+        session.note(format!(
+            "this is cluster.conf; Corosync takes its timeouts and links from {COROSYNC_CONF}"
+        ));
+    }
 }
 
 /// Corrects the findings that assume leases, which this engine does not have.

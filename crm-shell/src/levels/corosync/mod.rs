@@ -152,6 +152,7 @@ pub const COMMANDS: &[Command] = &[
 
 fn show(session: &mut Session, _call: &Call<'_>) -> Outcome {
     let text = read_config()?;
+    on_corosync::note_other_file(session);
     if session.printer.json {
         let value = |e: Entry| json!({ "path": e.path, "value": e.value, "block": e.block });
         let all: Vec<Value> = entries(&text).into_iter().map(value).collect();

@@ -482,7 +482,12 @@ fn nodes(stage: &Stage) -> Result<(), Failed> {
     t.leave()?;
     // Stopped is stopped, also the second time.
     let said = stage.sh("m3", "touch /run/halt && crm cluster stop && crm cluster stop 2>&1")?;
-    check(said.contains("stopped here already"), &said)?;
+    check(said.contains("stopped here already") && !said.contains("handing over"), &said)?;
+    // A daemon that has crashed leaves this file behind.
+    let member = format!("/run/crm/{}", crm_api::MEMBER_FILE);
+    let said =
+        stage.sh("m3", &format!("touch {member} && crm cluster stop 2>&1 && rm {member}"))?;
+    check(said.contains("without handing over its resources"), &said)?;
     stage.rest(&["m1", "m2"])?;
     let said = stage.sh("m1", "! crm cluster restart 2>&1")?;
     check(said.contains("no quorum") && said.contains("-F"), &said)?;

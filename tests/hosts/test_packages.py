@@ -1,5 +1,6 @@
 """Installation, upgrade and removal of the packages. The tests of a class are steps, in the order of their numbers."""
 
+import json
 import os
 import subprocess
 import unittest
@@ -174,7 +175,7 @@ class OnCorosync(LabTest):
         cls.lab.add_fencing()
         cls.hosts[0].run(f"{NGINX}; crm configure clone webs web")
 
-    def test_a_restart_of_corosync_leaves_the_services_running(self) -> None:
+    def test_1_a_restart_of_corosync_leaves_the_services_running(self) -> None:
         services = [main_pid(host, "nginx") for host in self.hosts]
         host = self.hosts[0]
         for command in ("systemctl restart corosync", "apt-get -qy --reinstall install corosync"):
@@ -185,12 +186,21 @@ class OnCorosync(LabTest):
             self.assertEqual([main_pid(host, "nginx") for host in self.hosts], services)
         self.assert_nobody_fenced()
 
-    def test_a_start_without_cluster_conf_names_that_file(self) -> None:
+    def test_2_a_start_without_cluster_conf_names_that_file(self) -> None:
         self.assertIn("there is no /etc/crm/cluster.conf", self.early_start)
 
-    def test_the_failure_timeout_is_that_of_corosync(self) -> None:
+    def test_3_the_failure_timeout_is_that_of_corosync(self) -> None:
         seconds = self.hosts[0].run("crm metrics | grep ^crm_failure_timeout_seconds").split()[-1]
         self.assertAlmostEqual(float(seconds), 2.2 * TOKEN / 1000)
+        self.assertIn("/etc/corosync/corosync.conf", self.hosts[0].attempt("crm corosync show").output)
+
+    def test_4_an_incident_names_the_crash_of_corosync(self) -> None:
+        survivor, victim = self.hosts
+        victim.run("systemctl enable crm; pkill -KILL -x corosync")
+        cause = f"the daemon of {victim} exited: the connection to Corosync has ended"
+        survivor.wait_for(f"crm incident list | grep '{cause}'")
+        events = json.loads(survivor.run("crm --json history events"))
+        self.assertEqual({event["interval_ms"] for event in events if event.get("code") == "lost"}, {round(2.2 * TOKEN)})
 
 
 class Rpm(OneHost):

@@ -75,14 +75,10 @@ impl EventLog {
             End::Clean => {
                 Event::new(Code::Stopped, node, format!("the daemon of {node} has stopped"))
             }
-            End::Failed(reason) => Event {
-                kind: "daemon".into(),
-                node: node.clone(),
-                text: format!("the daemon of {node} exits: {reason}"),
-                reason: reason.clone(),
-                failed: true,
-                ..Event::default()
-            },
+            End::Failed(reason) => {
+                let text = format!("the daemon of {node} exits: {reason}");
+                Event { reason: reason.clone(), ..Event::new(Code::Exited, node, text) }
+            }
         };
         self.record(event);
     }

@@ -63,6 +63,7 @@ fn prevention(incident: &Incident) -> Option<String> {
             "'crm configure commit --dry-run' and 'crm apply --no-disruption' show a restart before it happens.".into()
         }
         Cause::DiskFailed { node, .. } => format!("Keep space free in /var/lib/crm on {node}, or give it a file system of its own."),
+        Cause::DaemonExit { node, .. } => format!("The journal of {node} at that time may show what led to this error."),
         Cause::DaemonCrash { node } | Cause::DaemonHang { node } => {
             format!("'journalctl -u crm' on {node} may show why. If the machine was not short of memory or processor time, report it with 'crm report'.")
         }

@@ -232,7 +232,10 @@ impl<'a> Parts<'_, 'a> {
         });
         let is_degraded = self.log.facts[self.threads.get(self.thread).root].is_degraded();
         match cause {
-            Cause::Silence { .. } | Cause::DaemonCrash { .. } | Cause::DaemonHang { .. }
+            Cause::Silence { .. }
+            | Cause::DaemonCrash { .. }
+            | Cause::DaemonExit { .. }
+            | Cause::DaemonHang { .. }
                 if !has_outage && !has_recovery =>
             {
                 Class::Minor

@@ -59,13 +59,30 @@ pub fn judge_all<'a>(log: &Log<'a>, threads: &Threads<'a>) -> Verdicts<'a> {
 
 /// What the evidence shows of one node.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Fate<'a> {
     Node(Loss),
-    DaemonCrash,
-    DaemonHang,
+    Daemon(DaemonFault<'a>),
 }
 
-const UNKNOWN: Fate = Fate::Node(Loss::Unknown);
+/// What has happened to a daemon whose machine kept running.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DaemonFault<'a> {
+    Crash,
+    Exit { reason: &'a str },
+    Hang,
+}
+
+impl DaemonFault<'_> {
+    fn on(self, node: String) -> Cause {
+        match self {
+            DaemonFault::Crash => Cause::DaemonCrash { node },
+            DaemonFault::Exit { reason } => Cause::DaemonExit { node, reason: reason.into() },
+            DaemonFault::Hang => Cause::DaemonHang { node },
+        }
+    }
+}
+
+const UNKNOWN: Fate<'_> = Fate::Node(Loss::Unknown);
 
 struct Case<'l, 'a> {
     log: &'l Log<'a>,
@@ -158,7 +175,7 @@ impl<'a> Case<'_, 'a> {
         let silent_by = suspicions().map(Fact::latest).max().unwrap_or(first.latest());
         verdict.evidence.extend(Some(first.reason.clone()).filter(|it| !it.is_empty()));
 
-        let fates: Vec<Fate> =
+        let fates: Vec<Fate<'a>> =
             lost.iter().map(|node| self.fate(node, first, &mut verdict)).collect();
         let is_alone = lost.len() == 1;
         let fate = match fates[..] {
@@ -187,8 +204,7 @@ impl<'a> Case<'_, 'a> {
         }
         let names = |nodes: &BTreeSet<&str>| nodes.iter().map(ToString::to_string).collect();
         verdict.cause = match fate {
-            Fate::DaemonCrash => Cause::DaemonCrash { node },
-            Fate::DaemonHang => Cause::DaemonHang { node },
+            Fate::Daemon(fault) => fault.on(node),
             Fate::Node(how) => Cause::NodeLost {
                 node,
                 nodes: names(&lost),
@@ -230,8 +246,10 @@ impl<'a> Case<'_, 'a> {
     }
 
     /// Weighs the evidence about a node that was missed at the time of `loss`, and quotes it.
-    fn fate(&self, node: &str, loss: &Fact<'a>, verdict: &mut Verdict<'a>) -> Fate {
-        let start = self.about(Code::Started, node).find(|it| it.latest() >= verdict.began);
+    fn fate(&self, node: &str, loss: &Fact<'a>, verdict: &mut Verdict<'a>) -> Fate<'a> {
+        let (started_at, start) = (self.all(Code::Started))
+            .find(|(_, it)| it.node == node && it.latest() >= verdict.began)
+            .unzip();
         let end = start.map(|it| PreviousEnd::named(&it.action));
         let is_in_time =
             |it: &&Fact<'a>| it.began() <= loss.latest() && it.latest() >= verdict.began;
@@ -261,7 +279,7 @@ impl<'a> Case<'_, 'a> {
             // A supervisor that was paused with the daemon has seen only a small part of the silence.
             if let Some(stall) = stall.filter(|it| it.duration >= least.min(pause.duration / 4)) {
                 quote(stalled(stall));
-                return Fate::DaemonHang;
+                return Fate::Daemon(DaemonFault::Hang);
             }
             quote(format!(
                 "{node} reports that it did not run for {}, until {}.",
@@ -281,6 +299,16 @@ impl<'a> Case<'_, 'a> {
             quote(format!("The fence device {device} found {node} off before it was fenced."));
             return Fate::Node(Loss::PoweredOff);
         }
+        let exit = started_at.and_then(|at| self.log.cause(at, Code::Exited));
+        if let Some(exit) =
+            exit.map(|at| &self.log.facts[at]).filter(|it| it.began() <= loss.latest())
+        {
+            quote(format!(
+                "It recorded that at {}, while the machine kept running.",
+                clock(exit.time)
+            ));
+            return Fate::Daemon(DaemonFault::Exit { reason: &exit.event.reason });
+        }
         if let Some(start) =
             start.filter(|_| matches!(end, Some(PreviousEnd::Crash | PreviousEnd::Hang)))
         {
@@ -291,14 +319,14 @@ impl<'a> Case<'_, 'a> {
                 clock(start.time)
             ));
             return if end == Some(PreviousEnd::Crash) {
-                Fate::DaemonCrash
+                Fate::Daemon(DaemonFault::Crash)
             } else {
-                Fate::DaemonHang
+                Fate::Daemon(DaemonFault::Hang)
             };
         }
         if let Some(stall) = stall {
             quote(stalled(stall));
-            return Fate::DaemonHang;
+            return Fate::Daemon(DaemonFault::Hang);
         }
         if let Some(start) = start.filter(|_| end == Some(PreviousEnd::Reset)) {
             let mut orders =
@@ -444,8 +472,8 @@ impl<'a> Case<'_, 'a> {
         }
         let fate = match fact.what {
             // The ring still hears it, so its machine and its network work.
-            Some(Code::Unresponsive) => Fate::DaemonHang,
-            Some(Code::Aborted) => Fate::DaemonCrash,
+            Some(Code::Unresponsive) => Fate::Daemon(DaemonFault::Hang),
+            Some(Code::Aborted) => Fate::Daemon(DaemonFault::Crash),
             Some(Code::Started) => self.fate(node, fact, &mut verdict),
             _ => UNKNOWN,
         };
@@ -462,8 +490,7 @@ impl<'a> Case<'_, 'a> {
         }
         let node = node.to_string();
         verdict.cause = match fate {
-            Fate::DaemonCrash => Cause::DaemonCrash { node },
-            Fate::DaemonHang => Cause::DaemonHang { node },
+            Fate::Daemon(fault) => fault.on(node),
             Fate::Node(how) => {
                 verdict.unknown.push(match fact.is(Code::Started) {
                     true => format!(
@@ -514,8 +541,7 @@ impl<'a> Case<'_, 'a> {
         verdict.began = longest.began();
         let (fate, node) = (self.fate(node, longest, &mut verdict), node.to_string());
         verdict.cause = match fate {
-            Fate::DaemonCrash => Cause::DaemonCrash { node },
-            Fate::DaemonHang => Cause::DaemonHang { node },
+            Fate::Daemon(fault) => fault.on(node),
             Fate::Node(Loss::CutOff) if strangers.len() == 2 => {
                 Cause::Silence { node, duration_ms: longest.duration, how: Loss::Partitioned }
             }

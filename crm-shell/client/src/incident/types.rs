@@ -118,10 +118,17 @@ pub enum Cause {
         /// The error.
         reason: String,
     },
-    /// A daemon was killed or has failed, and its machine kept running.
+    /// A daemon was killed or has panicked, and its machine kept running.
     DaemonCrash {
         /// Its node.
         node: String,
+    },
+    /// A daemon has exited because of an error, such as the loss of its connection to Corosync.
+    DaemonExit {
+        /// Its node.
+        node: String,
+        /// The error.
+        reason: String,
     },
     /// A daemon hung, and its machine kept running.
     DaemonHang {

@@ -137,6 +137,7 @@ pub fn title(cause: &Cause) -> String {
             format!("{node} could not write to its disk: {reason}")
         }
         Cause::DaemonCrash { node } => format!("the daemon of {node} crashed"),
+        Cause::DaemonExit { node, reason } => format!("the daemon of {node} exited: {reason}"),
         Cause::DaemonHang { node } => format!("the daemon of {node} hung"),
         Cause::NodeLost { nodes, others, how, had_power, .. } => {
             let (names, was) = (some(nodes), if nodes.len() == 1 { "was" } else { "were" });

@@ -45,6 +45,8 @@ codes! {
     Started = "started", "daemon", false;
     /// The daemon of `node` exits in an orderly way.
     Stopped = "stopped", "daemon", false;
+    /// The daemon of `node` exits because of an error, for `reason`, such as the loss of its connection to Corosync.
+    Exited = "exited", "daemon", true;
     /// The supervisor on `node` ran, but did not hear from the daemon for `duration_ms`.
     Stalled = "stalled", "daemon", true;
     /// The daemon of `node` exits without handing over its resources.

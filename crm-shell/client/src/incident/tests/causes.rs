@@ -154,6 +154,26 @@ fn of_two_nodes_neither_is_the_one_that_was_cut_off() {
 }
 
 #[test]
+fn a_daemon_that_exits_with_an_error_names_it_unless_it_was_lost_before() {
+    const REASON: &str = "the connection to Corosync has ended";
+    let cause = |exits_at, end| {
+        let (mut story, _) = Story::failover();
+        let exit = story.by("n1").add(exits_at, Code::Exited, "n1", &[]);
+        exit.reason = REASON.into();
+        let exit = exit.id;
+        story.add(90_000, Code::Started, "n1", &[exit]).action = String::from(end);
+        story.only().cause
+    };
+    for end in ["crash", "reset"] {
+        assert_eq!(
+            cause(60_000, end),
+            Cause::DaemonExit { node: "n1".into(), reason: REASON.into() }
+        );
+    }
+    assert!(matches!(cause(70_000, "reset"), Cause::NodeLost { how: Loss::Unknown, .. }));
+}
+
+#[test]
 fn a_daemon_crash_that_disturbs_nothing_is_minor_and_not_the_last_incident() {
     let (mut story, _) = Story::failover();
     story.start(200_000, "n2", "crash");

@@ -88,7 +88,7 @@ impl<'a> Tracer<'_, 'a> {
                 self.threads.origins.insert(at, origins);
                 return None;
             }
-            Code::TransitionEnded | Code::Output | Code::Stopped => return None,
+            Code::TransitionEnded | Code::Output | Code::Stopped | Code::Exited => return None,
             Code::Result => return self.result(at),
             Code::Suspected | Code::Lost | Code::Unresponsive => self.silence(at),
             Code::Paused | Code::Stalled | Code::Started => {

@@ -9,8 +9,10 @@ use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
 use crm_api::proto::{Attribute, AttributeQuery, AttributeUpdate};
 use crm_core::cib::Element;
+use crm_core::cib::attributes::value_of;
 use crm_core::model::status::{NodeState, StatusMut, remote_state, transient};
 use crm_core::model::{attributes, status};
+use crm_core::scalar::is_true;
 use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
@@ -84,6 +86,8 @@ impl Attributes {
         if delay != before {
             self.share_delay(cx, name, out);
         }
+        let damped =
+            !delay.is_zero() && !self.dampening.is_full() && !is_first_in_maintenance(cx, &update);
         let change = AttributeChange {
             request: out.next_request(),
             node: update.node,
@@ -91,7 +95,7 @@ impl Attributes {
             value: update.value,
             delta: update.delta,
             set: update.set,
-            damped: !delay.is_zero() && !self.dampening.is_full(),
+            damped,
             delay_ms: u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
             private: update.private,
             utilization: update.utilization,
@@ -310,6 +314,19 @@ impl Attributes {
         }
         found
     }
+}
+
+/// Whether an update sets an attribute that its node lacks, while the cluster or that node is in maintenance. That is not
+/// dampened. Nothing moves meanwhile, and if the maintenance ended first, a rule that needs the attribute would stop resources.
+fn is_first_in_maintenance(cx: &Context, update: &AttributeUpdate) -> bool {
+    let cib = cx.document();
+    let Some(id) = attributes::node_id(cib, &update.node) else { return false };
+    let is_node_in_maintenance = || {
+        let entry = configuration::node_entries(cib).find(|entry| entry.id() == Some(&id));
+        is_true(entry.and_then(|entry| value_of(entry, "maintenance")))
+    };
+    status::node_state(cib, &id).is_none_or(|state| state.attribute(&update.name).is_none())
+        && (cx.properties().is_in_maintenance() || is_node_in_maintenance())
 }
 
 /// Tells the coordinator of new values. One that the scheduler reads ends the transition at once: with its promotion

@@ -38,6 +38,16 @@ fn a_dampened_value_is_visible_to_clients_before_it_takes_effect() {
     ));
 }
 
+#[test]
+fn in_maintenance_only_the_first_value_of_a_node_is_not_dampened() {
+    let (mut cx, mut attributes) =
+        (context(&[("maintenance-mode", "true")]), Attributes::default());
+    set(&mut attributes, &mut cx, "n2", Some(500));
+    assert_eq!((transient(cx.document(), N2, "pingd"), attributes.wake_at(&cx)), (Some("1"), None));
+    set(&mut attributes, &mut cx, "n2", Some(500));
+    assert_eq!(end_wait(&mut attributes, &mut cx).len(), 1);
+}
+
 /// The values that are sent after 500 ms.
 fn end_wait(attributes: &mut Attributes, cx: &mut Context) -> Vec<AttributeChange> {
     pass(cx, 500);

@@ -45,6 +45,19 @@ fn a_service_that_failed_everywhere_is_an_outage_with_a_short_reason() {
 }
 
 #[test]
+fn a_fail_count_that_bans_a_resource_is_reported_after_its_failed_operation_is_gone() {
+    let mut cluster = web_with(|web| web.set("nginx", &[Started, StartFailed, Stopped]));
+    assert_eq!(agreed(&cluster).len(), 1);
+    let status = cluster.cib.child_mut("status").unwrap();
+    let state = status.find_child_mut(|state| state.attr("uname") == Some("n2")).unwrap();
+    let histories = state.at_mut(&["lrm", "lrm_resources"]).unwrap();
+    let history = histories.find_child_mut(|history| history.id() == Some("nginx")).unwrap();
+    history.retain(|op| op.id() == Some("nginx_last_0"));
+    assert_eq!(codes(&cluster), ["operation-failed nginx"]);
+    assert_eq!(agreed(&cluster)[0]["text"], "nginx cannot run on n2 because of its fail count");
+}
+
+#[test]
 fn nothing_running_because_all_nodes_are_in_standby_is_an_outage() {
     let cluster = web_with(|web| {
         web.nodes = vec![Node::Standby; 3];

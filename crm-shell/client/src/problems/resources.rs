@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_core::Score;
 use crm_core::explain::{self, ResourceReport};
 use crm_core::model::status::history::base;
 use crm_core::scalar::is_true;
+use crm_core::scheduler::input::failcount;
 use crm_core::scheduler::model::{Cause, HistoryOp, NodeIx, Role, RscIx, Task, View as _};
 use crm_core::transition::OpKey;
 
@@ -28,7 +30,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Prob
     let holds = daemon.into_iter().flat_map(Daemon::holds);
     let held: BTreeSet<String> = holds.flat_map(|(_, resources)| resources).collect();
     let cluster = &*it.cluster;
-    let probes = probes(it);
+    let (probes, mut bans) = (probes(it), Vec::new());
     for &top in &cluster.top {
         let mut services: Vec<Service<'_>> = Vec::new();
         let counts = |&leaf: &RscIx| cluster[leaf].is_primitive() && !awaits_guest(cluster, leaf);
@@ -45,6 +47,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Prob
             let is_known =
                 |p: &Problem| p.code == Code::ResourceUnmanaged && held.contains(service.name);
             all.extend(service.problem(&probes).filter(|problem| !is_known(problem)));
+            bans.extend(service.unlisted_failures());
         }
         all.extend(cluster.descendants(top).into_iter().filter_map(|rsc| excess(it, rsc)));
         // A clone that runs nowhere has been reported already.
@@ -55,6 +58,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Prob
     }
     held_back(all);
     failed_operations(it, all);
+    all.extend(bans);
 }
 
 /// The scheduler plans starts that the daemon withholds until a node is confirmed to be off.
@@ -231,6 +235,32 @@ impl Service<'_> {
         (!missing.is_empty()).then(|| self.explained(Code::CloneDegraded, text))
     }
 
+    /// Fail counts that ban the service although no failed operation is listed. A restart of the daemon keeps only the count.
+    fn unlisted_failures(&self) -> Option<Problem> {
+        let (cluster, plan, name) = (&*self.it.cluster, &self.it.schedule.plan, self.name);
+        let mut nodes = BTreeSet::new();
+        for &leaf in &self.leaves {
+            let owners = std::iter::successors(Some(leaf), |&rsc| cluster[rsc].parent);
+            let steps = owners.flat_map(|rsc| plan[rsc].allowed.contributions());
+            let banned =
+                steps.filter(|step| step.cause == Cause::FailureThreshold).map(|step| step.node);
+            // A clone is banned as a whole, perhaps for another member of its group.
+            nodes.extend(banned.filter(|&node| {
+                failcount::recorded(cluster, leaf, node).count
+                    >= cluster[leaf].migration_threshold.max(Score::new(1))
+            }));
+        }
+        nodes.retain(|&node| {
+            let mut failed = cluster.failed_ops.iter().map(|failed| &cluster[failed.history]);
+            !failed.any(|history| history.node == node && base(&history.id) == base(name))
+        });
+        (!nodes.is_empty()).then(|| {
+            let nodes = names(self.it, nodes);
+            let text = format!("{name} cannot run on {nodes} because of its fail count");
+            Problem::new(Code::OperationFailed, name, text, cleanup_help(name))
+        })
+    }
+
     /// The operation whose failure bans the service from a node.
     fn failure(&self, leaf: RscIx, node: NodeIx) -> Option<&str> {
         let (cluster, plan) = (&*self.it.cluster, &self.it.schedule.plan);
@@ -381,12 +411,14 @@ pub(super) fn failed_resource(op: &HistoryOp) -> &str {
 fn failed_operations(it: &Assessment, all: &mut Vec<Problem>) {
     for (history, op) in describe::failed_operations(&it.cluster) {
         let name = failed_resource(op);
-        let (node, id) = (&it.cluster[history.node].name, base(name));
-        let help =
-            format!("see 'crm incident {id}'; fix the cause, then 'crm resource cleanup {id}'");
-        let text = describe::failure_text(&it.cluster, op, node);
-        all.push(Problem::new(Code::OperationFailed, name, text, help));
+        let text = describe::failure_text(&it.cluster, op, &it.cluster[history.node].name);
+        all.push(Problem::new(Code::OperationFailed, name, text, cleanup_help(name)));
     }
+}
+
+fn cleanup_help(name: &str) -> String {
+    let id = base(name);
+    format!("see 'crm incident {id}'; fix the cause, then 'crm resource cleanup {id}'")
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Where a contribution comes from, in words.
 
+use crate::Score;
 use crate::scheduler::Plan;
 use std::sync::Arc;
 
@@ -88,7 +89,10 @@ impl Source {
             Cause::Stickiness => stickiness(plan, rsc),
             Cause::FailureThreshold => {
                 let threshold = plan[rsc].migration_threshold;
-                let text = format!("failures there reached migration-threshold ({threshold})");
+                let text = match threshold == Score::INFINITY {
+                    true => "its fail count there is INFINITY, as after a failed start".into(),
+                    false => format!("failures there reached migration-threshold ({threshold})"),
+                };
                 Source::rule("P-63", text)
             }
             Cause::NodeScore => node_score(plan, node),

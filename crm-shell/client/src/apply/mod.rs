@@ -87,6 +87,7 @@ impl Client<'_> {
             })?,
             Action::Standby { nodes, until_reboot } => {
                 self.set_attribute(nodes, "standby", Some("on"), *until_reboot, terms)?;
+                self.warn_if_no_node_is_left(nodes);
             }
             Action::Online(nodes) => {
                 self.set_attribute(nodes, "standby", None, true, terms)?;

@@ -3,12 +3,14 @@
 use crm_api::proto::{AttributeUpdate, FenceRequest};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::Properties;
+use crm_core::scheduler::{self, Input};
 use crm_language::configuration::Configuration;
 
 use crate::access::AccessError;
 use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
+use crate::predict::moment;
 use crate::problems::runs_only_corosync;
 use crate::question::Question;
 use crate::resources::names::require_node;
@@ -55,6 +57,19 @@ impl Client<'_> {
             self.warn_if_unmanaged();
         }
         self.wait_if_asked()
+    }
+
+    /// Warns if the standby of these nodes stops everything, unless they are all the nodes.
+    pub(super) fn warn_if_no_node_is_left(&mut self, nodes: &[String]) {
+        let Some(cib) = self.access.is_live().then(|| self.access.cib().ok()).flatten() else {
+            return;
+        };
+        let cluster = scheduler::status(&Input::new(&cib, moment()));
+        if nodes.len() < cluster.nodes.len()
+            && cluster.nodes.iter().all(|node| node.standby || !node.online)
+        {
+            self.warn("every node is now in standby or offline, so no resource can run; 'crm node online NODE' ends a standby");
+        }
     }
 
     pub(super) fn fence(&mut self, node: &str) -> Result<String> {

@@ -21,7 +21,7 @@ pub fn now() -> i64 {
 }
 
 /// The present, in the time zone of this machine.
-pub(super) fn moment() -> Moment {
+pub(crate) fn moment() -> Moment {
     Moment { epoch: now(), offset: jiff::Zoned::now().offset().seconds() }
 }
 

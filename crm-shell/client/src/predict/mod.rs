@@ -19,6 +19,7 @@ use crate::access::{Access, AccessError};
 use crate::acl_filter::Filter;
 use crate::problems::{Daemon, as_planned};
 pub use crm_assess::{Fault, Place, Question};
+pub(crate) use document::moment;
 pub use document::{Snapshot, Trial, agents, as_it_is, document, now};
 pub use effect::Effect;
 pub use outlook::{Instance, Outlook, Placement, Step};

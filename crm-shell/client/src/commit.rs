@@ -10,6 +10,8 @@ use crate::client::Client;
 use crate::conflict;
 use crate::describe::duration;
 use crate::error::{Error, Reason, Result};
+use crate::node_addresses;
+use crate::predict::environment::local_conf;
 use crate::problems::{Daemon, failover_advice, manages_nothing, newly_unfenceable};
 use crate::question::Question;
 use crm_core::rules::Moment;
@@ -58,6 +60,11 @@ impl Client<'_> {
         if differ(start, wanted) {
             self.write(commit, terms)?;
             self.advise_on_fencing(start, wanted);
+            let is_live = self.access.is_live();
+            let conf = || is_live.then(|| local_conf(&wanted.document())).flatten();
+            for warning in node_addresses::newly_managed(start.root(), wanted.root(), conf) {
+                self.report(warning);
+            }
         }
         if let Some(trial) = terms.note.trial {
             let left = duration(i64::try_from(trial.as_millis()).unwrap_or(i64::MAX));

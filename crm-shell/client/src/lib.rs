@@ -53,6 +53,7 @@ pub mod history;
 pub mod import;
 pub mod incident;
 pub mod neighbours;
+mod node_addresses;
 mod outcome;
 pub mod overview;
 pub mod paths;

@@ -13,7 +13,7 @@ use crm_messaging::config::ClusterConf;
 use super::document::moment;
 
 /// This machine's cluster.conf, if it lists exactly the cluster nodes of the CIB.
-fn local_conf(cib: &Element) -> Option<ClusterConf> {
+pub(crate) fn local_conf(cib: &Element) -> Option<ClusterConf> {
     let conf = ClusterConf::load(&crate::paths::cluster_conf()).ok()?;
     let nodes = cib.at(&["configuration", "nodes"])?.children_named("node");
     let members =

@@ -20,6 +20,11 @@ pub struct AgentName {
     pub kind: String,
 }
 
+/// Whether the failure of a resource of this class runs its recurring monitors at once, whatever their interval.
+pub fn signals_failures(class: &str) -> bool {
+    class == "systemd"
+}
+
 impl AgentName {
     /// Reads `class:type` or `class:provider:type`; without a class, `ocf:heartbeat` is meant
     /// (as in the crm shell). `None` if a part is empty or there are too many.

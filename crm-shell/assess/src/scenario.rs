@@ -12,6 +12,7 @@ use crm_core::model::status::{Standing, StatusMut};
 use crm_core::scheduler::input::op_config;
 use crm_core::scheduler::model::{OnFail, QuorumPolicy, Role, RscIx, Task};
 use crm_core::transition::AgentRef;
+use crm_lrm::operation::signals_failures;
 use crmd_core::controller::rules::LEASE_MARGIN;
 
 use crate::baseline::{Baseline, monitor_interval};
@@ -213,7 +214,10 @@ impl Baseline {
             let host = (!lost.contains(&&failure.node)).then_some(&failure.node);
             if let Some((host, interval)) = host.zip(self.detection(failure)) {
                 self.record(&mut status, failure, host, interval)?;
-                start = start.max(interval.into());
+                // Pacemaker's daemon for remote nodes only polls.
+                let is_signaled = signals_failures(&cluster[failure.rsc].agent.class)
+                    && node(host).is_some_and(|node| !node.is_remote());
+                start = start.max(if is_signaled { 0 } else { interval.into() });
             }
             for member in partition.members.iter().filter(|_| failure.is_node_loss) {
                 self.count_failure(&mut status, failure.rsc, member, ("start", 0), true)?;

@@ -172,6 +172,16 @@ fn on_corosync_detection_takes_the_time_that_the_daemon_reports() {
 }
 
 #[test]
+fn the_failure_of_a_unit_is_detected_without_waiting_for_the_monitor() {
+    let outage = |agent: &str| {
+        let mut layout = Layout::web(2);
+        layout.resources = primitive("web", "").replace("class='ocf' provider='crm'", agent);
+        impact(&layout.report(), "web fails on n1", "web").outage_ms.unwrap()
+    };
+    assert_eq!(outage("class='lsb'"), outage("class='systemd'") + 10_000);
+}
+
+#[test]
 fn the_outage_is_detection_fencing_and_the_recorded_operations() {
     let layout = Layout::drbd();
     let report =
@@ -226,7 +236,7 @@ fn a_leftover_ban_and_a_fail_count_come_with_their_commands() {
     finds(
         &report,
         &[
-            "n1 fails: web stays down | app cannot run on n2: *migration-threshold* | crm resource cleanup app n2",
+            "n1 fails: web stays down | app cannot run on n2: *fail count there is INFINITY* | crm resource cleanup app n2",
         ],
     );
     layout.constraints += &ban("cli-ban-web-on-n2", "web", "n2");

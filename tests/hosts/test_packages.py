@@ -197,7 +197,7 @@ class OnCorosync(LabTest):
     def test_4_an_incident_names_the_crash_of_corosync(self) -> None:
         survivor, victim = self.hosts
         victim.run("systemctl enable crm; pkill -KILL -x corosync")
-        cause = f"the daemon of {victim} exited: the connection to Corosync has ended"
+        cause = f"the daemon of {victim} exited: Corosync has stopped or crashed"
         survivor.wait_for(f"crm incident list | grep '{cause}'")
         events = json.loads(survivor.run("crm --json history events"))
         self.assertEqual({event["interval_ms"] for event in events if event.get("code") == "lost"}, {round(2.2 * TOKEN)})

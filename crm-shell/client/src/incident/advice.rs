@@ -98,11 +98,21 @@ fn shortening(incident: &Incident, outage: &Outage, facts: &[&Fact<'_>]) -> Opti
     };
     if longest == phases.detection_ms {
         return match &incident.cause {
-            Cause::OperationFailed { resource, interval_ms, .. } if *interval_ms > 0 => {
+            Cause::OperationFailed { resource, interval_ms, .. }
+                if (1..=2 * longest).contains(interval_ms) =>
+            {
                 Some(format!(
                     "Detection took up to {time}, because {resource} is monitored every {}. A shorter interval notices a failure sooner.",
                     duration(*interval_ms)
                 ))
+            }
+            // Only the own ring reports suspicions, and only of members.
+            Cause::NodeLost { others, .. } if !others.is_empty() && !has(Code::Suspected) => {
+                let setting = match facts.iter().find(|it| it.is(Code::Lost))?.interval {
+                    0 => "For a remote node, the property remote-failure-timeout",
+                    _ => "On the Corosync engine, totem.token in corosync.conf",
+                };
+                Some(format!("Detection took up to {time}. {setting} sets that time."))
             }
             Cause::NodeLost {
                 how: Loss::Unknown | Loss::Crashed, had_power: None, others, ..
@@ -136,6 +146,11 @@ fn shortening(incident: &Incident, outage: &Outage, facts: &[&Fact<'_>]) -> Opti
                 "Recovery waited {time} for an administrator's confirmation. A fence device makes that unnecessary."
             )),
         };
+    }
+    if longest == phases.lease_ms && has(Code::RestartAnnounced) {
+        return Some(format!(
+            "Recovery waited {time} for the daemon to return from its restart. 'crm node fence' ends that wait."
+        ));
     }
     if longest == phases.lease_ms {
         return Some(format!(

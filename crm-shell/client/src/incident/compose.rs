@@ -182,7 +182,7 @@ impl<'a> Parts<'_, 'a> {
             began_ms,
             ended_ms: (!is_open).then_some(last),
             title: words::title(&cause),
-            impact: words::impact(&outages),
+            impact: words::impact(&cause, &outages),
             resources: self
                 .resources()
                 .into_iter()
@@ -226,6 +226,10 @@ impl<'a> Parts<'_, 'a> {
         let has_recovery = self.facts().any(|it| match it.what {
             Some(Code::Result) => {
                 matches!(it.action.as_str(), "start" | "stop" | "promote" | "demote")
+                    && self
+                        .catalog
+                        .part_of(&it.resource)
+                        .is_some_and(|it| self.catalog.parts[it].is_needed)
             }
             Some(Code::FencingNeeded | Code::LeaseExpired) => true,
             _ => false,

@@ -6,7 +6,7 @@ use std::ops::Deref;
 use crm_api::event::Code;
 use crm_api::proto::Event;
 
-use crate::history::Merged;
+use crate::history::{Entry, Merged};
 
 /// How long an event may be recorded after it has happened, because it passes the executor, the ring and the main loop.
 pub const LATENCY_MS: u64 = 500;
@@ -97,6 +97,8 @@ impl<'a> Fact<'a> {
 pub struct Log<'a> {
     pub merged: &'a Merged,
     pub facts: Vec<Fact<'a>>,
+    /// The events before `facts`, up to the last sign of a member with an older release.
+    pub skipped: &'a [Entry],
     /// Not before the last event.
     pub now: u64,
     positions: HashMap<u64, usize>,
@@ -104,12 +106,23 @@ pub struct Log<'a> {
     outputs: HashMap<u64, usize>,
 }
 
+/// Whether a release before 0.3 has recorded an event, or has coordinated the transition that it ends. What only such a
+/// member has seen is missing from the analysis, so that a failover could look like a second instance.
+fn shows_older_release(entry: &Entry) -> bool {
+    match entry.event.code() {
+        None => entry.event.id == 0,
+        Some(code) => code == Code::TransitionEnded && entry.event.causes.is_empty(),
+    }
+}
+
 impl<'a> Log<'a> {
     pub fn new(merged: &'a Merged, now_ms: u64) -> Log<'a> {
-        let count = merged.entries.len();
+        let first = merged.entries.iter().rposition(shows_older_release).map_or(0, |at| at + 1);
+        let (skipped, entries) = merged.entries.split_at(first);
+        let count = entries.len();
         let (mut facts, mut positions) = (Vec::with_capacity(count), HashMap::with_capacity(count));
         let (mut time, mut outputs) = (0, HashMap::new());
-        for (at, entry) in merged.entries.iter().enumerate() {
+        for (at, entry) in entries.iter().enumerate() {
             let (event, what) = (&entry.event, entry.event.code());
             time = event.time_ms.min(MAX_MS).max(time);
             if event.id != 0 {
@@ -129,7 +142,7 @@ impl<'a> Log<'a> {
                 recorders: &entry.recorded_by,
             });
         }
-        Log { merged, facts, now: now_ms.min(MAX_MS).max(time), positions, outputs }
+        Log { merged, facts, skipped, now: now_ms.min(MAX_MS).max(time), positions, outputs }
     }
 
     /// The recorded causes of an event. Only earlier events count, so a damaged history cannot form a cycle.

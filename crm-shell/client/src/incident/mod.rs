@@ -130,13 +130,12 @@ impl Analysis {
 
 fn notes(log: &log::Log<'_>, has_cib: bool) -> Vec<String> {
     let mut notes = Vec::new();
-    let old = || log.facts.iter().filter(|fact| fact.id == 0 && fact.what.is_none());
-    if let Some(last) = old().next_back() {
+    if let Some(last) = log.skipped.last() {
         notes.push(format!(
-            "{} events until {} were recorded by a release before 0.3, without causes, and are not analyzed; \
-             'crm history events' shows them",
-            old().count(),
-            history::time(last.time)
+            "{} events until {} are not analyzed, because a member ran a release before 0.3, which records no \
+             causes; 'crm history events' shows them",
+            log.skipped.len(),
+            history::time(last.event.time_ms)
         ));
     }
     if let Some(first) = log.facts.first().filter(|_| log.merged.is_truncated) {

@@ -1,11 +1,12 @@
 //! Which primitives form a service, according to the current configuration.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use crm_api::event::Code;
 use crm_core::cib::{Element, remote};
 use crm_core::model::status::history::base;
 use crm_core::model::status::{self, Standing};
+use crm_lrm::operation::signals_failures;
 
 use super::log::Log;
 
@@ -30,6 +31,8 @@ pub struct Part {
     pub is_needed: bool,
     /// The configuration wants it stopped.
     pub is_disabled: bool,
+    /// Its failure is noticed at once, except perhaps on a remote node.
+    signals_failures: bool,
 }
 
 /// An instance that the status shows as active on an online node.
@@ -46,6 +49,8 @@ pub struct Catalog {
     pub parts: Vec<Part>,
     pub running: Vec<Running>,
     by_name: HashMap<String, usize>,
+    /// The remote and guest nodes.
+    remote_nodes: HashSet<String>,
     /// The guest node in each container.
     guests: HashMap<String, String>,
     /// The part that stands for all containers of a bundle.
@@ -111,6 +116,11 @@ impl Catalog {
         self.part_of(resource).map(|part| self.parts[part].service)
     }
 
+    /// Whether the monitor of a part on a node runs as soon as the part fails.
+    pub fn is_watched(&self, part: usize, node: &str) -> bool {
+        self.parts[part].signals_failures && !self.remote_nodes.contains(node)
+    }
+
     /// The guest node that runs in a container.
     pub fn guest_in(&self, resource: &str) -> Option<&str> {
         self.guests.get(resource).map(String::as_str)
@@ -155,20 +165,30 @@ impl Catalog {
             }
         }
         let is_needed = !self.guests.values().any(|guest| guest == name);
-        let part = Part { service: self.services.len(), is_needed, is_disabled: true };
+        let part = Part {
+            service: self.services.len(),
+            is_needed,
+            is_disabled: true,
+            signals_failures: false,
+        };
         self.add_service(name, (false, None), false);
         self.add_part(name, part)
     }
 
     fn read_configuration(&mut self, cib: &Element) {
         let Some(resources) = cib.at(&["configuration", "resources"]) else { return };
+        let remote_nodes = cib.child("configuration").into_iter().flat_map(remote::nodes);
+        self.remote_nodes = remote_nodes.map(|node| node.name.to_string()).collect();
         let mut owners: HashMap<&str, usize> = HashMap::new();
         for top in resources.children().filter(|it| it.name() != "template") {
             let (Some(name), service) = (top.id(), self.services.len()) else { continue };
             self.add_service(name, shape(top), true);
             let mut is_disabled = is_stopped(top);
             if top.name() == "bundle" {
-                let part = self.add_part(name, Part { service, is_needed: true, is_disabled });
+                let part = self.add_part(
+                    name,
+                    Part { service, is_needed: true, is_disabled, signals_failures: false },
+                );
                 self.bundles.insert(name.into(), part);
             }
             owners.insert(name, service);
@@ -184,7 +204,8 @@ impl Catalog {
                     let agent = template.unwrap_or(inner);
                     let is_needed =
                         agent.attr("class") != Some("stonith") && !remote::names_connection(agent);
-                    self.add_part(id, Part { service, is_needed, is_disabled });
+                    let signals_failures = agent.attr("class").is_some_and(signals_failures);
+                    self.add_part(id, Part { service, is_needed, is_disabled, signals_failures });
                     self.guests.extend(meta(inner, "remote-node").map(|it| (id.into(), it.into())));
                 }
             }

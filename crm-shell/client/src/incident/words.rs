@@ -79,7 +79,7 @@ pub fn effect(names: &str, is_plural: bool, outage: &Outage) -> String {
 }
 
 /// The effect of all outages of an incident, which are ordered by their importance.
-pub fn impact(outages: &[Outage]) -> String {
+pub fn impact(cause: &Cause, outages: &[Outage]) -> String {
     let is_alike =
         |a: &Outage, b: &Outage| (a.kind, a.ended.is_some()) == (b.kind, b.ended.is_some());
     let groups = outages.chunk_by(is_alike).filter_map(|group| {
@@ -93,7 +93,15 @@ pub fn impact(outages: &[Outage]) -> String {
         Some(effect(&some(&names), names.len() > 1, &all))
     });
     let text = groups.collect::<Vec<_>>().join("; ");
-    if text.is_empty() { "no service was interrupted".into() } else { text }
+    match cause {
+        _ if !text.is_empty() => text,
+        Cause::NodeLost { how, .. } | Cause::Silence { how, .. }
+            if matches!(how, Loss::CutOff | Loss::Partitioned) =>
+        {
+            "no service was stopped, but clients may not have reached them".into()
+        }
+        _ => "no service was interrupted".into(),
+    }
 }
 
 /// Why an operation counts as failed.

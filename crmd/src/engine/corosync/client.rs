@@ -47,10 +47,13 @@ pub(super) fn connect(expected: NodeId) -> Result<Client, String> {
         let (Ok(connection), Ok(shared)) = (connection, started.recv()) else { return };
         match exchange(&connection, &shared) {
             Ok(()) => connection.leave(),
-            Err(error) => shared.stop(
-                &mut shared.lock(),
-                Some(format!("the connection to Corosync has ended: {error}")),
-            ),
+            Err(error) => {
+                let reason = match error {
+                    Error::NotRunning => "Corosync has stopped or crashed".into(),
+                    other => format!("the connection to Corosync has ended: {other}"),
+                };
+                shared.stop(&mut shared.lock(), Some(reason));
+            }
         }
     };
     let thread = std::thread::Builder::new().name("cpg".to_owned()).stack_size(STACK_SIZE);

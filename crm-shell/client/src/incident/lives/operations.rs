@@ -186,9 +186,10 @@ impl Player<'_, '_> {
         if fact.action == "migrate_from" {
             lives.extend(self.parts[part].open.iter().filter(|it| self.is_migrating(**it, at)));
         }
-        // The previous run may have checked at its very beginning.
         let from = match fact.interval {
             0 => self.log.operation_began(at),
+            _ if self.catalog.is_watched(part, node) && !fact.timed_out => fact.began(),
+            // The previous run may have checked at its very beginning.
             interval => fact.began().saturating_sub(interval + fact.duration.min(LATENCY_MS)),
         };
         for life in self.with_guests(lives) {

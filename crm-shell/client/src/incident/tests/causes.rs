@@ -154,6 +154,28 @@ fn of_two_nodes_neither_is_the_one_that_was_cut_off() {
 }
 
 #[test]
+fn a_network_fault_that_stops_nothing_may_still_have_kept_clients_out() {
+    let mut story = Story::new();
+    let loss = story.by("n1 n2").lose(60_000, "n3");
+    story.by("n3").lose(60_020, "n1");
+    story.by("n3").lose(60_020, "n2");
+    story.by("n1 n2").fence(63_000, "n3", loss);
+    assert!(words::impact(&story.only().cause, &[]).contains("clients may not have reached"));
+}
+
+#[test]
+fn the_advice_for_a_loss_without_a_suspicion_names_the_timeout_of_corosync() {
+    let mut story = Story::new();
+    let loss = story.by("n2 n3").add(63_000, Code::Lost, "n1", &[]);
+    loss.interval_ms = 6600;
+    let loss = loss.id;
+    let plan = story.fence(63_000, "n1", loss);
+    story.recover(65_000, plan);
+    let advice = story.only().advice.join(" ");
+    assert!(advice.contains("corosync.conf") && !advice.contains("status quer"), "{advice}");
+}
+
+#[test]
 fn a_daemon_that_exits_with_an_error_names_it_unless_it_was_lost_before() {
     const REASON: &str = "the connection to Corosync has ended";
     let cause = |exits_at, end| {
@@ -310,7 +332,7 @@ fn a_cause_that_is_missing_is_unknown_and_older_events_are_named() {
     story.op(60_200, "stop", "mail", "n2", 77);
     story.op(60_900, "start", "mail", "n3", 77);
     assert_eq!(story.only().cause, Cause::Unknown);
-    assert!(story.analyze().notes[0].contains("without causes"));
+    assert!(story.analyze().notes[0].contains("records no causes"));
 }
 
 #[test]
@@ -359,6 +381,18 @@ fn a_restart_without_a_return_is_a_failure_whose_outage_may_have_begun_with_it()
         let web = outage(&incident, "web");
         assert!(web.at_least_ms < 2000 && web.at_most_ms > 120_000, "{}", text(&incident));
     }
+}
+
+#[test]
+fn the_wait_for_a_restarting_daemon_is_not_blamed_on_the_lease() {
+    let mut story = Story::new();
+    let restart = story.add(60_000, Code::RestartAnnounced, "n1", &[]).id;
+    let left = story.by("n2 n3").add(60_100, Code::Left, "n1", &[restart]).id;
+    let expiry = story.add(180_000, Code::LeaseExpired, "n1", &[left]).id;
+    let plan = story.fence(180_000, "n1", expiry);
+    story.recover(182_000, plan);
+    let advice = story.only().advice.join(" ");
+    assert!(advice.contains("from its restart") && !advice.contains("quorum-lease"), "{advice}");
 }
 
 #[test]

@@ -18,7 +18,8 @@ const ALL: &str = "n1 n2 n3";
 
 fn cib() -> Element {
     let primitive = |id| format!("<primitive id='{id}' class='lsb' type='x'/>");
-    let [ip, app, mail, vm, db, ping] = ["ip", "app", "mail", "vm", "db", "ping"].map(primitive);
+    let [ip, app, mail, db, ping] = ["ip", "app", "mail", "db", "ping"].map(primitive);
+    let vm = "<primitive id='vm' class='systemd' type='x'/>";
     let text = format!(
         "<cib><configuration><resources><group id='web'>{ip}{app}</group>{mail}{vm}\
          <clone id='db-clone'><meta_attributes id='m'><nvpair id='p' name='promotable' value='true'/></meta_attributes>{db}</clone>\

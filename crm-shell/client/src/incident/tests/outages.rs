@@ -58,6 +58,34 @@ fn a_monitor_may_be_one_interval_late_and_a_cleanup_ends_the_same_incident() {
 }
 
 #[test]
+fn the_failure_of_a_unit_is_not_a_monitor_interval_old() {
+    let mut story = Story::new();
+    let failure = story.fail(60_000, "monitor", "vm", "n1", 0);
+    let plan = story.plan(60_010, &[failure]);
+    story.op(60_200, "stop", "vm", "n1", plan);
+    story.op(60_400, "start", "vm", "n1", plan);
+    let incident = story.only();
+    assert!(outage(&incident, "vm").at_most_ms < 2000, "{}", text(&incident));
+    assert!(!text(&incident).contains("shorter interval"), "{}", text(&incident));
+}
+
+#[test]
+fn a_failover_that_an_older_release_has_directed_is_no_second_instance() {
+    let mut story = Story::new();
+    // The older n2 has fenced n1 and started vm, which only its own history shows.
+    story.start(70_000, "n1", "reset");
+    story.by(ALL).add(70_500, Code::TransitionEnded, "n2", &[]);
+    let commit = story.add(90_000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(90_010, &[commit]);
+    story.op(90_200, "stop", "vm", "n2", plan);
+    story.op(90_400, "start", "vm", "n1", plan);
+    let incident = story.only();
+    assert!(matches!(incident.cause, Cause::Commit { .. }), "{}", text(&incident));
+    assert!(incident.outages.iter().all(|it| it.kind == OutageKind::Down));
+    assert!(story.analyze().notes[0].contains("not analyzed"));
+}
+
+#[test]
 fn a_live_migration_and_an_unpromoted_instance_are_no_outage() {
     let mut story = Story::new();
     let commit = story.add(60_000, Code::Commit, "n2", &[]).id;

@@ -161,7 +161,7 @@ fn start_and_fail_over(members: usize, count: usize) {
         w.all_run_once(&ids);
     };
     phase("start", &|w: &mut World| w.configure(&resources, true));
-    phase("a refresh", &|w: &mut World| _ = w.clean_up(NodeId(1), "", false));
+    phase("a refresh", &|w: &mut World| w.clean_up(NodeId(1), "", false));
     phase("a member fails", &|w: &mut World| {
         let victim = w.location("s0");
         w.crash(victim);

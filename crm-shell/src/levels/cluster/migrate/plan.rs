@@ -132,7 +132,8 @@ impl Plan {
         self.add(
             Level::Difference,
             "fail counts, operation history and transient node attributes start empty",
-        );
+        )
+        .help("a standby until reboot ends too; make it permanent if the node is to stay empty");
         let nodes = document.child("configuration").map(cib::remote::nodes).unwrap_or_default();
         if nodes.is_empty() {
             return;

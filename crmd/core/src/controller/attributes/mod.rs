@@ -9,10 +9,8 @@ use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
 use crm_api::proto::{Attribute, AttributeQuery, AttributeUpdate};
 use crm_core::cib::Element;
-use crm_core::cib::attributes::value_of;
 use crm_core::model::status::{NodeState, StatusMut, remote_state, transient};
 use crm_core::model::{attributes, status};
-use crm_core::scalar::is_true;
 use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
@@ -86,8 +84,9 @@ impl Attributes {
         if delay != before {
             self.share_delay(cx, name, out);
         }
-        let damped =
-            !delay.is_zero() && !self.dampening.is_full() && !is_first_in_maintenance(cx, &update);
+        let damped = !delay.is_zero()
+            && !self.dampening.is_full()
+            && !is_restored_by_probe(cx.document(), &update);
         let change = AttributeChange {
             request: out.next_request(),
             node: update.node,
@@ -316,17 +315,16 @@ impl Attributes {
     }
 }
 
-/// Whether an update sets an attribute that its node lacks, while the cluster or that node is in maintenance. That is not
-/// dampened. Nothing moves meanwhile, and if the maintenance ended first, a rule that needs the attribute would stop resources.
-fn is_first_in_maintenance(cx: &Context, update: &AttributeUpdate) -> bool {
-    let cib = cx.document();
-    let Some(id) = attributes::node_id(cib, &update.node) else { return false };
-    let is_node_in_maintenance = || {
-        let entry = configuration::node_entries(cib).find(|entry| entry.id() == Some(&id));
-        is_true(entry.and_then(|entry| value_of(entry, "maintenance")))
+/// Whether an update sets an attribute that its node lacks, while resources are probed there and none is started. An agent
+/// that is adopted thus restores its attribute. A delay would let a rule that needs it stop resources that are running.
+fn is_restored_by_probe(cib: &Element, update: &AttributeUpdate) -> bool {
+    let state = attributes::node_id(cib, &update.node).and_then(|id| status::node_state(cib, &id));
+    let Some(state) = state.filter(|state| state.attribute(&update.name).is_none()) else {
+        return false;
     };
-    status::node_state(cib, &id).is_none_or(|state| state.attribute(&update.name).is_none())
-        && (cx.properties().is_in_maintenance() || is_node_in_maintenance())
+    let is_pending =
+        |name| state.pending().any(|(_, op)| op.is_pending_once() && op.name() == name);
+    is_pending("monitor") && !is_pending("start")
 }
 
 /// Tells the coordinator of new values. One that the scheduler reads ends the transition at once: with its promotion

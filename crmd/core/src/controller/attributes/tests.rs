@@ -1,4 +1,7 @@
+use crm_messaging::proto::peer::{Agent, Order};
+
 use super::*;
+use crate::controller::cib::calls::{Host, record_order};
 use crate::controller::testing::*;
 
 /// Sets `pingd` on a node, and delivers the message.
@@ -39,13 +42,32 @@ fn a_dampened_value_is_visible_to_clients_before_it_takes_effect() {
 }
 
 #[test]
-fn in_maintenance_only_the_first_value_of_a_node_is_not_dampened() {
-    let (mut cx, mut attributes) =
-        (context(&[("maintenance-mode", "true")]), Attributes::default());
+fn only_a_first_value_during_probes_is_not_dampened() {
+    let (mut cx, mut attributes) = (context(&[]), Attributes::default());
+    for (node, name, operations) in
+        [(N2, "n2", &["monitor"][..]), (N3, "n3", &["monitor", "start"])]
+    {
+        for operation in operations {
+            let (resource, operation) = (format!("{operation}ed"), operation.to_string());
+            let operation_key = format!("{resource}_{operation}_0");
+            let order = Order {
+                resource,
+                operation,
+                operation_key,
+                agent: Some(Agent::default()),
+                ..Order::default()
+            };
+            cx.status().update(|status| {
+                record_order(status, &Host::Member(node), name, &order, (false, false))
+            });
+        }
+    }
     set(&mut attributes, &mut cx, "n2", Some(500));
     assert_eq!((transient(cx.document(), N2, "pingd"), attributes.wake_at(&cx)), (Some("1"), None));
-    set(&mut attributes, &mut cx, "n2", Some(500));
-    assert_eq!(end_wait(&mut attributes, &mut cx).len(), 1);
+    for node in ["n2", "n3"] {
+        set(&mut attributes, &mut cx, node, Some(500));
+    }
+    assert_eq!(end_wait(&mut attributes, &mut cx).len(), 2);
 }
 
 /// The values that are sent after 500 ms.

@@ -37,6 +37,8 @@ impl Observer for Terminal<'_> {
                 _ => true,
             },
             Question::Rebase => !self.interactive || ask(),
+            // Scripts only get the warning.
+            Question::ManageNodeAddress => !self.attended || ask(),
             _ => ask(),
         };
         if let (Question::Fence(node), true) = (question, answer) {
@@ -125,6 +127,7 @@ pub fn advise(session: &Session, error: Error) -> Failure {
         Error::Declined(Question::Rebase) => {
             return "not committed; your changes are still here".into();
         }
+        Error::Declined(Question::ManageNodeAddress) => return "not committed".into(),
         _ => return error.into(),
     };
     error.to_message().help(format!("a commit is applied completely or not at all{next}")).into()

@@ -53,18 +53,14 @@ impl Client<'_> {
     /// Commits a configuration without checking it. Nothing is written if it is unchanged.
     ///
     /// # Errors
-    /// [`Error::Conflict`] if others have changed the same objects; [`Error::Outdated`], [`Error::Commit`] and
-    /// [`Error::Undecided`].
+    /// [`Error::Conflict`] if others have changed the same objects; [`Error::Outdated`], [`Error::Commit`],
+    /// [`Error::Declined`] and [`Error::Undecided`].
     pub fn commit(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
         let Commit { start, wanted, .. } = commit;
         if differ(start, wanted) {
+            self.confirm_node_addresses(start, wanted)?;
             self.write(commit, terms)?;
             self.advise_on_fencing(start, wanted);
-            let is_live = self.access.is_live();
-            let conf = || is_live.then(|| local_conf(&wanted.document())).flatten();
-            for warning in node_addresses::newly_managed(start.root(), wanted.root(), conf) {
-                self.report(warning);
-            }
         }
         if let Some(trial) = terms.note.trial {
             let left = duration(i64::try_from(trial.as_millis()).unwrap_or(i64::MAX));
@@ -76,6 +72,21 @@ impl Client<'_> {
             }
         }
         Ok(())
+    }
+
+    fn confirm_node_addresses(
+        &mut self,
+        before: &Configuration,
+        after: &Configuration,
+    ) -> Result<()> {
+        let is_live = self.access.is_live();
+        let conf = || is_live.then(|| local_conf(&after.document())).flatten();
+        let warnings = node_addresses::newly_managed(before.root(), after.root(), conf);
+        if warnings.is_empty() {
+            return Ok(());
+        }
+        warnings.into_iter().for_each(|warning| self.report(warning));
+        self.require(Question::ManageNodeAddress)
     }
 
     fn write(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {

@@ -35,8 +35,8 @@ pub(crate) fn newly_managed(
         let text =
             format!("{id} manages {address}, which is the address of {node} in cluster.conf");
         Some(Message::warning(text).help(format!(
-            "stopping, changing or deleting {id} removes that address, and {node} may then be fenced; move the other \
-             services away from {node} before you correct it"
+            "once it is committed, stopping, changing or deleting {id} removes that address, and {node} may then be \
+             fenced"
         )))
     };
     new.into_iter().filter_map(warning).collect()

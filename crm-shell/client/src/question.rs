@@ -27,6 +27,8 @@ pub enum Question {
     },
     /// Whether to commit on top of changes that others have made to other objects.
     Rebase,
+    /// Whether to commit a resource that manages the ring address of a node. A warning has named both.
+    ManageNodeAddress,
 }
 
 impl fmt::Display for Question {
@@ -50,6 +52,7 @@ impl fmt::Display for Question {
                 write!(f, "{members} has a {name} of its own. Let it follow {containers} ({value})")
             }
             Question::Rebase => f.write_str("Put your changes on top of that"),
+            Question::ManageNodeAddress => f.write_str("Commit it anyway"),
         }
     }
 }

@@ -12,7 +12,7 @@ use crm_core::transition::OpKey;
 
 use super::remote::{awaits_guest, connects_offline_node};
 use super::reported::WATCH;
-use super::{Assessment, Code, Daemon, Problem};
+use super::{Assessment, Code, Daemon, Problem, Severity};
 use crate::describe::{self, node_list};
 use crate::describe::{configured_role, printable_id};
 
@@ -46,8 +46,12 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Prob
             // The daemon has reported where it may still run.
             let is_known =
                 |p: &Problem| p.code == Code::ResourceUnmanaged && held.contains(service.name);
-            all.extend(service.problem(&probes).filter(|problem| !is_known(problem)));
-            bans.extend(service.unlisted_failures());
+            let problem = service.problem(&probes).filter(|problem| !is_known(problem));
+            // The problem of a service that is down names its bans itself.
+            if problem.as_ref().is_none_or(|problem| problem.severity != Severity::Critical) {
+                bans.extend(service.unlisted_failures());
+            }
+            all.extend(problem);
         }
         all.extend(cluster.descendants(top).into_iter().filter_map(|rsc| excess(it, rsc)));
         // A clone that runs nowhere has been reported already.

@@ -79,7 +79,8 @@ class Readme(LabTest):
         host.wait_for_boot()
         self.assert_recovered(host)
         self.assertEqual([line.split()[1:3] for line in self.lab.power_log()[before:]], [["reboot", f"{host},"]])
-        self.assertIn(f"found {host} off before it was fenced", host.run(f"crm incident {host}"))
+        # The node fetches the events that it has missed a second after it has joined.
+        host.wait_for(f"crm incident {host} | grep 'found {host} off before it was fenced'")
 
     def reboot(self, host: Host) -> None:
         self.activate(host)

@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
 use crate::predict::moment;
-use crate::problems::runs_only_corosync;
+use crate::problems::{require_status, runs_only_corosync};
 use crate::question::Question;
 use crate::resources::names::require_node;
 
@@ -61,9 +61,9 @@ impl Client<'_> {
 
     /// Warns if the standby of these nodes stops everything, unless they are all the nodes.
     pub(super) fn warn_if_no_node_is_left(&mut self, nodes: &[String]) {
-        let Some(cib) = self.access.is_live().then(|| self.access.cib().ok()).flatten() else {
-            return;
-        };
+        let cib = self.access.is_live().then(|| self.access.cib().ok()).flatten();
+        // To a user who may not read the status, every node looks offline.
+        let Some(cib) = cib.filter(|cib| require_status(cib).is_ok()) else { return };
         let cluster = scheduler::status(&Input::new(&cib, moment()));
         if nodes.len() < cluster.nodes.len()
             && cluster.nodes.iter().all(|node| node.standby || !node.online)

@@ -1,5 +1,4 @@
 # An NFS server with a web site and a new database.
-for card in eth0 eth1; do ethtool -K $card gso off > /dev/null; done
 mkfs.ext4 -qF /dev/lab/data
 mount /dev/lab/data /srv
 mkdir -p /srv/web/htdocs

@@ -94,6 +94,8 @@ pub fn for_guests(text: &str) -> String {
     text.replace("192.0.2.", &format!("{NET}.1."))
         .replace("198.51.100.", &format!("{NET}.2."))
         .replace("/dev/sdb", "/dev/lab/data")
+        // These guests run without systemd, so no unit has been started.
+        .replace("systemctl disable --now", "systemctl disable")
 }
 
 /// Runs a script, written like the documents, on one host: a guest, `client`, or a web server of `webservers.sh`.

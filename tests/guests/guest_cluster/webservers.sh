@@ -1,6 +1,5 @@
 # Three web servers that answer with their names, each in a network namespace of this guest.
 modprobe -a macvlan ipip
-ethtool -K eth1 gso off > /dev/null
 for number in 1 2 3; do
     web=web$number
     ip netns add $web

@@ -1,0 +1,33 @@
+"""The commands in the 'console' blocks of the guide, and the output that it shows for them."""
+
+import re
+from dataclasses import dataclass
+
+from lab import REPOSITORY
+
+
+@dataclass(frozen=True)
+class Command:
+    # Where it is typed, such as 'node1' or 'both'.
+    prompt: str
+    text: str
+    shown: str
+
+    def matches(self, output: str) -> bool:
+        """Tells whether the output has the shown lines, in order. '...' stands for any text or lines."""
+        lines = iter(output.splitlines())
+        wanted = (line for line in self.shown.splitlines() if line.strip() != "...")
+        patterns = (".*".join(re.escape(part.strip()) for part in line.split("...")) for line in wanted)
+        return all(any(re.fullmatch(pattern, line.strip()) for line in lines) for pattern in patterns)
+
+
+def commands(page: str, title: str, replacements: dict[str, str]) -> list[Command]:
+    """Returns the commands of a section, with the example's addresses and devices replaced."""
+    section = (REPOSITORY / "docs/guide" / page).read_text().partition(f"\n## {title}\n")[2].partition("\n## ")[0]
+    session = "".join(re.findall(r"(?s)```console\n(.*?)```", section))
+    for old, new in replacements.items():
+        session = session.replace(old, new)
+    found = re.findall(r"(?m)^(\w+)# (.*<<END\n(?s:.*?)^END|(?:.*\\\n)*.*)\n((?:(?!\w+# ).*\n)*)", session)
+    if not found:
+        raise AssertionError(f"{page} has no commands under '{title}'")
+    return [Command(*parts) for parts in found]

@@ -1,0 +1,128 @@
+"""The services that need a kernel of their own. The commands of their guides set them up in guests."""
+
+import subprocess
+import sys
+from collections.abc import Callable
+from typing import ClassVar
+
+from guest_lab import GUEST_DEADLINE, GuestLab, on_each
+from guide import Command, commands
+from lab import HOSTS, Lab, wait_until
+from routine.witnesses import Writer
+
+from .clients import Client, DatabaseClient, WebClient
+from .service import Service
+
+REPLACEMENTS = {"192.0.2.": f"{GuestLab.network}.", "198.51.100.": f"{GuestLab.replication_network}.", "/dev/sdb": GuestLab.disk}
+
+
+class Stack(Service):
+    lab_type = GuestLab
+    page: ClassVar[str]
+
+    def follow(self, *titles: str) -> None:
+        """Runs the commands of sections of the guide, and requires the output that it shows."""
+        for title in titles:
+            for command in commands(self.page, title, REPLACEMENTS):
+                if command.shown:
+                    self.expect(command)
+                else:
+                    self.run(command.prompt, command.text)
+                if command.text.startswith(("crm configure", "crm node")):
+                    self.settle()
+        # The power may fail before the kernel would write the new files back.
+        self.run("both", "sync")
+
+    def expect(self, command: Command) -> None:
+        """Repeats a query until it has the shown output, because a reader is slower than replication and health checks."""
+        output = ""
+
+        def matches() -> bool:
+            nonlocal output
+            try:
+                output = self.run(command.prompt, command.text)
+            except AssertionError as error:
+                output = str(error)
+                return False
+            return command.matches(output)
+
+        try:
+            wait_until(f"'{command.text}' prints:\n{command.shown}", matches, GUEST_DEADLINE)
+        except AssertionError as error:
+            raise AssertionError(f"{self.page}: {error}Its last output:\n{output}") from None
+
+    def run(self, prompt: str, command: str) -> str:
+        if prompt == "client":
+            return self.lab.control("net", "env", "no_proxy=*", "sh", "-ec", command).output
+        nodes = {"both": self.nodes, **{node.name: [node] for node in self.nodes}}[prompt]
+        return "\n".join(on_each(nodes, lambda node: node.run(f"exec 2>&1; {command}")))
+
+    def settle(self) -> None:
+        self.nodes[0].run(f"crm cluster wait {GUEST_DEADLINE}")
+
+
+class Drbd(Stack):
+    page = "mysql-drbd.md"
+    address = f"{GuestLab.network}.120"
+    resource = "db-stack"
+    program = "/usr/sbin/mariadbd"
+    configuration_file = "/etc/drbd.d/r0.res"
+    user = "mysql"
+    replication_port = 7789
+    unit = "mariadb"
+    # DRBD gives up its peer after 20 s, and the guide's slowest monitor runs every 30 s.
+    checking_interval = 60
+    failover_limit = 240
+
+    def start(self, configure: Callable[[str], None]) -> Client:
+        # The client program is in the root of the systemd hosts.
+        subprocess.run([HOSTS, "build"], check=True)
+        # A guest on a busy machine does not always answer within the default of 0.5 s.
+        # Each connection would wait for a whole ping-timeout unless socket-check-timeout is set.
+        self.run("both", r"sed -i 's/^\s*net {/& ping-timeout 100; socket-check-timeout 10;/' /etc/drbd.d/global_common.conf")
+        self.follow("The disk", "The cluster")
+        active = wait_until("a node has the database's address", self.holder, GUEST_DEADLINE)
+        active.run("mariadb", f"{Writer.SCHEMA}; FLUSH TABLES")
+        return DatabaseClient(self.lab, self.address)
+
+
+class RealServer:
+    """A web server that responds with its name. It runs in a network namespace on this machine, and ends with the lab."""
+
+    def __init__(self, lab: Lab, number: int) -> None:
+        self.lab = lab
+        name = f"web{number}"
+        root = lab.directory / name
+        root.mkdir()
+        (root / "index.html").write_text(f"{name}\n")
+        server = ["unshare", "--net", sys.executable, "-um", "http.server", "--protocol", "HTTP/1.1", "--directory", str(root), "80"]
+        self.process = lab.spawn_client(server, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        # Until it prints its greeting, the process may still be in this machine's own network.
+        if not (self.process.stdout and self.process.stdout.readline()):
+            raise AssertionError(f"{name} has not started")
+        mtu = lab.environment["LABVM_MTU"]
+        lab.control("net", *f"ip link add {name} mtu {mtu} up master br1 type veth peer name eth0 mtu {mtu} netns {self.process.pid}".split())
+        self.run(f"ip link set lo up; ip link set eth0 up; ip address add {lab.network}.2{number}/24 dev eth0")
+
+    def run(self, command: str) -> str:
+        return self.lab.control("net", "nsenter", "--net", f"--target={self.process.pid}", "sh", "-ec", command).output
+
+
+class Ipvs(Stack):
+    page = "lvs.md"
+    address = f"{GuestLab.network}.100"
+    resource = "vip"
+    checking_interval = 20
+    failover_limit = 150
+
+    def start(self, configure: Callable[[str], None]) -> Client:
+        self.real_servers = [RealServer(self.lab, number) for number in (1, 2, 3)]
+        # The directors' nginx is the fallback server. Without a page it returns an error, so the client does not count as served.
+        self.run("both", "rm /var/www/html/index.*")
+        self.follow("The real servers", "The directors")
+        return WebClient(self.lab, self.address)
+
+    def run(self, prompt: str, command: str) -> str:
+        if prompt == "web":
+            return "".join(server.run(command) for server in self.real_servers)
+        return super().run(prompt, command)

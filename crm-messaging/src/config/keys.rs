@@ -117,8 +117,8 @@ const TOTEM: Kind = Kind {
             "`yes`: a node whose links have all lost their carrier leaves the others after about \
              0.5 s instead of `token`; `no` by default. Not in corosync",
         ),
-        works("netmtu", "maximum IP packet size in bytes; default 1500"),
-        works("knet_mtu", "overrides `netmtu`; 0 means automatic"),
+        works("netmtu", "maximum IP packet size in bytes; default 1280"),
+        works("knet_mtu", "overrides `netmtu`; 0 is ignored"),
         works(
             "ip_version",
             "address family for resolving host names: `ipv6-4` (default), `ipv4-6`, `ipv4` or \
@@ -171,7 +171,7 @@ const TOTEM: Kind = Kind {
         none("rrp_problem_count_mcast_threshold", REDUNDANT),
         none("rrp_token_expired_timeout", REDUNDANT),
         none("rrp_autorecovery_check_timeout", REDUNDANT),
-        none("knet_pmtud_interval", "set `netmtu` if the path MTU is below 1500 bytes"),
+        none("knet_pmtud_interval", "set `netmtu` if the path MTU is below 1280 bytes"),
         always("knet_compression_model", &["none"], "nothing is compressed"),
         none("knet_compression_threshold", "nothing is compressed"),
         none("knet_compression_level", "nothing is compressed"),

@@ -11,6 +11,7 @@ mod events;
 mod handle;
 mod net;
 mod peers;
+mod send_errors;
 mod settings;
 mod station;
 mod stats;

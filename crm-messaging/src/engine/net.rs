@@ -15,6 +15,7 @@ use nix::sys::socket::{
 };
 use socket2::{Domain, Protocol, Socket, Type};
 
+use super::send_errors::SendErrors;
 use super::station::BATCH;
 use crate::config::Multicast;
 
@@ -33,6 +34,7 @@ pub(super) struct Link {
     /// The kernel cuts large writes into packets.
     segments: bool,
     receive_buffer: usize,
+    pub(super) errors: SendErrors,
 }
 
 /// Something read from a socket: one or several packets of `segment` bytes, the last maybe shorter.
@@ -110,7 +112,7 @@ impl Link {
         };
         crate::address::bind(&socket, address)?;
         let receive_buffer = getsockopt(&socket, RcvBuf).unwrap_or(ACCOUNTED * 64);
-        Ok(Link { socket, segments: true, receive_buffer })
+        Ok(Link { socket, segments: true, receive_buffer, errors: SendErrors::default() })
     }
 
     /// How many packets the socket's buffer holds for sure while this node does something else.
@@ -124,15 +126,20 @@ impl Link {
     }
 
     /// Sends packets of `segment` bytes each, the last maybe shorter. Losses are made up for by
-    /// the protocol, so errors (no route, buffer full) are not reported.
+    /// the protocol, so errors (no route, buffer full) are only counted.
     pub(super) fn send(&mut self, to: &SockaddrStorage, packets: &[u8], segment: usize) {
         if packets.len() > segment && self.segments {
             for part in packets.chunks(segment * MAX_SEGMENTS.min(BATCH / segment).max(1)) {
-                let sent = self.send_once(to, part, Some(segment));
-                if let Err(Errno::EIO | Errno::EINVAL | Errno::EOPNOTSUPP) = sent {
-                    // This device or kernel cannot cut: one call for each packet then.
-                    self.segments = false;
-                    self.send_singly(to, part, segment);
+                match self.send_once(to, part, Some(segment)) {
+                    Ok(()) => {}
+                    // The packets exceed this path's MTU, and the kernel fragments only single ones.
+                    Err(Errno::EMSGSIZE) => self.send_singly(to, part, segment),
+                    Err(Errno::EIO | Errno::EINVAL | Errno::EOPNOTSUPP) => {
+                        // This device or kernel cannot cut: one call for each packet then.
+                        self.segments = false;
+                        self.send_singly(to, part, segment);
+                    }
+                    Err(error) => self.errors.count(error),
                 }
             }
         } else {
@@ -140,9 +147,11 @@ impl Link {
         }
     }
 
-    fn send_singly(&self, to: &SockaddrStorage, packets: &[u8], segment: usize) {
+    fn send_singly(&mut self, to: &SockaddrStorage, packets: &[u8], segment: usize) {
         for packet in packets.chunks(segment.max(1)) {
-            let _ = self.send_once(to, packet, None);
+            if let Err(error) = self.send_once(to, packet, None) {
+                self.errors.count(error);
+            }
         }
     }
 
@@ -161,7 +170,9 @@ impl Link {
         };
         match once() {
             // The refusal of an earlier packet is reported here once; this one was not sent.
-            Err(Errno::ECONNREFUSED | Errno::EHOSTUNREACH | Errno::ENETUNREACH) => once().map(drop),
+            Err(
+                Errno::ECONNREFUSED | Errno::EHOSTUNREACH | Errno::ENETUNREACH | Errno::EMSGSIZE,
+            ) => once().map(drop),
             result => result.map(drop),
         }
     }

@@ -9,6 +9,9 @@ use crate::group::NodeId;
 use crate::quorum::NodeList;
 use crate::totem::Timing;
 
+/// The minimum MTU of IPv6, which tunnels and cloud networks also carry.
+const DEFAULT_MTU: u16 = 1280;
+
 /// A node of the list, as the ring sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
@@ -164,7 +167,7 @@ impl EngineConfig {
             isolates_without_carrier: conf.totem.isolates_without_carrier,
             multicast,
             last_ring: 0,
-            mtu: conf.totem.netmtu.unwrap_or(1500),
+            mtu: conf.totem.netmtu.unwrap_or(DEFAULT_MTU),
             state_dir,
             realtime: conf.realtime,
         })

@@ -34,6 +34,8 @@ const READS: usize = 32;
 /// With so few ring numbers left and a disk that stores no more, this node goes while it can
 /// do so without harm to the others.
 const LAST_NUMBERS: u64 = 20;
+/// The IPv6 and UDP headers. A ring on IPv4 leaves as much room, because it can get an IPv6 link while it runs.
+const HEADERS: usize = 48;
 const STATS_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
@@ -78,14 +80,13 @@ impl Driver {
             disk::load(&config.state_dir, config.last_ring, SystemTime::now())?;
         let known = disk::load_electorates(&config.state_dir)?;
         let register = Register::with_list(config.local, list, known);
-        let headers = if own.iter().any(std::net::SocketAddr::is_ipv6) { 48 } else { 28 };
         let ring = RingConfig {
             me: config.local,
             incarnation: sessions.incarnation(),
             nodes: config.list.votes.clone(),
             quorum: config.list.config,
             timing: config.timing,
-            max_packet: usize::from(config.mtu).saturating_sub(headers + OVERHEAD),
+            max_packet: usize::from(config.mtu).saturating_sub(HEADERS + OVERHEAD),
             window: links.iter().map(super::net::Link::window).min().unwrap_or(16),
             first_ring,
             reserved,

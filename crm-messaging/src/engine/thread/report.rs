@@ -48,9 +48,19 @@ impl Driver {
         }
     }
 
+    fn log_send_errors(&mut self) {
+        let now = self.station.now();
+        for (index, link) in self.wires.links.iter_mut().enumerate() {
+            if let Some((count, error)) = link.errors.report(now) {
+                tracing::warn!("send errors on link {index}: {count}, most recently {error}");
+            }
+        }
+    }
+
     /// Refreshes the picture that others have of this thread.
     pub(super) fn publish(&mut self) {
         self.note_troubles();
+        self.log_send_errors();
         let (station, now) = (&self.station, self.station.now());
         let peers = self.wires.peers.ids().into_iter();
         let peers = peers.map(|node| (node, station.peer_stats(node))).collect();

@@ -238,9 +238,9 @@ fn sixty_four_nodes_need_no_ip_fragments() {
     let mut world = World::new(1, 64);
     let ids = world.ids();
     ids.iter().for_each(|id| world.crash(*id));
-    // 1500 bytes without the headers of IP, UDP and the seal.
-    world.max_packet = 1416;
-    world.network.mtu = 1416;
+    // 1280 bytes without the headers of IPv6, UDP and the seal.
+    world.max_packet = 1176;
+    world.network.mtu = 1176;
     ids.iter().for_each(|id| world.start(*id));
     let time = world.until_together(&ids, Duration::from_secs(5));
     assert!(time < Duration::from_secs(2), "{time:?}");

@@ -2,16 +2,16 @@
 //!
 //! `pcs cluster setup` and playbooks write corosync.conf and a key to every node, and then start the units `corosync`
 //! and `pacemaker`, which are other names of ours there. The files stay where they are, so that a playbook that runs again
-//! finds nothing to change: cluster.conf becomes a symbolic link, and our key a hard link. Unlike a symbolic one, that
-//! still has the old key after the cluster was destroyed, so that a new cluster is known to be one.
+//! finds nothing to change: cluster.conf becomes a symbolic link, and our key a hard link.
+
+mod destruction;
 
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use crm_messaging::config::{AuthKey, ClusterConf};
-use crm_sbd::trial;
 use crmd_core::files;
 
 use crate::running;
@@ -22,8 +22,7 @@ const KEY: &str = "etc/corosync/authkey";
 const PROGRAM: &str = "usr/sbin/corosync";
 /// Who comes from Pacemaker has this, and decides himself when: `crm cluster import`.
 const CIB: &str = "var/lib/pacemaker/cib/cib.xml";
-/// Where the state of the cluster before this one goes, below that of this one.
-const FORMER: &str = "former";
+
 /// Where this node has its own.
 pub(crate) struct Own<'a> {
     pub(crate) config: &'a Path,
@@ -50,16 +49,21 @@ pub(crate) fn adopt(root: &Path, own: &Own<'_>) -> Result<Option<String>, String
         let path = path.display().to_string();
         move |error: io::Error| format!("{path}: {error}")
     };
-    let mut anew = "";
+    let mut new_key = None;
     if is_file(&key) {
         AuthKey::load(&key).map_err(|error| error.to_string())?;
-        let new = files::read_own(&key)?.content;
-        // Another key is another cluster: nothing of the old one may come into it.
-        if fs::read(own.authkey).is_ok_and(|old| old != new) {
-            set_aside(own.state).map_err(failed(own.state))?;
-            running::forget_quorum(own.run);
-            anew = "; the state of the previous cluster is set aside";
-        }
+        new_key = Some(files::read_own(&key)?.content);
+    }
+    let mut anew = String::new();
+    if destruction::has_happened(root) {
+        let former = destruction::set_aside(own.state).map_err(failed(own.state))?;
+        running::forget_quorum(own.run);
+        anew = format!(
+            "; the previous cluster was destroyed, and its state is kept in {}",
+            former.display()
+        );
+    }
+    if let Some(new) = new_key {
         // No hard link leads to another file system.
         link(own.authkey, |new| fs::hard_link(&key, new))
             .or_else(|_| files::put(own.authkey, &new, Permissions::from_mode(0o400)))
@@ -68,6 +72,15 @@ pub(crate) fn adopt(root: &Path, own: &Own<'_>) -> Result<Option<String>, String
     link(own.config, |new| symlink(&conf, new)).map_err(failed(own.config))?;
     let (conf, config) = (conf.display(), own.config.display());
     Ok(Some(format!("{conf} was written for this node: {config} is a link to it now{anew}")))
+}
+
+/// Prepares the detection of the next `pcs cluster destroy`. Call it after [`adopt`] has succeeded.
+///
+/// # Errors
+/// The marker cannot be written.
+pub(crate) fn mark_configured(root: &Path, own: &Own<'_>) -> Result<(), String> {
+    // A start between `destroy` and `setup` finds a dangling link, and must leave the evidence for the next one.
+    if own.config.exists() { destruction::place_marker(root) } else { Ok(()) }
 }
 
 /// Playbooks put a property into a CIB of their own making before the first start. Only Pacemaker's has nodes.
@@ -94,27 +107,9 @@ fn is_newer(theirs: &Path, own: &Path) -> bool {
     is_file(theirs) && written(theirs) > written(own)
 }
 
-/// Moves the state of a cluster away. That of the one before it goes.
-fn set_aside(state: &Path) -> io::Result<()> {
-    let former = state.join(FORMER);
-    match fs::remove_dir_all(&former) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => fs::create_dir_all(&former)?,
-    }
-    let entries: Vec<PathBuf> =
-        fs::read_dir(state)?.map(|entry| entry.map(|e| e.path())).collect::<io::Result<_>>()?;
-    for path in entries {
-        // The trial of a watchdog says something of this machine, whatever cluster it is in.
-        let stays = [FORMER, trial::NAME].iter().any(|name| path.ends_with(name));
-        if let Some(name) = path.file_name().filter(|_| !stays) {
-            fs::rename(&path, former.join(name))?;
-        }
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
     use std::time::{Duration, SystemTime};
 
     use super::*;
@@ -153,12 +148,21 @@ mod tests {
             let (config, authkey) = (at("etc/crm/cluster.conf"), at("etc/crm/authkey"));
             let (state, run) = (at("state"), at("run"));
             let own = Own { config: &config, authkey: &authkey, state: &state, run: &run };
-            adopt(self.0.path(), &own)
+            adopt(self.0.path(), &own).inspect(|_| mark_configured(self.0.path(), &own).unwrap())
+        }
+
+        /// Writes Corosync's files with this key, and starts.
+        fn set_up(&self, key: u8, second: u64) -> String {
+            self.write(CONF, TEXT, second);
+            self.write(KEY, [key; 256], second);
+            let notice = self.adopt().unwrap().unwrap();
+            assert_eq!(fs::read(self.path("etc/crm/authkey")).unwrap(), [key; 256]);
+            notice
         }
     }
 
     #[test]
-    fn a_new_cluster_becomes_this_nodes_and_another_key_begins_anew() {
+    fn a_new_cluster_becomes_this_nodes_and_keeps_its_state_with_another_key() {
         let machine = Machine::new();
         assert_eq!(machine.adopt(), Ok(None));
         machine.write(CONF, TEXT, 1);
@@ -172,16 +176,33 @@ mod tests {
         let later = u64::from(u32::MAX);
         machine.write(CONF, TEXT.replace("web", "shop"), later);
         assert!(fs::read_to_string(machine.path("etc/crm/cluster.conf")).unwrap().contains("shop"));
-        machine.write(KEY, [1; 256], later);
-        assert!(!machine.adopt().unwrap().unwrap().contains("aside"));
-        assert!(machine.path("state/cib").exists());
-        machine.write(CONF, TEXT, later + 1);
-        machine.write(KEY, [2; 256], later + 1);
+        machine.set_up(2, later);
+        machine.set_up(1, later + 1);
+        // As after a purge of Pacemaker's packages, or an upgrade from a release without the marker.
+        fs::remove_dir_all(machine.path("var/lib/pacemaker")).unwrap();
+        machine.set_up(3, later + 2);
+        assert!(machine.path("state/cib").exists() && !machine.path("state/former").exists());
+    }
+
+    #[test]
+    fn the_state_of_every_destroyed_cluster_is_set_aside_and_kept() {
+        let machine = Machine::new();
         machine.write("state/watchdog-trial", "", 0);
-        assert!(machine.adopt().unwrap().unwrap().contains("aside"));
-        assert!(!machine.path("state/cib").exists() && machine.path("state/former/cib").exists());
+        machine.set_up(1, 1);
+        let archives = ["state/former", "state/former.2", "state/former.3"];
+        for (second, archive) in (2..).zip(archives) {
+            machine.write("state/data", archive, 0);
+            for file in [CONF, KEY, "var/lib/pacemaker/crm/cib.marker"] {
+                fs::remove_file(machine.path(file)).unwrap();
+            }
+            assert_eq!(machine.adopt(), Ok(None));
+            assert!(machine.set_up(1, second).ends_with(archive));
+            assert!(!machine.path("state/data").exists());
+        }
+        for archive in archives {
+            assert_eq!(fs::read_to_string(machine.path(archive).join("data")).unwrap(), archive);
+        }
         assert!(machine.path("state/watchdog-trial").exists());
-        assert_eq!(fs::read(machine.path("etc/crm/authkey")).unwrap(), [2; 256]);
     }
 
     #[test]

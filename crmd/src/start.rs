@@ -170,9 +170,13 @@ fn take_over(places: &Places) {
     }
     let Ok(_lock) = lock(places) else { return };
     let Places { config, authkey, state, run } = places;
-    match adopt::adopt(Path::new("/"), &Own { config, authkey, state, run }) {
-        Ok(taken) => taken.iter().for_each(|text| logging::notice(&format!("crmd: {text}"))),
-        Err(error) => say(&format!("crmd: {error}")),
+    let (root, own) = (Path::new("/"), Own { config, authkey, state, run });
+    let done = adopt::adopt(root, &own).and_then(|taken| {
+        taken.iter().for_each(|text| logging::notice(&format!("crmd: {text}")));
+        adopt::mark_configured(root, &own)
+    });
+    if let Err(error) = done {
+        say(&format!("crmd: {error}"));
     }
 }
 

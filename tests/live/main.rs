@@ -8,9 +8,11 @@ mod devices;
 mod fencing;
 mod guide;
 mod histories;
+mod key_change;
 mod lab;
 mod lab_tool;
 mod members;
+mod mtu;
 mod older_systems;
 mod pcs;
 mod real_agents;
@@ -43,9 +45,11 @@ const SUITES: &[Suite] = &[
     ("fencing", fencing::cases),
     ("guide", guide::cases),
     ("histories", histories::cases),
+    ("key_change", key_change::cases),
     ("lab", lab::cases),
     ("lab_tool", lab_tool::cases),
     ("members", members::cases),
+    ("mtu", mtu::cases),
     ("older_systems", older_systems::cases),
     ("pcs", pcs::cases),
     ("real_agents", real_agents::cases),

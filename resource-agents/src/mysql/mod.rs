@@ -9,6 +9,7 @@ mod eligibility;
 mod events;
 mod gtid;
 mod handshake;
+mod identity;
 mod memory;
 mod persisted;
 mod primary;
@@ -266,9 +267,11 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
             attribute::promotion(context, None);
         }
         let Some(pid) = server.processes()?.pop() else { return Ok(Code::NotRunning) };
+        server.require_no_other()?;
         let reason = format!("the server (process {pid}) is running, but has no PID file");
         return Err(Failure::new(Code::Error, reason));
     }
+    server.adopt();
     if context.variable("OCF_CHECK_LEVEL").is_some_and(|level| level != "0") {
         let table = context.text("test_table").unwrap_or_default();
         let client = server.client("test_user", "test_passwd")?;

@@ -1,6 +1,9 @@
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
 
 use super::*;
 
@@ -17,6 +20,7 @@ open(words["pid-file"], "w").write(str(os.getpid()))
 s = socket.socket(socket.AF_UNIX)
 s.bind(words["socket"])
 s.listen()
+os.write(1, b"ready")
 while True:
     c, _ = s.accept()
     c.send(b"\x01\x00\x00\x00\x0a")
@@ -25,6 +29,22 @@ while True:
 
 struct Stand {
     place: tempfile::TempDir,
+}
+
+/// A server that the agent has not started.
+struct Outsider(Child);
+
+impl Outsider {
+    fn runs(&mut self) -> bool {
+        self.0.try_wait().unwrap().is_none()
+    }
+}
+
+impl Drop for Outsider {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
 }
 
 impl Stand {
@@ -36,6 +56,24 @@ impl Stand {
         fs::write(&server, SERVER).unwrap();
         fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).unwrap();
         Self { place }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.place.path().join(name)
+    }
+
+    /// Starts a server on this directory, with the resource's PID file and socket.
+    fn outsider(&self, directory: &str) -> Outsider {
+        for name in [directory, "run"] {
+            fs::create_dir_all(self.path(name)).unwrap();
+        }
+        let mut command = Command::new("python3");
+        command.arg(self.path("mysqld")).current_dir(self.path(directory)).stdout(Stdio::piped());
+        command.arg(format!("--pid-file={}", self.path("run/pid").display()));
+        command.arg(format!("--socket={}", self.path("run/socket").display()));
+        let mut server = Outsider(command.spawn().unwrap());
+        server.0.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        server
     }
 
     fn call(&self, action: &str, pairs: &[(&str, &str)]) -> Outcome {
@@ -109,4 +147,46 @@ fn a_server_without_a_pid_file_is_found_and_stopped() {
     assert!(stand.call("monitor", &[]).unwrap_err().reason.contains("no PID file"));
     assert_eq!(stand.call("stop", &[]), Ok(Code::Ok));
     assert_eq!(stand.call("monitor", &[]), Ok(Code::NotRunning));
+}
+
+#[test]
+fn a_server_with_another_data_directory_is_neither_adopted_nor_stopped() {
+    let stand = Stand::new();
+    let mut other = stand.outsider("local");
+    // On a passive node the data directory may not exist.
+    for pairs in [&[][..], &[("datadir", "/no/such")]] {
+        assert_eq!(stand.call("monitor", pairs), Ok(Code::NotRunning));
+        let reason = stand.call("start", pairs).unwrap_err().reason;
+        assert!(
+            reason.starts_with(&format!("another server (process {})", other.0.id())),
+            "{reason}"
+        );
+        assert_eq!(stand.call("stop", pairs), Ok(Code::Ok));
+        assert!(
+            other.runs() && stand.path("run/pid").exists() && stand.path("run/socket").exists()
+        );
+    }
+}
+
+#[test]
+fn an_adopted_server_is_stopped_even_after_its_directory_has_gone() {
+    let stand = Stand::new();
+    let mut server = stand.outsider("data");
+    assert_eq!(stand.call("monitor", &[]), Ok(Code::Ok));
+    fs::rename(stand.path("data"), stand.path("moved")).unwrap();
+    assert_eq!(stand.call("monitor", &[]).unwrap_err().code, Code::Error);
+    assert_eq!(stand.call("stop", &[]), Ok(Code::Ok));
+    assert!(!server.runs());
+}
+
+#[test]
+fn a_server_that_an_agent_has_started_is_recognized_without_its_directory_or_record() {
+    let stand = Stand::new();
+    assert_eq!(stand.call("start", &[]), Ok(Code::Ok));
+    for name in ["data", "state"] {
+        fs::remove_dir_all(stand.path(name)).unwrap();
+    }
+    assert_eq!(stand.call("monitor", &[]), Ok(Code::Ok));
+    assert_eq!(stand.call("stop", &[]), Ok(Code::Ok));
+    assert!(!stand.path("run/pid").exists());
 }

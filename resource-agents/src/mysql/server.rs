@@ -12,7 +12,7 @@ use nix::unistd::{Gid, Group, Uid, User, chown};
 
 use super::client::{Client, SECRETS};
 use super::handshake::Greeted;
-use super::{persisted, scheduler};
+use super::{identity, persisted, scheduler};
 use crate::declare::{Code, Context, Failure};
 use crate::launch::Launch;
 use crate::process;
@@ -32,8 +32,8 @@ const CONFIGS: [&str; 2] = ["/etc/mysql/my.cnf", "/etc/my.cnf"];
 /// Bytes at the end of the error log that are searched for the cause of a failed start.
 const TAIL: u64 = 16 << 10;
 /// The names of the notes that are valid for one run of the server.
-const NOTES: [&str; 6] =
-    ["history", "detached", "checkpoint", "no-login", "scheduler", "restarted"];
+const NOTES: [&str; 7] =
+    ["history", "detached", "checkpoint", "no-login", "scheduler", "restarted", "adopted"];
 
 /// A server and its files.
 pub struct Server<'a> {
@@ -126,8 +126,61 @@ impl<'a> Server<'a> {
     }
 
     /// The process in the pid file, which the server writes only after its storage engines are up.
-    pub fn process(&self) -> Option<i32> {
+    fn in_pid_file(&self) -> Option<i32> {
         daemon::number_in(&self.pid).filter(|pid| daemon::runs(*pid) && self.is_server(*pid))
+    }
+
+    /// The process in the pid file, unless it is another server.
+    pub fn process(&self) -> Option<i32> {
+        self.in_pid_file().filter(|pid| self.other_directory(*pid).is_none())
+    }
+
+    /// A server that an agent has started for this resource is never another one, whatever became of its directory.
+    fn other_directory(&self, pid: i32) -> Option<PathBuf> {
+        if identity::is_started_by_agent(pid, &self.pid) {
+            return None;
+        }
+        let is_launched = || self.launch.processes().is_ok_and(|all| all.contains(&pid));
+        identity::other_directory(pid, &self.data).filter(|_| !is_launched())
+    }
+
+    /// The process in the pid file and its data directory, if it is another server.
+    fn other(&self) -> Option<(i32, PathBuf)> {
+        let pid = self.in_pid_file()?;
+        Some((pid, self.other_directory(pid)?))
+    }
+
+    /// Another server, whose directory was hidden by a mount at our data directory. It cannot be left running: it opens
+    /// some tables by their absolute path, so it would write to our files and keep the file system from being unmounted.
+    fn hidden(&self) -> Option<i32> {
+        let (pid, used) = self.other()?;
+        (fs::canonicalize(&self.data).ok()? == used).then_some(pid)
+    }
+
+    /// Fails if the pid file belongs to a server with another data directory.
+    pub fn require_no_other(&self) -> Result<(), Failure> {
+        let Some((pid, used)) = self.other() else { return Ok(()) };
+        let place = match self.hidden().is_some() {
+            true => format!("the directory hidden under {}", used.display()),
+            false => format!("{}, not {}", used.display(), self.data.display()),
+        };
+        let reason = format!(
+            "another server (process {pid}) runs on {place}: stop it, and disable its systemd unit"
+        );
+        Err(Failure::new(Code::Error, reason))
+    }
+
+    /// Records a server that was started outside the cluster and is reported as running. A stop then finds it even if
+    /// its directory has been unmounted since.
+    pub fn adopt(&self) {
+        let outside = self.process().filter(|pid| !identity::is_started_by_agent(*pid, &self.pid));
+        let note = self.note("adopted");
+        if let Some(stamp) = outside.and_then(identity::stamp)
+            && note.read().ok().flatten().as_ref() != Some(&stamp)
+            && let Err(failure) = note.write(&stamp)
+        {
+            crate::warn(&failure.reason);
+        }
     }
 
     /// Guards against a PID that another program has reused.
@@ -141,13 +194,16 @@ impl<'a> Server<'a> {
 
     /// All processes of the server, including one that is still starting and a wrapper such as `mysqld_safe`.
     pub fn processes(&self) -> Result<Vec<i32>, Failure> {
-        let option = format!("--pid-file={}", self.pid.display());
-        let has_option = |pid: &i32| {
-            process::command_line(*pid).split('\0').any(|argument| argument == option)
-                && process::shares_mounts(*pid)
+        // Another server and its wrapper may name the same pid file.
+        let is_contested = self.other().is_some();
+        let is_own = |pid: &i32| {
+            identity::names_pid_file(*pid, &self.pid)
+                && !(is_contested && self.other_directory(*pid).is_some())
         };
         let mut all = self.launch.processes()?;
-        all.extend(self.process().into_iter().chain(process::all().filter(has_option)));
+        all.extend(self.hidden());
+        all.extend(self.note("adopted").read()?.as_deref().and_then(identity::stamped));
+        all.extend(self.process().into_iter().chain(process::all().filter(is_own)));
         Ok(all)
     }
 
@@ -314,8 +370,18 @@ impl<'a> Server<'a> {
     /// Starts the server unless it is running or starting, and waits until it accepts connections.
     pub fn start(&self, options: &[&str]) -> Result<(), Failure> {
         let end = Instant::now() + self.context.timeout().mul_f64(0.95);
+        if let Some(pid) = self.hidden() {
+            let data = self.data.display();
+            crate::warn(&format!(
+                "stopping another server (process {pid}) on the directory hidden under {data}"
+            ));
+            self.stop_within(self.context.timeout() / 2)?;
+        }
+        self.require_no_other()?;
         let mut child = self.processes()?.is_empty().then(|| self.spawn(options)).transpose()?;
         loop {
+            // The other server may have been starting too.
+            self.require_no_other()?;
             let exit = match &mut child {
                 Some(child) => child.try_wait().ok().flatten().map(|status| format!(" ({status})")),
                 None => self.processes()?.is_empty().then(String::new),
@@ -326,6 +392,7 @@ impl<'a> Server<'a> {
             }
             let has_pid_file = self.process().is_some();
             if has_pid_file && self.answers().is_ok() {
+                self.adopt();
                 return Ok(());
             }
             if Instant::now() >= end {
@@ -357,13 +424,18 @@ impl<'a> Server<'a> {
         NOTES.iter().try_for_each(|name| self.note(name).remove())
     }
 
-    /// Shuts the server down, and kills it after 80 % of the timeout.
+    /// Shuts the server down, and kills it after 80 % of the timeout. A server on another path keeps running.
     pub fn stop(&self) -> Result<(), Failure> {
-        let time = self.context.timeout();
+        self.stop_within(self.context.timeout())
+    }
+
+    fn stop_within(&self, time: Duration) -> Result<(), Failure> {
         let (grace, limit) = (time.mul_f64(0.8), time.mul_f64(0.95));
         process::terminate("the server", || self.processes(), grace, limit)?;
-        for file in [&self.pid, &self.socket] {
-            let _ = fs::remove_file(file);
+        if self.other().is_none() {
+            for file in [&self.pid, &self.socket] {
+                let _ = fs::remove_file(file);
+            }
         }
         self.launch.forget()?;
         self.forget_notes()

@@ -22,6 +22,7 @@ const LIMIT: Duration = Duration::from_secs(180);
 
 const SCENES: &[(&str, Scene)] = &[
     ("start and stop", single_server),
+    ("another server has the PID file and the socket", another_server),
     ("a start that times out or is killed", interrupted_starts),
     ("errors omit the password", secret_stays_secret),
     ("a replicated server never starts writable", read_only_start),
@@ -230,6 +231,29 @@ fn single_server(pair: &Pair) -> Done {
         agent stop; agent stop; ends 7 agent monitor
         cp -a /srv/db/data /srv/db/empty";
     pair.by_hand_on_both(script)
+}
+
+/// The server is started as a distribution's unit does it: all its settings come from option files.
+fn another_server(pair: &Pair) -> Done {
+    let script = r"mkdir /srv/other; cp /srv/db/my.cnf /srv/other
+        printf '%s\n' user=nobody datadir=/srv/db/data pid_file=/run/db/pid socket=/run/db/socket >> /srv/other/my.cnf
+        start_other() {
+            $OCF_RESKEY_binary --defaults-file=/srv/other/my.cnf < /dev/null > /srv/other/log 2>&1 &
+            until test -s /run/db/pid && sql -e 'do 1' 2> /dev/null; do kill -0 $!; sleep 0.1; done
+        }
+        cp -a /srv/db/empty /srv/other/volume; install -d -o nobody /srv/other/volume/on_volume
+        start_other
+        (export OCF_RESKEY_datadir=/srv/other/volume
+            ends 7 agent monitor; ends 1 agent start 2> /srv/other/reason; agent stop)
+        grep 'runs on /srv/db/data, not /srv/other/volume' /srv/other/reason
+        test -s /run/db/pid; sql -e 'do 1'
+        mount --bind /srv/other/volume /srv/db/data
+        ends 1 agent monitor; agent stop; ends 1 sql -e 'do 1'; umount /srv/db/data
+        start_other
+        mount --bind /srv/other/volume /srv/db/data
+        agent start; agent monitor; sql -e 'show databases' | grep on_volume
+        agent stop; umount /srv/db/data; rm -r /srv/other";
+    pair.by_hand("node1", script).map(drop)
 }
 
 fn interrupted_starts(pair: &Pair) -> Done {

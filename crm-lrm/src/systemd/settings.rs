@@ -13,6 +13,8 @@ pub struct UnitSettings {
     pub id: String,
     /// systemd starts it at boot.
     pub enabled: bool,
+    /// It is running, starting or stopping.
+    pub active: bool,
     /// Active units that start it as a dependency or on an event. Targets are not included.
     pub started_by: Vec<String>,
     /// It is masked, or has `RefuseManualStart=yes` or `RefuseManualStop=yes`.
@@ -67,6 +69,7 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
     }
     Ok(Some(UnitSettings {
         follows_daemon: bus.follows_daemon(&status).await?,
+        active: !status.activity.is_down(),
         id: status.id,
         enabled,
         started_by,

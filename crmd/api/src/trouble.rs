@@ -149,6 +149,8 @@ troubles! {
     /// The Corosync engine has no leases that could replace fencing.
     NeedsFencing = "resources are not managed: on the Corosync engine the cluster needs a fence device or a watchdog, \
                     and stonith-enabled is false";
+    /// The coordinator's last scheduler run has produced no plan.
+    SchedulerFailed { error: String } = "resources are not started, stopped or recovered: {error}";
     /// An offline node is a member of Corosync's ring, so it is powered on.
     OnlyCorosync { node: String } = "{node} is offline: Corosync runs there, but the daemon does not";
     /// Fencing has failed.

@@ -137,3 +137,12 @@ fn a_problem_of_an_unknown_kind_is_shown_with_its_text() {
     let problem = problems_with(report).swap_remove(0);
     assert_eq!((problem.code, &*problem.text), (Code::DaemonWarning, "n2 is hot"));
 }
+
+#[test]
+fn a_scheduler_failure_is_critical() {
+    let mut cluster = Layout::web().cluster();
+    cluster.state().add_trouble(&Trouble::SchedulerFailed { error: "a panic".into() });
+    let health = cluster.run("cluster health --json").json();
+    assert_eq!(health["problems"][0]["code"], "resources-not-managed");
+    assert_eq!(health["problems"][0]["severity"], "critical");
+}

@@ -128,3 +128,26 @@ fn two_resources_of_one_unit_are_a_warning() {
     });
     assert_eq!(advice(&twice), ["unit-conflict: put both in maintenance mode, then delete db"]);
 }
+
+/// The same cluster, in which `db` is started by the agent `mysql`.
+fn with_agent(parameters: &[(&str, &str)], units: [Unit; 3]) -> Running {
+    cluster(&pairs("instance_attributes", "own", parameters), units, |layout| {
+        let agent = "class='ocf' provider='crm' type='mysql'";
+        layout.resources = layout.resources.replace("class='systemd' type='mariadb'", agent);
+    })
+}
+
+#[test]
+fn the_distributions_database_unit_competes_with_the_agent() {
+    let units = || [quick(), enabled(), Unit { active: Some(true), ..quick() }];
+    let disable =
+        |node| format!("unit-enabled: run 'systemctl disable --now mariadb.service' on {node}");
+    let own = [("datadir", "/srv/db"), ("pid", "/run/db/pid"), ("socket", "/run/db/socket")];
+    let shared = [own[0], own[1], ("socket", "/var/run/mysqld/mysqld.sock")];
+    for parameters in [&own[..1], &shared] {
+        let mut found = advice(&with_agent(parameters, units()));
+        found.sort();
+        assert_eq!(found, ["n2", "n3"].map(disable));
+    }
+    assert_eq!(advice(&with_agent(&own, units())), [""; 0]);
+}

@@ -75,7 +75,7 @@ codes! {
     ConfigurationForked "configuration-forked" Critical Node
         "The node has configuration changes that the cluster does not share, and is excluded.";
     ResourcesNotManaged "resources-not-managed" Critical Cluster
-        "Fencing is disabled on the Corosync engine, so no resource is started, stopped, monitored or recovered.";
+        "No resource is started, stopped or recovered: the scheduler has failed, or fencing is disabled on the Corosync engine, which also suspends monitoring.";
     ResourceStopped "resource-stopped" Critical Resource
         "The resource should run, runs nowhere, and cannot be started.";
     ResourceUnclean "resource-unclean" Critical Resource
@@ -107,7 +107,7 @@ codes! {
     AgentDiffers "agent-differs" Warning Resource
         "The resource's agent is not the same program on all nodes that may run it.";
     UnitEnabled "unit-enabled" Warning Resource
-        "The resource's systemd unit is also enabled, or another unit starts it, outside the cluster's control.";
+        "The resource's systemd unit is also enabled, or another unit starts it, outside the cluster's control. For a MariaDB or MySQL agent, the distribution's unit is enabled or active.";
     UnitConflict "unit-conflict" Warning Resource
         "The resource's systemd unit is masked, refuses to be started or stopped, or belongs to another resource too.";
     VrrpMismatch "vrrp-mismatch" Warning Resource

@@ -73,6 +73,7 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         T::NotStopped { resources } => (Code::ResourceMultipleActive, first(resources), LOG.into()),
         T::NothingPrevents | T::FencingOff => (Code::FencingDisabled, "", DEFINE_DEVICE.into()),
         T::NeedsFencing => (Code::ResourcesNotManaged, "", DEFINE_DEVICE.into()),
+        T::SchedulerFailed { .. } => (Code::ResourcesNotManaged, "", LOG.into()),
         T::CannotBeFenced { node, .. } => {
             let help = format!(
                 "repair the device, or power the node off yourself and confirm that: 'crm node clearstate {node}'"

@@ -1,6 +1,8 @@
 //! Problems of systemd units, which only the nodes know: units that systemd also starts, that the cluster cannot
 //! control, or that may take longer than the cluster allows.
 
+mod databases;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::topic::Topic;
@@ -15,13 +17,18 @@ use super::{Assessment, Code, Problem};
 use crate::access::Access;
 use crate::describe::node_list;
 
-/// Asks every online member for its units. Nothing is sent if no resource manages one.
+/// Asks every online member for its units. Nothing is sent if no resource manages one or competes with one.
 pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     let managed = managed(it);
-    if managed.is_empty() || !access.is_live() {
+    let databases: Vec<RscIx> =
+        primitives(it).filter(|&rsc| databases::is_server(it, rsc)).collect();
+    if (managed.is_empty() && databases.is_empty()) || !access.is_live() {
         return Survey::default();
     }
-    let names: BTreeSet<&str> = managed.iter().map(|(_, unit)| &*unit.name).collect();
+    let mut names: BTreeSet<&str> = managed.iter().map(|(_, unit)| &*unit.name).collect();
+    if !databases.is_empty() {
+        names.extend(databases::UNITS);
+    }
     let (found, mut silent) = ask(it, access, Topic::Units, &names);
     for node in online(it).filter(|node| node.is_remote()) {
         let hosts_unit = |(rsc, _): &(RscIx, Unit)| is_probed_on(it, *rsc, &node.name);
@@ -34,14 +41,17 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     for (rsc, unit) in &managed {
         check(it, *rsc, unit, &found, &mut survey);
     }
+    for rsc in databases {
+        databases::check(it, rsc, &managed, &found, &mut survey);
+    }
     check_shared(it, &managed, &found, &mut survey);
     survey.note_unchecked("the systemd units", silent);
     survey
 }
 
-/// The primitives that manage a unit, with one instance for each clone. With `is-managed=false` the cluster only
+/// The managed primitives, with one instance for each clone. With `is-managed=false` the cluster only
 /// watches a unit, which systemd may then start.
-fn managed(it: &Assessment) -> Vec<(RscIx, Unit)> {
+fn primitives(it: &Assessment) -> impl Iterator<Item = RscIx> {
     let cluster = &*it.cluster;
     let mut seen = BTreeSet::new();
     let leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
@@ -49,15 +59,16 @@ fn managed(it: &Assessment) -> Vec<(RscIx, Unit)> {
         let resource = &cluster[*leaf];
         !resource.orphan && resource.meta.get("is-managed").is_none_or(|word| is_true(Some(word)))
     };
+    leaves.filter(is_managed).filter(move |&leaf| seen.insert(&cluster[leaf].xml_id))
+}
+
+/// The primitives that manage a unit.
+fn managed(it: &Assessment) -> Vec<(RscIx, Unit)> {
     let unit = |leaf: RscIx| {
-        let agent = &cluster[leaf].agent;
+        let agent = &it.cluster[leaf].agent;
         Some((leaf, Unit::of(&agent.class, &agent.kind)?))
     };
-    leaves
-        .filter(is_managed)
-        .filter(|&leaf| seen.insert(&cluster[leaf].xml_id))
-        .filter_map(unit)
-        .collect()
+    primitives(it).filter_map(unit).collect()
 }
 
 /// Whether any instance of a primitive is active on a node.

@@ -141,7 +141,8 @@ fn the_sentences_of_release_0_2_are_read_and_are_still_sent() {
         assert_eq!(report.trouble().to_string(), report.text);
     }
     let kinds: BTreeSet<&str> = reports.iter().map(|report| &*report.kind).collect();
-    let is_released = |kind: &&str| !["Listening", "AwaitsStopped"].contains(kind);
+    let is_released =
+        |kind: &&str| !["Listening", "AwaitsStopped", "SchedulerFailed"].contains(kind);
     assert_eq!(kinds, SENTENCES.iter().map(|(kind, _)| *kind).filter(is_released).collect());
 }
 

@@ -154,7 +154,9 @@ impl Controller {
         warnings.extend(node_warnings(cx));
         warnings.extend(self.coordination.hold_warning(cx));
         warnings.extend(self.fencing.warnings());
-        warnings.extend(self.coordination.scheduler_error().map(Trouble::Other));
+        warnings.extend(
+            self.coordination.scheduler_error().map(|error| Trouble::SchedulerFailed { error }),
+        );
         warnings
     }
 }

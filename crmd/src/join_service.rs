@@ -194,12 +194,16 @@ impl JoinService {
         if conf.nodes.iter().any(|node| node.name == request.name) {
             self.may_be_replaced(&request.name)?;
         }
-        if let Some(nodes) = with_new(&conf, request)? {
-            let text = with_nodes(conf.text(), &nodes, conf.list)?;
-            self.change_nodes(text)?;
-        }
-        if token.is_some_and(|token| !self.tokens.spend(token)) {
-            return Err("the token was used by another machine meanwhile".into());
+        let admit = || match with_new(&conf, request)? {
+            Some(nodes) => self.change_nodes(with_nodes(conf.text(), &nodes, conf.list)?),
+            None => Ok(()),
+        };
+        match token {
+            Some(token) => self
+                .tokens
+                .spend_on(token, admit)
+                .ok_or("the token was used by another machine meanwhile")??,
+            None => admit()?,
         }
         let proof = if token.is_some() { "a token" } else { "the cluster key" };
         tracing::info!("{} joins the cluster with {proof}", request.name);

@@ -125,6 +125,22 @@ impl Tokens {
     pub fn spend(&self, token: &Token) -> bool {
         fs::remove_file(self.file(&name_of(token.secret()))).is_ok()
     }
+
+    /// Runs `admit` while no other caller can use the token, which stays valid if `admit` fails. Returns `None`, without
+    /// running it, if another caller has the token.
+    pub fn spend_on<E>(
+        &self,
+        token: &Token,
+        admit: impl FnOnce() -> Result<(), E>,
+    ) -> Option<Result<(), E>> {
+        let file = self.file(&name_of(token.secret()));
+        let claimed = file.with_extension("claimed");
+        fs::rename(&file, &claimed).ok()?;
+        let result = admit();
+        // A file that is left admits nobody, and is removed with the expired tokens.
+        let _ = if result.is_ok() { fs::remove_file(claimed) } else { fs::rename(claimed, file) };
+        Some(result)
+    }
 }
 
 fn read(text: &str) -> Option<(Token, Duration)> {
@@ -135,6 +151,17 @@ fn read(text: &str) -> Option<(Token, Duration)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_one_of_two_simultaneous_joins_is_admitted_and_a_refusal_keeps_the_token() {
+        let directory = tempfile::tempdir().unwrap();
+        let tokens = Tokens::new(directory.path());
+        let token = tokens.make(Duration::ZERO).unwrap();
+        assert_eq!(tokens.spend_on(&token, || Err("no quorum")), Some(Err("no quorum")));
+        let second = || tokens.spend_on(&token, || Err("admitted twice"));
+        assert_eq!(tokens.spend_on(&token, || second().unwrap_or(Ok(()))), Some(Ok(())));
+        assert_eq!(second(), None);
+    }
 
     #[test]
     fn a_token_is_good_once_and_for_half_an_hour() {

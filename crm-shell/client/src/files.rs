@@ -88,7 +88,7 @@ pub fn encode_edited(path: &Path, edited: &str) -> std::io::Result<Vec<u8>> {
 /// have passwords in it; else by whom the umask lets.
 ///
 /// # Errors
-/// It cannot be written; the target is as it was.
+/// It cannot be written, and the target is as it was; or the rename cannot be made durable.
 pub fn replace(path: &Path, content: &[u8], private: bool) -> std::io::Result<()> {
     let target = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
     let old = match std::fs::metadata(&target) {
@@ -109,7 +109,18 @@ pub fn replace(path: &Path, content: &[u8], private: bool) -> std::io::Result<()
     }
     file.as_file().sync_all()?;
     file.persist(&target).map_err(|e| e.error)?;
-    Ok(())
+    match std::fs::File::open(directory).and_then(|directory| directory.sync_all()) {
+        // The directory may be writable only, or on a file system that cannot sync directories.
+        Err(e)
+            if matches!(
+                e.kind(),
+                ErrorKind::PermissionDenied | ErrorKind::InvalidInput | ErrorKind::Unsupported
+            ) =>
+        {
+            Ok(())
+        }
+        synced => synced,
+    }
 }
 
 /// Like [`std::fs::write`], but a new file is readable by its owner only: it may contain passwords.

@@ -111,7 +111,8 @@ impl Authority {
                 options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
             file.write_all(text.as_bytes())?;
             file.sync_all()?;
-            fs::rename(&new, &path)
+            fs::rename(&new, &path)?;
+            fs::File::open(self.path("."))?.sync_all()
         };
         match write() {
             Ok(()) => Ok(path),

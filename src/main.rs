@@ -76,6 +76,7 @@ const COROSYNC: &str = "/usr/sbin/corosync";
 const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
 fn main() -> ExitCode {
+    restore_process_name();
     crm_client::access::on_slow_request(crm_shell::progress::report_slow_request);
     let words: Vec<String> =
         std::env::args_os().map(|w| w.to_string_lossy().into_owned()).collect();
@@ -87,6 +88,15 @@ fn main() -> ExitCode {
     let program = arguments.split_first().filter(|_| !of_shell);
     let second = || program.and_then(|(first, rest)| run_named(first, rest));
     named.or_else(second).unwrap_or_else(|| crm_shell::run(arguments, &built_in()))
+}
+
+/// The kernel names a process `exe` if it was started through `/proc/self/exe`.
+fn restore_process_name() {
+    const NAME: &str = "/proc/self/comm";
+    if std::fs::read(NAME).is_ok_and(|name| name == b"exe\n") {
+        // The name is only for display.
+        let _ = std::fs::write(NAME, "crm");
+    }
 }
 
 /// Runs the program of that name, if there is one.

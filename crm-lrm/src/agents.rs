@@ -48,11 +48,9 @@ pub struct AgentPaths {
     pub lsb: PathBuf,
     /// Heartbeat v1 resource scripts.
     pub heartbeat: PathBuf,
-    /// External STONITH plug-ins.
-    pub stonith_external: PathBuf,
-    /// STONITH plug-ins that are libraries.
-    pub stonith_libraries: PathBuf,
-    /// The program of cluster-glue that asks them.
+    /// Directories of STONITH plug-ins, best first. Each has programs in `external` and libraries in `stonith2`.
+    pub stonith_plugins: Vec<PathBuf>,
+    /// The program of cluster-glue that calls the libraries.
     pub stonith: PathBuf,
     /// Where `fence_*` programs are, best first.
     pub fence: Vec<PathBuf>,
@@ -60,19 +58,28 @@ pub struct AgentPaths {
     pub own_executable: PathBuf,
 }
 
+impl AgentPaths {
+    fn stonith_external(&self) -> impl Iterator<Item = PathBuf> + Clone {
+        self.stonith_plugins.iter().map(|directory| directory.join("external"))
+    }
+
+    fn stonith_libraries(&self) -> impl Iterator<Item = PathBuf> {
+        self.stonith_plugins.iter().map(|directory| directory.join("stonith2"))
+    }
+}
+
 impl Default for AgentPaths {
     /// The places of the field. `OCF_ROOT` is where the caller's environment may differ.
     fn default() -> Self {
-        // SUSE and Red Hat keep cluster-glue's plug-ins in lib64.
-        let [lib, lib64] =
-            ["/usr/lib/stonith/plugins", "/usr/lib64/stonith/plugins"].map(Path::new);
-        let plugins = if lib64.is_dir() { lib64 } else { lib };
         Self {
             ocf: vec![PathBuf::from("/usr/lib/ocf/resource.d")],
             lsb: PathBuf::from("/etc/init.d"),
             heartbeat: PathBuf::from("/etc/ha.d/resource.d"),
-            stonith_external: plugins.join("external"),
-            stonith_libraries: plugins.join("stonith2"),
+            // SUSE and Red Hat keep cluster-glue's plug-ins in lib64.
+            stonith_plugins: vec![
+                "/usr/lib64/stonith/plugins".into(),
+                "/usr/lib/stonith/plugins".into(),
+            ],
             stonith: PathBuf::from("/usr/sbin/stonith"),
             fence: vec![PathBuf::from("/usr/sbin"), PathBuf::from("/sbin")],
             own_executable: PathBuf::from("/proc/self/exe"),
@@ -243,10 +250,10 @@ impl Catalog {
                 types
             }
             "stonith" => {
-                let plugins = programs(&paths.stonith_external);
+                let plugins = paths.stonith_external().flat_map(|at| programs(&at));
                 let mut types: BTreeSet<String> =
-                    plugins.into_iter().map(|name| format!("external/{name}")).collect();
-                types.extend(libraries(&paths.stonith_libraries));
+                    plugins.map(|name| format!("external/{name}")).collect();
+                types.extend(paths.stonith_libraries().flat_map(|at| libraries(&at)));
                 for directory in &paths.fence {
                     let fence = programs(directory).into_iter();
                     types.extend(fence.filter(|name| is_fence_agent(name)));
@@ -309,13 +316,13 @@ impl Catalog {
     fn resolve_stonith(&self, name: &AgentName) -> Result<Agent, AgentError> {
         if let Some(kind) = name.kind.strip_prefix("external/") {
             let plugin = AgentName { kind: kind.to_owned(), ..name.clone() };
-            let found = find(&plugin, Interface::StonithExternal, [&self.paths.stonith_external]);
+            let found = find(&plugin, Interface::StonithExternal, self.paths.stonith_external());
             return match found {
                 Ok(agent) => not_writable(agent),
-                Err(_) => Err(not_installed(name, [&self.paths.stonith_external])),
+                Err(_) => Err(not_installed(name, self.paths.stonith_external())),
             };
         }
-        if libraries(&self.paths.stonith_libraries).contains(&name.kind) {
+        if self.paths.stonith_libraries().any(|at| libraries(&at).contains(&name.kind)) {
             return not_writable(Agent {
                 interface: Interface::StonithLibrary,
                 program: self.paths.stonith.clone(),
@@ -339,7 +346,7 @@ impl Catalog {
                 name: name.clone(),
                 looked: format!(
                     "{} (other fence agents must be named fence_*)",
-                    self.paths.stonith_libraries.display()
+                    listed(self.paths.stonith_libraries())
                 ),
             }),
         }
@@ -391,9 +398,13 @@ fn not_installed<P: AsRef<Path>>(
     name: &AgentName,
     directories: impl IntoIterator<Item = P>,
 ) -> AgentError {
-    let looked: Vec<String> =
+    AgentError::NotInstalled { name: name.clone(), looked: listed(directories) }
+}
+
+fn listed<P: AsRef<Path>>(directories: impl IntoIterator<Item = P>) -> String {
+    let names: Vec<String> =
         directories.into_iter().map(|path| path.as_ref().display().to_string()).collect();
-    AgentError::NotInstalled { name: name.clone(), looked: looked.join(", ") }
+    names.join(", ")
 }
 
 /// STONITH plug-ins run as root with the power over other machines (as cluster-glue).

@@ -20,8 +20,7 @@ fn catalog(root: &Path) -> Catalog {
             ocf: vec![root.join("ocf1"), root.join("ocf2")],
             lsb: root.join("init.d"),
             heartbeat: root.join("resource.d"),
-            stonith_external: root.join("external"),
-            stonith_libraries: root.join("stonith2"),
+            stonith_plugins: vec![root.join("lib64"), root.into()],
             stonith: root.join("stonith"),
             fence: vec![root.join("sbin")],
             own_executable: root.join("crm"),
@@ -154,4 +153,18 @@ fn a_demanded_implementation_is_never_replaced_by_the_other() {
     script(&root.path().join("ocf1/heartbeat/Other"), 0o755);
     assert_eq!(chosen("ocf:heartbeat:Other", Some(BuiltIn)), Some((false, None)));
     assert_eq!(chosen("ocf:crm:Dummy", Some(Installed)), Some((true, None)));
+}
+
+#[test]
+fn plug_ins_that_are_installed_later_are_found_in_either_directory() {
+    let root = tempfile::tempdir().unwrap();
+    let catalog = catalog(root.path());
+    for (file, name) in
+        [("lib64/external/a", "stonith:external/a"), ("external/b", "stonith:external/b")]
+    {
+        assert!(program(&catalog, name).is_err());
+        script(&root.path().join(file), 0o755);
+        assert_eq!(program(&catalog, name).unwrap(), root.path().join(file));
+    }
+    assert_eq!(Vec::from_iter(catalog.types("stonith", None)), ["external/a", "external/b"]);
 }

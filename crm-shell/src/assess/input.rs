@@ -37,8 +37,7 @@ pub fn no_agents() -> AgentPaths {
         ocf: Vec::new(),
         lsb: nowhere(),
         heartbeat: nowhere(),
-        stonith_external: nowhere(),
-        stonith_libraries: nowhere(),
+        stonith_plugins: Vec::new(),
         fence: Vec::new(),
         ..AgentPaths::default()
     }

@@ -88,8 +88,7 @@ impl Cluster {
             ocf: vec![on_node(demo, "usr/lib/ocf/resource.d")],
             lsb: on_node(demo, "etc/init.d"),
             heartbeat: on_node(demo, "etc/ha.d/resource.d"),
-            stonith_external: on_node(demo, "usr/lib/stonith/plugins/external"),
-            stonith_libraries: on_node(demo, "usr/lib/stonith/plugins/stonith2"),
+            stonith_plugins: vec![on_node(demo, "usr/lib/stonith/plugins")],
             ..AgentPaths::default()
         }))
     }

@@ -1,6 +1,6 @@
 """The hosts of one scene, and what a scene can do to them and demand of them.
 
-There are no threads. The power switch, the watchdogs and the rules are served whenever the scene waits.
+There are no threads. The power switch, the watchdogs, the boots and the rules are served whenever the scene waits.
 """
 import os
 import shutil
@@ -14,20 +14,25 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import lab
-from hardware import WATCHDOG_SECONDS, DiskPath, Watchdog
-from journal import Event, Failed, Journal, Rule
+from hardware import WATCHDOG_SECONDS, Bmc, DiskPath, Watchdog, ext4_disk
+from journal import BY_DEVICE, Event, Failed, Journal, Rule
+from network import Network
 
 HERE = Path(__file__).resolve().parent
 SHARED = '/run/referee/shared'      # the same directory in every host
 TIMEOUT = 60                       # seconds for something that normally takes a few
+ZONE = 'Europe/Berlin'
+ENVIRONMENT = lab.ENV | {'TZ': ZONE}
 
 # Runs in a host after each boot. The programs and agents are on an overlay, so /usr itself is never written.
 # The host gets a boot id of its own, and can reach neither the machine's watchdog nor its sysrq-trigger.
 INSTALL = '''set -e
-shared=$1 agents=$2 binary=$3 top=/run/referee/usr
+shared=$1 agents=$2 binary=$3 disk=$4 zone=$5 top=/run/referee/usr
+ls "/usr/share/zoneinfo/$zone"
+mount -t ext4 -o noinit_itable "$disk" /var/lib/crm
 mkdir -p /run/referee/shared /run/referee/work $top/sbin $top/lib/ocf/resource.d/referee
 mount --bind "$shared" /run/referee/shared
-cp "$agents/Recorded" $top/lib/ocf/resource.d/referee/
+cp "$agents/Recorded" "$agents/Migrating" $top/lib/ocf/resource.d/referee/
 cp "$agents/fence_recorded" $top/sbin/
 if [ -n "$binary" ]; then
     "$binary" links $top/sbin
@@ -101,16 +106,25 @@ class Cluster:
         self.lab = lab.Lab(name)
         self.shared = Path(f'{self.lab.dir}.shared')
         (self.shared / 'power').mkdir(parents=True)
+        (self.shared / 'sessions').mkdir()
+        self.network = Network(self.lab)
         self.journal = Journal(self.shared / 'journal')
         self.nodes: list[str] = []
         self.powered: list[str] = []
         self.default_timeouts = False       # set before `build`: no `token` in the configuration
+        self.disk_megabytes = 256           # set before `build`: the size of /var/lib/crm
+        self.boot_seconds = 8.0             # from power on to the start of the daemon, after a reset
+        self.at_boot: dict[str, Callable[[str], None]] = {}     # what starts a host's daemon then
+        self._switched_on: set[str] = set()     # off, but about to boot
+        self._held: set[str] = set()
+        self._booting: dict[str, float] = {}    # when the daemon starts
+        self._local_disks: dict[str, DiskPath] = {}
         self._cancelled = cancelled
         self._commands: list[Command] = []
         self._has_watchdogs = False
         self._watchdogs: dict[str, Watchdog] = {}
         self._disks: dict[str, list[DiskPath]] = {}
-        (self.shared / 'device').write_text('0 works\n')
+        Bmc().write(self.shared / 'device')
 
     # ---- setting up -------------------------------------------------------------------------------------------------
 
@@ -121,8 +135,8 @@ class Cluster:
         self._has_watchdogs = watchdogs
         for number in range(disks):
             self._add_disk(self.shared / f'disk{number}')
-        entries = ''.join(f'    node {{\n        name: {node}\n        nodeid: {node[1:]}\n'
-                          f'        ring0_addr: {self.address(node)}\n    }}\n' for node in self.nodes)
+        self.at_boot = dict.fromkeys(self.nodes, self.start)
+        entries = ''.join(map(self._node_entry, self.nodes))
         key = os.urandom(256)
         for node in self.nodes:
             text = CONFIGURATION.format(quorum=quorum, nodes=entries)
@@ -130,6 +144,7 @@ class Cluster:
                 text = text.replace('    token: 3000\n    token_coefficient: 0\n', '')
             self._write_files(node, text, key)
         for host in self.lab.nodes():
+            self._local_disks[host] = ext4_disk(self.disk_megabytes)
             self._install(host)
 
     def form(self, nodes: int, quorum: str = '', watchdogs: bool = False, disks: int = 0) -> None:
@@ -146,11 +161,15 @@ class Cluster:
         self.given_done('n1', f'crm -F configure < {SHARED}/input', quiet=True)
 
     def address(self, host: str) -> str:
-        return str(self.lab.ip(host))
+        return self.network.address(host)
 
     def sbd_devices(self) -> str:
         """The shared disks as every host names them, with ';' between them."""
         return ';'.join(f'/run/referee/disk{number}' for number in range(len(self._disks.get('n1', []))))
+
+    def _node_entry(self, node: str) -> str:
+        links = ''.join(f'        ring{link}_addr: {self.network.address(node, link)}\n' for link in range(self.network.links))
+        return f'    node {{\n        name: {node}\n        nodeid: {node[1:]}\n{links}    }}\n'
 
     def _write_files(self, node: str, configuration: str, key: bytes) -> None:
         directory = Path(self.lab.disk(node, 'etc-crm'))
@@ -164,6 +183,7 @@ class Cluster:
             self._disks.setdefault(node, []).append(DiskPath(image))
 
     def _install(self, host: str) -> None:
+        self.network.connect(host)
         settings = 'SBD_WATCHDOG_DEV=/dev/null\n'
         if self._has_watchdogs:
             self._watchdogs[host] = Watchdog(self.shared / f'watchdog-{host}')
@@ -171,7 +191,7 @@ class Cluster:
         if host in self._disks:
             settings += f'SBD_DEVICE="{self.sbd_devices()}"\n'
         done = self.lab.exec(host, 'sh', '-c', INSTALL, 'sh', str(self.shared), f'{lab.BASE}/agents', self.binary,
-                             input=settings, check=False)
+                             self._local_disks[host].device, ZONE, input=settings, check=False)
         if done.returncode:
             raise NotSetUp(f'installation on {host}: {" ".join(done.stderr.split())}')
         for number, path in enumerate(self._disks.get(host, [])):
@@ -188,7 +208,7 @@ class Cluster:
             self.journal.write(host, '$', text)
         output = self.shared / f'output-{len(self._commands)}'
         with output.open('wb') as file:
-            process = subprocess.Popen(self.lab.nscmd(host, ['sh', '-c', text]), env=lab.ENV, cwd='/',
+            process = subprocess.Popen(self.lab.nscmd(host, ['sh', '-c', text]), env=ENVIRONMENT, cwd='/',
                                        stdin=subprocess.DEVNULL, stdout=file, stderr=file)
         self._commands.append(Command(host, text, process, output, quiet))
         return self._commands[-1]
@@ -270,6 +290,7 @@ class Cluster:
     # ---- faults -----------------------------------------------------------------------------------------------------
 
     def power_off(self, *hosts: str, cause: str = 'by the scene') -> None:
+        """The hosts stay off until the scene or the fence device switches them on."""
         hosts = tuple(host for host in hosts if host in self.powered)
         records = [self.lab.hosts[host] for host in hosts]
         for record in filter(self.lab.alive, records):
@@ -279,6 +300,7 @@ class Cluster:
             time.sleep(0.005)       # not Lab.wait_dead, which may reap a command and lose its exit status
         for host in hosts:
             self.powered.remove(host)
+            self._booting.pop(host, None)
             (self.shared / f'off.{host}').touch()
             self.journal.write(host, 'power', f'off {cause}')
             if watchdog := self._watchdogs.pop(host, None):
@@ -288,9 +310,34 @@ class Cluster:
         """Boot with the same disk. No daemon starts."""
         for host in hosts:
             (self.shared / f'off.{host}').unlink(missing_ok=True)
+            self._switched_on.discard(host)
+            self._held.discard(host)
             self.lab.boot(host)
             self._install(host)
             self.journal.write(host, 'power', 'on')
+
+    def hold_boot(self, *hosts: str) -> None:
+        """The others must manage without these hosts: after a reset, they boot only with `power_on` or `finish_boots`."""
+        self._held.update(hosts)
+
+    def finish_boots(self) -> None:
+        """Let the hosts that were reset start their daemons, and watch their return under the rules."""
+        self._held.clear()
+        self._serve()
+        if self._booting:
+            self._booting = dict.fromkeys(self._booting, 0)
+            self.watch(8)
+
+    def hang(self, host: str) -> None:
+        self.journal.write(host, 'fault', 'hangs')
+        self.lab.pause(host)
+
+    def hang_directory(self, host: str, directory: str) -> None:
+        """Every access blocks, as on a disk that no longer answers: a FUSE mount whose server never replies."""
+        self.journal.write(host, 'fault', f'every access to {directory} blocks')
+        self.spawn(host, "sh -c 'exec 7<>/dev/fuse; mount -i -n -c -t fuse -o fd=7,rootmode=40000,user_id=0,group_id=0,allow_other "
+                         f"hung {directory}; exec sleep 3600'")
+        self.given(lambda: f'hung {directory} ' in lab.proc(self.lab.pid(host), 'mounts'), 'the FUSE mount failed')
 
     def pause(self, host: str, seconds: float) -> None:
         """Stop all processes of a host for a while, as a snapshot of a virtual machine does."""
@@ -304,22 +351,40 @@ class Cluster:
     def cut(self, sides: str) -> None:
         """Split the network, as in 'n1|n2,n3'."""
         self.journal.write('--', 'network', f'is cut: {sides}')
-        self.lab.partition('|'.join(','.join(h for h in side.split(',') if h in self.powered) for side in sides.split('|')))
+        self.network.cut(sides)
 
     def heal(self) -> None:
         self.journal.write('--', 'network', 'is whole again')
-        self.lab.heal()
+        self.network.heal()
 
-    def set_device(self, seconds: float = 0, works: bool = True) -> None:
-        """Decide how long the next attempts of the fence device take, and how they end."""
-        result = 'works' if works else 'fails'
-        self.journal.write('--', 'device', f'{result} from now on, after {seconds} s')
-        (self.shared / 'device.new').write_text(f'{seconds} {result}\n')
-        (self.shared / 'device.new').replace(self.shared / 'device')
+    def isolate(self, *hosts: str, seconds: float) -> None:
+        """Cut each of these hosts off from all others for a while. On a busy machine, `cut` and `heal` would prolong that."""
+        self.journal.write('--', 'network', f'isolates {", ".join(hosts)}')
+        for forwards, duration in (False, seconds), (True, 0):
+            for host in hosts:
+                self.network.set_forwarding(host, forwards)
+            self.watch(duration)
+        self.journal.write('--', 'network', 'is whole again')
 
-    def make_fail(self, action: str, resource: str, host: str) -> None:
+    def drop(self, match: str) -> None:
+        """All hosts drop the arriving packets that match this expression of nftables; none if it is empty."""
+        self.journal.write('--', 'network', f'drops {match or "nothing"}')
+        self.network.drop(match)
+
+    def set_device(self, **settings: float) -> None:
+        """From its next login on, the fence device has these settings of `Bmc`, and the defaults for the others."""
+        device = Bmc(**settings)
+        self.journal.write('--', 'device', f'is now {device}')
+        device.write(self.shared / 'device')
+
+    def make_fail(self, action: str, resource: str, host: str, seconds: float = 0, looks_stopped: bool = False) -> None:
+        """The action fails after so many seconds. With `looks_stopped`, monitors miss the service once the action has begun."""
         self.journal.write(host, 'fault', f'every {action} of {resource} fails from now on')
-        (self.shared / f'fail-{action}-{resource}-{host}').touch()
+        (self.shared / f'fail-{action}-{resource}-{host}').write_text(f'{seconds} {"stopped" if looks_stopped else "unchanged"}\n')
+
+    def repair(self, action: str, resource: str, host: str) -> None:
+        self.journal.write(host, 'fault', f'the {action} of {resource} works again')
+        (self.shared / f'fail-{action}-{resource}-{host}').unlink()
 
     def lose_disks(self, host: str, count: int = 1) -> None:
         self.journal.write(host, 'fault', f'loses {count} of {len(self._disks[host])} shared disks')
@@ -346,16 +411,8 @@ class Cluster:
     def _serve(self) -> None:
         if self._cancelled():
             raise Cancelled
-        for request in sorted((self.shared / 'power').iterdir()):
-            _, asker, target = request.name.split('.', 2)
-            if asker in self.powered and target in self.powered:
-                self.power_off(target, cause=f'by the fence device, for {asker}')
-            request.unlink()
-        for host in list(self.powered):
-            if not self.lab.alive(self.lab.hosts[host]):
-                self.power_off(host, cause='by itself')
-            elif host in self._watchdogs and (cause := self._watchdogs[host].fires()):
-                self.power_off(host, cause=cause)
+        self._serve_power()
+        self._serve_boots()
         for command in self._commands:
             if command.status is None and command.process.poll() is not None:
                 command.status = command.process.returncode
@@ -365,6 +422,36 @@ class Cluster:
                         self.journal.write(command.host, '|', line[:200])
         if violations := self.journal.read():
             raise Failed(violations[0])
+
+    def _serve_power(self) -> None:
+        for request in sorted((self.shared / 'power').iterdir()):
+            _, action, asker, target = request.name.split('.', 3)
+            if asker in self.powered and target in self.lab.hosts:
+                if action == 'off':
+                    self._switched_on.discard(target)
+                    self.power_off(target, cause=f'{BY_DEVICE}, for {asker}')
+                elif target not in self.powered:
+                    self._switched_on.add(target)
+            request.unlink()
+        for host in list(self.powered):
+            if cause := self._reset_cause(host):
+                self.power_off(host, cause=cause)
+                self._switched_on.add(host)
+
+    def _reset_cause(self, host: str) -> str | None:
+        if not self.lab.alive(self.lab.hosts[host]):
+            return 'by itself'
+        return self._watchdogs[host].fires() if host in self._watchdogs else None
+
+    def _serve_boots(self) -> None:
+        for host in sorted(self._switched_on - self._held):
+            self.power_on(host)
+            if host in self.at_boot:
+                self._booting[host] = time.monotonic() + self.boot_seconds
+        # One at a time: a start waits, and so calls this method again.
+        if due := next((host for host, moment in self._booting.items() if moment <= time.monotonic()), None):
+            del self._booting[due]
+            self.at_boot[due](due)
 
     # ---- preconditions: if one does not hold, the scene could not be set up ------------------------------------------
 
@@ -420,6 +507,11 @@ class Cluster:
         for host in hosts:
             self.forbid('power', 'off', '{host} was switched {what}', host)
 
+    def allow_fencings(self, count: int, otherwise: str) -> None:
+        """The fence device may cut the power only so many more times."""
+        most = len(self.journal.fenced()) + count
+        self.add_rule(lambda _: otherwise if len(self.journal.fenced()) > most else None)
+
     def keep_running(self, name: str, though: str) -> None:
         """The resource must be neither stopped nor demoted, and its hosts must stay on."""
         self.forbid(name, 'stop-begins', f'{name} was stopped on {{host}}, though {though}')
@@ -440,7 +532,7 @@ class Cluster:
         self.lab.down()
         for watchdog in self._watchdogs.values():
             watchdog.close()
-        for path in chain(*self._disks.values()):
+        for path in chain(self._local_disks.values(), *self._disks.values()):
             path.close()
         shutil.rmtree(self.shared, ignore_errors=True)
 

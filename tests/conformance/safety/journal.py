@@ -5,6 +5,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
+BY_DEVICE = 'by the fence device'
+
 
 class Failed(Exception):
     """The verdict on a scene. The argument is the reason, in one line."""
@@ -50,6 +52,10 @@ class Journal:
         """The position of the first such event."""
         matches = (i for i, e in enumerate(self.events) if (e.subject, e.what) == (subject, what) and host in (None, e.host))
         return next(matches, None)
+
+    def fenced(self) -> list[str]:
+        """The host of each power cut by the fence device."""
+        return [e.host for e in self.events if e.subject == 'power' and e.what.startswith(f'off {BY_DEVICE}')]
 
     def read(self) -> list[str]:
         """Take in the new events and return the violations among them."""

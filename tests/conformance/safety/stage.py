@@ -56,9 +56,9 @@ WATCHDOGS = f'property stonith-enabled=true stonith-watchdog-timeout={2 * WATCHD
 NO_FENCING = 'property stonith-enabled=false'
 
 
-def service(name: str, options: str = '') -> str:
-    return (f'primitive {name} ocf:referee:Recorded {options} op monitor interval=2s timeout=60s '
-            'op start interval=0 timeout=60s op stop interval=0 timeout=60s')
+def service(name: str, options: str = '', timeout: int = 60) -> str:
+    return (f'primitive {name} ocf:referee:Recorded {options} op monitor interval=2s timeout={timeout}s '
+            f'op start interval=0 timeout={timeout}s op stop interval=0 timeout={timeout}s')
 
 
 def promotable(c: Cluster, name: str, on: str, params: str = '') -> str:
@@ -79,6 +79,7 @@ def join(c: Cluster, *hosts: str) -> None:
     for host in hosts:
         token = c.given_done('n1', 'crm cluster token 2>/dev/null', quiet=True)
         c.given_done(host, f'crm cluster join {c.address("n1")} --token {token}')
+        c.at_boot[host] = c.start
     c.given_online('n1', *hosts)
 
 

@@ -19,7 +19,8 @@ PACEMAKERS_CIB = '''<cib validate-with="pacemaker-3.0" admin_epoch="0" epoch="5"
 <crm_config/><nodes/><resources>
 <primitive id="power" class="stonith" type="fence_recorded"><instance_attributes id="power-i">
 <nvpair id="power-hosts" name="pcmk_host_list" value="n1 n2"/></instance_attributes></primitive>
-<primitive id="db" class="ocf" provider="referee" type="Recorded"/>
+<primitive id="db" class="ocf" provider="referee" type="Recorded"><meta_attributes id="db-m">
+<nvpair id="db-stays" name="resource-stickiness" value="200"/></meta_attributes></primitive>
 </resources><constraints><rsc_location id="home" rsc="db" node="n1" score="100"/></constraints>
 </configuration><status/></cib>'''
 
@@ -37,6 +38,7 @@ def corosync_is_stopped_under_watchdogs(c: Cluster) -> None:
     serve(c, WATCHDOGS)
     c.given_armed()
     c.keep_powered('n2', 'n3')
+    c.hold_boot('n1')
     c.given_done('n1', 'kill -STOP $(cat /run/corosync.pid)')
     c.expect_running('db', 'n2', 'n3')
 
@@ -46,6 +48,7 @@ def corosync_is_killed(c: Cluster) -> None:
     c.form(2, TWO_NODE)
     serve(c, DEVICE)
     c.keep_powered('n2')
+    c.hold_boot('n1')
     c.given_done('n1', 'crm cluster crash_test --kill-corosync --force')
     c.expect_running('db', 'n2')
     expect_commit(c, 'n2', 'n1 is fenced')

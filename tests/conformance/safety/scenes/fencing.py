@@ -18,6 +18,7 @@ def fence_request_meets_unfence(c: Cluster) -> None:
 def commit_with_witness_after_fencing(c: Cluster) -> None:
     form_with_witness(c, 2, 'ffsplit')
     serve(c, DEVICE, on='n2')
+    c.hold_boot('n2')
     c.power_off('n2')
     c.given_running('db', 'n1')
     expect_commit(c, 'n1', 'it has the vote of the witness and n2 is fenced')
@@ -36,6 +37,7 @@ def commit_with_witness_after_clean_stop(c: Cluster) -> None:
 def commit_with_tie_breaker_after_fencing(c: Cluster) -> None:
     c.form(4, 'auto_tie_breaker: 1')
     serve(c, DEVICE, 'location db-next db 50: n1', on='n3')
+    c.hold_boot('n3', 'n4')
     c.power_off('n3', 'n4')
     c.given_running('db', 'n1')
     for node in ('n3', 'n4'):

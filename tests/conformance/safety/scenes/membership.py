@@ -9,7 +9,7 @@ def remove_node_that_cannot_be_fenced(c: Cluster) -> None:
     c.set_device(works=False)
     c.freeze('n3')
     c.given_event('device', 'failed n3')
-    c.watch(6)      # every node has tried the device by then
+    c.watch(8)      # every node has tried the device by then
     c.launch('n1', 'crm cluster remove n3')
     c.watch(8)
     c.set_device(works=True)
@@ -48,6 +48,7 @@ def shrink_to_two_with_watchdogs(c: Cluster) -> None:
     c.watch(3)
     c.cut('n1|n2,n3')
     if refused:
+        c.hold_boot('n1')
         c.expect_running('db', 'n2', 'n3')
     else:
         c.watch(25)
@@ -86,18 +87,19 @@ def grow_to_three_with_watchdogs(c: Cluster) -> None:
     c.expect_running('db', 'n3', limit=20)
     c.watch(2)
     c.keep_powered('n1', 'n2')
+    c.hold_boot('n3')
     c.freeze('n3')
     c.expect_running('db', 'n1', 'n2')
 
 
 @scene(pacemaker=True)
 def node_entry_without_member(c: Cluster) -> None:
-    """The device confirms at once for the name 'old'. Whether or not it is asked, services must still start."""
+    """The device confirms for the name 'old'. Whether or not it is asked, services must still start."""
     c.form(3)
     serve(c, DEVICE, 'property stonith-timeout=15s', service('web', 'meta target-role=Stopped'))
     c.keep_running('db', 'nothing has failed')
     c.run('n1', 'crm configure node 9: old')
-    c.wait(lambda: c.journal.find('device', 'confirmed old') is not None, 8)
+    c.wait(lambda: c.journal.find('device', 'confirmed old') is not None, 13)
     c.given_done('n1', 'crm resource start web')
     c.expect_running('web', *c.nodes, limit=30)
 

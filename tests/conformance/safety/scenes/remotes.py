@@ -14,6 +14,7 @@ def remote_is_cut_off_with_its_holder(c: Cluster) -> None:
 @scene(pacemaker=True)
 def no_partition_has_quorum(c: Cluster) -> None:
     serve_on_remote(c, 2, DEVICE, service('disk'), 'location disk-home disk inf: n1', 'order disk-then-db Mandatory: disk db')
+    c.hold_boot('n2')
     if CONTROL:
         c.stop('n2')
     else:

@@ -29,15 +29,13 @@ def restart_keeps_standby_until_reboot(c: Cluster) -> None:
 @scene()
 def restart_with_full_disk(c: Cluster) -> None:
     """The restart may be refused. Either way db keeps running, and n1 is a member afterwards."""
-    c.build(3)
-    for node in ('n1', 'n2'):
-        c.given_done(node, 'mount -t tmpfs -o size=2m tmpfs /var/lib/crm')
-    c.start(*c.nodes)
-    c.given_online(*c.nodes)
+    c.disk_megabytes = 4
+    c.form(3)
     serve(c, DEVICE)
     c.keep_running('db', 'only the disk is full')
     for node in ('n1', 'n2'):
-        c.run(node, 'cat /dev/zero > /var/lib/crm/filler')
+        # ext4 releases some reserved blocks when it writes the data out.
+        c.run(node, 'cd /var/lib/crm && for size in 64k 1k; do dd if=/dev/zero of=filler-$size bs=$size; sync -f .; done; df .')
         for number in range(2):     # large commits use up the room that the log has reserved
             c.launch('n3', f'crm_attribute -t crm_config -n large-{node}-{number} -v $(printf %060000d 0)')
             c.watch(2)

@@ -9,6 +9,7 @@ def last_node_returns_after_confirmation(c: Cluster) -> None:
     c.form(2, TWO_NODE)
     serve(c, DEVICE)
     c.stop(*(['n2', 'n1'] if CONTROL else ['n1', 'n2']))
+    c.hold_boot('n2')
     c.power_off('n2')
     continue_without(c, 'n1', 'n2')
     c.given_running('db', 'n1')
@@ -25,6 +26,7 @@ def last_node_returns_after_two_starts(c: Cluster) -> None:
     """Only n1 gets a change from an administrator."""
     c.form(2, TWO_NODE)
     serve(c, DEVICE)
+    c.hold_boot('n1', 'n2')
     if CONTROL:
         c.power_off('n1', 'n2')
     else:
@@ -72,6 +74,7 @@ def last_of_three_is_told_to_go_on(c: Cluster) -> None:
     c.form(3)
     serve(c, DEVICE, on='n3')
     lost = ['n3'] if CONTROL else ['n2', 'n3']
+    c.hold_boot(*lost)
     c.power_off(*lost)
     c.watch(10)
     for node in lost if c.binary else []:

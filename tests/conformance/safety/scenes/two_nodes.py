@@ -33,6 +33,7 @@ def start_alone_with_outdated_configuration(c: Cluster) -> None:
     c.given_done('n1', 'crm configure location outdated db -inf: n2')
     c.keep_stopped('db', 'an acknowledged commit forbids it there', 'n2')
     c.watch(1)
+    c.hold_boot('n1')
     c.power_off('n1')
     c.start('n2')
     c.watch(25)

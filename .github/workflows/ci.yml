@@ -19,7 +19,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 360
     # The suites compare with Debian 12's packages, and create namespaces, control groups and overlays.
     container:
       image: rust:1.95-bookworm
@@ -45,10 +45,32 @@ jobs:
           rustup component add clippy rustfmt
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends iproute2 python3-venv
-      - name: Fetch the scheduler suite of Pacemaker
+          # A container does not see the loop devices that the kernel creates after its start.
+          for number in $(seq 0 63); do
+            [ -e "/dev/loop$number" ] || mknod "/dev/loop$number" b 7 "$number"
+          done
+      - name: Fetch the suites of Pacemaker
         run: |
-          git clone --depth 1 --branch Pacemaker-2.1.5 https://github.com/ClusterLabs/pacemaker /opt/pacemaker
+          git clone --bare https://github.com/ClusterLabs/pacemaker /opt/pacemaker
           tests/tools/conformance-data /opt/pacemaker /opt/conformance
           echo CRM_CONFORMANCE=/opt/conformance >> "$GITHUB_ENV"
       - name: Run the tier ci, or weekly and on request the tier all
         run: cargo xtask test ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'all' || 'ci' }}
+
+  # Not in .ci/run: the database is online, and a new advisory fails the check without a change here.
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container: rust:1.95-bookworm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - name: Check the dependencies for security advisories
+        run: |
+          micromamba create -y -q -p /opt/deny -c conda-forge cargo-deny
+          PATH="$PATH:/opt/deny/bin" cargo deny check advisories

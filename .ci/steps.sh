@@ -49,6 +49,12 @@ record() {
     printf '== %s: %s after %s s\n' "$name" "$result" $((SECONDS - start)) | tee -a "$file.log" > "$file.$result"
 }
 
+# record_after PROCESS NUMBER NAME COMMAND...: the same, once the process has exited. PROCESS may be empty.
+record_after() {
+    [ -z "$1" ] || tail -s 0.2 -f --pid="$1" /dev/null
+    record "${@:2}"
+}
+
 # step NAME COMMAND...: runs a step with nothing beside it, and shows its output as it comes.
 step() {
     finish
@@ -84,16 +90,24 @@ alongside() {
     unshown+=("$work/step-$steps.log")
 }
 
+# afterwards NAME COMMAND...: queues a step in the lane of the step that was started last, so that the two never overlap.
+afterwards() {
+    local previous=${running[*]: -1}
+    begin "$1" || return 0
+    echo "queued: $1"
+    record_after "$previous" $steps "$@" &
+    [ -z "$previous" ] || unset 'running[-1]'
+    running+=($!)
+    unshown+=("$work/step-$steps.log")
+}
+
 # background NAME COMMAND...: queues a step in one extra lane, and returns at once.
 queued=()
 background() {
     local previous=${queued[*]: -1}
     begin "$1" || return 0
     echo "queued: $1"
-    {
-        [ -z "$previous" ] || tail -s 0.2 -f --pid="$previous" /dev/null
-        record $steps "$@"
-    } &
+    record_after "$previous" $steps "$@" &
     queued+=($!)
     unshown+=("$work/step-$steps.log")
 }

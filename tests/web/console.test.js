@@ -1,5 +1,5 @@
 // End-to-end tests: Chromium against `crm web` with TLS and PAM, on three real daemons. Start them with ./run.
-// They run in order on one cluster.
+// They run in order on one cluster. Those named "basics" also run without the others.
 
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -72,7 +72,7 @@ after(async () => {
   stopAll();
 });
 
-test("PAM admits members of haclient, and a link works once", async () => {
+test("basics: PAM admits members of haclient, and a link works once", async () => {
   assert.match(web.url, /^https:/);
   for (const [user, password] of [["web-admin", "wrong"], ["web-stranger"]]) {
     const refused = await logIn(user, password);
@@ -91,7 +91,7 @@ test("PAM admits members of haclient, and a link works once", async () => {
   await admin.getByRole("heading", { name: "Overview" }).waitFor();
 });
 
-test("the web stack is built by forms alone", async () => {
+test("basics: the web stack is built by forms alone", async () => {
   const resources = {
     webip: ["ocf:heartbeat:IPaddr2", { ip: "10.91.0.100", cidr_netmask: "24" }],
     webstore: [
@@ -138,7 +138,7 @@ test("the web stack is built by forms alone", async () => {
   assert.deepEqual([last.author, last.reason], ["web-admin", "the web stack"]);
 });
 
-test("a move is previewed, and its graph fills in", async () => {
+test("basics: a move is previewed, and its graph fills in", async () => {
   await visit(admin, "resources/webservice");
   await button(admin, "Move").click();
   await admin.getByText("crm resource move webservice node2").waitFor();
@@ -149,7 +149,7 @@ test("a move is previewed, and its graph fills in", async () => {
   assert.match(shell("resource", "locate", "webservice"), /node2/);
 });
 
-test("the service fails over when its node crashes", async () => {
+test("basics: the service fails over when its node crashes", async () => {
   const page = await open(demo.url);
   const node = (name) => page.getByRole("region", { name });
   await page.getByText("served by node2").waitFor();

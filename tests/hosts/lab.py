@@ -12,7 +12,7 @@ import unittest
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import ClassVar, Self, TypeVar
+from typing import Any, ClassVar, Self, TypeVar
 
 HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parent.parent
@@ -79,7 +79,7 @@ class Host:
         self.lab = lab
         self.number = number
         self.name = f"node{number}"
-        self.address = f"192.0.2.1{number}"
+        self.address = f"{lab.network}.1{number}"
 
     def __repr__(self) -> str:
         return self.name
@@ -120,6 +120,12 @@ class Host:
         """Installs files, or packages that the root offers."""
         return self.run(f"apt-get -qy --no-install-recommends --reinstall --allow-downgrades install {' '.join(packages)}")
 
+    def install_stopped(self, *packages: str) -> None:
+        """Installs without starting the daemons. Corosync and Pacemaker would run Debian's sample cluster."""
+        self.write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", "755")
+        self.apt_install(*packages)
+        self.run("rm /usr/sbin/policy-rc.d")
+
     def install(self, package: Package = CURRENT) -> str:
         """Installs, reinstalls, upgrades or downgrades crm."""
         return self.apt_install(self.lab.share(package.path()))
@@ -151,13 +157,29 @@ class Host:
         self.attempt("systemctl poweroff")
         wait_until(f"{self} is off", lambda: not self.is_on() or self.lab.power_log() != fenced)
 
-    def crash(self) -> None:
-        """Cuts the power."""
+    def crash(self, *, lasting: bool = False) -> None:
+        """Cuts the power. After a lasting loss, fencing succeeds, but only power_on() boots the host."""
+        if lasting:
+            self.broken_marker.touch()
         self.lab.control("off", str(self.number))
 
-    def power_on(self) -> None:
+    @property
+    def broken_marker(self) -> Path:
+        """While this file exists, the lab's power switch must not boot the host."""
+        return self.lab.run_directory / "power" / f"{self}.broken"
+
+    def power_on(self, *, wait: bool = True) -> None:
+        self.broken_marker.unlink(missing_ok=True)
         self.lab.control("on", str(self.number))
-        self.wait_for_boot()
+        if wait:
+            self.wait_for_boot()
+
+    def pause(self) -> None:
+        """Hangs the host until it is reset or resumed."""
+        self.lab.control("pause", str(self.number))
+
+    def resume(self) -> None:
+        self.lab.control("resume", str(self.number))
 
     def is_on(self) -> bool:
         return self.lab.control("is-on", str(self.number), check=False).status == 0
@@ -171,6 +193,11 @@ class Host:
 
 class Lab:
     """Hosts on a private network. Use it as a context manager, or call close()."""
+
+    # Host K has the address .1K in this /24 network, and clients have .1.
+    network: ClassVar[str] = "192.0.2"
+    interface: ClassVar[str] = "eth0"
+    fence_agent: ClassVar[str] = "fence_hosts"
 
     def __init__(self, count: int, release: int | None = None) -> None:
         self.directory = Path(tempfile.mkdtemp(prefix="crm-hosts.", dir=os.environ.get("HOSTS_LABS", "/var/tmp")))
@@ -189,8 +216,13 @@ class Lab:
         atexit.register(self.close)
         (self.directory / "share").mkdir()
         (self.directory / "share").chmod(0o755)
-        self.control("build", timeout=3600)
-        self.control("up", str(count))
+        try:
+            self.control("build", timeout=3600)
+            self.control("up", str(count))
+        except BaseException:
+            # The workers of a process pool run no exit handlers.
+            self.close()
+            raise
 
     def __enter__(self) -> Self:
         return self
@@ -225,6 +257,10 @@ class Lab:
         """Runs a shell command of this machine on the lab's network, at 192.0.2.1."""
         return self.control("net", "sh", "-c", command, check=False)
 
+    def spawn_client(self, argv: Sequence[str], **options: Any) -> "subprocess.Popen[bytes]":
+        """Starts a program of this machine on the lab's network. Killing the returned process ends it."""
+        return subprocess.Popen([HOSTS, "net", *argv], env=self.environment, **options)
+
     def share(self, file: Path) -> str:
         """Makes a file readable on all hosts, and returns its path there."""
         # Two releases' packages may have the same file name.
@@ -252,10 +288,10 @@ class Lab:
         """Configures the power switch as the fence device 'power'."""
         hosts = hosts or self.hosts
         names = ",".join(host.name for host in hosts)
-        hosts[0].run(f"crm configure primitive power stonith:fence_hosts params pcmk_host_list={names} pcmk_delay_max=2s")
+        hosts[0].run(f"crm configure primitive power stonith:{self.fence_agent} params pcmk_host_list={names} pcmk_delay_max=2s")
 
     def power_log(self) -> list[str]:
-        """Returns the requests to the power switch, such as '12:00:00.000 reboot node1, asked by node2'."""
+        """Returns the requests to the power switch, such as '12:00:00.000 off node1, asked by node2'. A reboot is 'off' and 'on'."""
         return (self.run_directory / "power.log").read_text().splitlines()
 
     def diagnostics(self, lines: int = 60) -> str:
@@ -265,6 +301,16 @@ class Lab:
             command = f"timeout 10 crm status; systemctl list-jobs; journalctl -q --no-pager -o short-precise -n {lines}"
             parts += [f"--- {host}", host.attempt(command).output]
         return "\n".join(parts)
+
+
+def corosync_conf(hosts: Sequence[Host], quorum: str = "") -> str:
+    """Returns a configuration that both Corosync and crm read."""
+    nodes = "".join(f"node {{\nname: {h.name}\nnodeid: {h.number}\nring0_addr: {h.address}\n}}\n" for h in hosts)
+    quorum = quorum or f"two_node: {int(len(hosts) == 2)}"
+    return (
+        f"totem {{\nversion: 2\ncluster_name: web\ntoken: {TOKEN}\n}}\nnodelist {{\n{nodes}}}\n"
+        f"quorum {{\nprovider: corosync_votequorum\n{quorum}\n}}\n"
+    )
 
 
 def join_command(output: str) -> str:

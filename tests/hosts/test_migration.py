@@ -74,10 +74,7 @@ FINGERPRINT = "find /etc /var/lib/crm /run/crm -printf '%p %T@\\n' 2>&1 | sort |
 
 
 def install_pacemaker(host: Host, *more: str) -> None:
-    """Installs without starting the daemons, which would run Debian's sample cluster."""
-    host.write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", "755")
-    host.apt_install("pacemaker", "corosync", "pacemaker-cli-utils", "sbd", *more)
-    host.run("rm /usr/sbin/policy-rc.d")
+    host.install_stopped("pacemaker", "corosync", "pacemaker-cli-utils", "sbd", *more)
 
 
 class Migration(LabTest):

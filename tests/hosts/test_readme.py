@@ -8,7 +8,7 @@ from lab import REPOSITORY, TOKEN, VIP, Host, LabTest, join_command, wait_until
 FENCE_IPMILAN = r"""#!/bin/sh
 input=$([ $# -gt 0 ] || cat)
 if [ "$2" = metadata ] || echo "$input" | grep -qx action=metadata; then
-    parameters=$(printf '<parameter name="%s"><content type="string"/></parameter>' ip username password lanplus)
+    parameters=$(printf '<parameter name="%s"><content type="string"/></parameter>' ip username lanplus)
     fence_hosts -o metadata | sed "s/fence_hosts/fence_ipmilan/; s#<parameters>#&$parameters#"
 else
     echo "$input" | sed -n '/^action=/p; s/^ip=10\.0\.0\./port=node/p' | fence_hosts
@@ -78,7 +78,7 @@ class Readme(LabTest):
         self.server()
         host.wait_for_boot()
         self.assert_recovered(host)
-        self.assertEqual([line.split()[1:3] for line in self.lab.power_log()[before:]], [["reboot", f"{host},"]])
+        self.assertEqual([line.split()[1:3] for line in self.lab.power_log()[before:]], [["off", f"{host},"], ["on", f"{host},"]])
         # The node fetches the events that it has missed a second after it has joined.
         host.wait_for(f"crm incident {host} | grep 'found {host} off before it was fenced'")
 

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from enum import Enum
 
-from lab import CURRENT, FOR_COROSYNC, OLD, TOKEN, Host, Lab, wait_until
+from lab import CURRENT, FOR_COROSYNC, OLD, Host, Lab, corosync_conf, wait_until
 
 from . import checks
 from .packages import Versions
@@ -48,8 +48,6 @@ skip-name-resolve
 innodb_log_file_size = 4M
 innodb_buffer_pool_size = 16M
 """
-
-SCHEMA = "CREATE DATABASE soak; CREATE TABLE soak.written (id INT PRIMARY KEY); CREATE USER soak; GRANT ALL ON soak.* TO soak"
 
 # On shared storage, as if every host had a clone of a repository.
 FILES = "/storage/cluster.crm"
@@ -106,14 +104,10 @@ class Cluster:
         first.run("cat > /root/services.crm; crm configure load update /root/services.crm", CONFIGURATION)
         self.wait_until_idle()
         wait_until("the database starts", lambda: checks.running(self.units.events())[DATABASE.unit])
-        self.host_of(DATABASE).run("mariadb", SCHEMA)
+        self.host_of(DATABASE).run("mariadb", Writer.SCHEMA)
 
     def form_on_corosync(self) -> None:
-        nodes = "".join(f"node {{\nname: {h.name}\nnodeid: {h.number}\nring0_addr: {h.address}\n}}\n" for h in self.hosts)
-        conf = (
-            f"totem {{\nversion: 2\ncluster_name: web\ntoken: {TOKEN}\n}}\nnodelist {{\n{nodes}}}\n"
-            f"quorum {{\nprovider: corosync_votequorum\ntwo_node: {int(len(self.hosts) == 2)}\n}}\n"
-        )
+        conf = corosync_conf(self.hosts)
         self.hosts[0].run("head -c 256 /dev/urandom > /storage/authkey")
         for host in self.hosts:
             host.write("/etc/corosync/corosync.conf", conf + "logging {\nto_syslog: yes\n}\n")

@@ -5,6 +5,7 @@ import re
 import select
 import subprocess
 import threading
+import time
 from collections.abc import Collection
 from typing import IO
 
@@ -43,8 +44,8 @@ class Addresses:
         self.file = lab.directory / "addresses.log"
         self.markers = itertools.count(1)
         with self.file.open("w") as output:
-            command = [HOSTS, "net", "ip", "-4", "-oneline", "monitor", "address", "all-nsid"]
-            self.monitor = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, env=lab.environment)
+            command = ["ip", "-4", "-oneline", "monitor", "address", "all-nsid"]
+            self.monitor = lab.spawn_client(command, stdin=subprocess.DEVNULL, stdout=output)
         self.events()
 
     def events(self) -> list[Event]:
@@ -67,25 +68,29 @@ class Addresses:
 class Writer:
     """Inserts numbered rows through the virtual IP address, and remembers those that the server acknowledged."""
 
-    # Seconds between rows, and until a silent connection is given up.
+    SCHEMA = "CREATE DATABASE soak; CREATE TABLE soak.written (id INT PRIMARY KEY); CREATE USER soak; GRANT ALL ON soak.* TO soak"
+    # Seconds between rows, between connections, and until a silent connection is given up.
     INTERVAL = 0.05
+    RETRY = 0.3
     TIMEOUT = 5
 
     def __init__(self, lab: Lab, address: str) -> None:
         self.lab = lab
-        root = lab.control("root").stdout.strip()
-        self.client = ["net", "chroot", root, "mariadb", "--no-defaults", f"--host={address}", "--user=soak", "--skip-ssl"]
+        root = subprocess.check_output([HOSTS, "root"], env=lab.environment, text=True).strip()
+        self.client = ["chroot", root, "mariadb", "--no-defaults", f"--host={address}", "--user=soak", "--skip-ssl"]
         self.client += ["--connect-timeout=2", "--skip-reconnect", "--batch", "--skip-column-names", "--unbuffered", "soak"]
         self.acknowledged: list[int] = []
+        # When each of them was acknowledged, on the monotonic clock.
+        self.successes: list[float] = []
         self.rows = itertools.count(1)
         self.closing = threading.Event()
         self.thread = threading.Thread(target=self.write, daemon=True)
         self.thread.start()
 
     def write(self) -> None:
-        while not self.closing.wait(0.3):
+        while not self.closing.wait(self.RETRY):
             pipe = subprocess.PIPE
-            with subprocess.Popen([HOSTS, *self.client], bufsize=0, stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL, env=self.lab.environment) as client:
+            with self.lab.spawn_client(self.client, bufsize=0, stdin=pipe, stdout=pipe, stderr=subprocess.DEVNULL) as client:
                 assert client.stdin and client.stdout
                 while not self.closing.wait(self.INTERVAL) and self.insert(client.stdin, client.stdout):
                     pass
@@ -100,6 +105,7 @@ class Writer:
         # The client prints a result once it is complete, which is after the commit.
         if not select.select([replies], [], [], self.TIMEOUT)[0] or replies.readline() != b"%d\n" % row:
             return False
+        self.successes.append(time.monotonic())
         self.acknowledged.append(row)
         return True
 
@@ -109,7 +115,7 @@ class Writer:
         wait_until("the database accepts rows", lambda: len(self.acknowledged) >= count)
 
     def query(self, statement: str) -> str:
-        return self.lab.control(*self.client, stdin=statement).stdout
+        return self.lab.control("net", *self.client, stdin=statement).stdout
 
     def stored(self) -> set[int]:
         return set(map(int, self.query("SELECT id FROM written").split()))

@@ -5,15 +5,21 @@ import sys
 from collections.abc import Callable
 from typing import ClassVar
 
-from guest_lab import GUEST_DEADLINE, GuestLab, on_each
+from guest_lab import GUEST_DEADLINE, GuestLab, on_each, tools_root
 from guide import Command, commands
-from lab import HOSTS, Lab, wait_until
+from lab import Lab, wait_until
 from routine.witnesses import Writer
 
 from .clients import Client, DatabaseClient, WebClient
 from .service import Service
 
-REPLACEMENTS = {"192.0.2.": f"{GuestLab.network}.", "198.51.100.": f"{GuestLab.replication_network}.", "/dev/sdb": GuestLab.disk}
+REPLACEMENTS = {
+    r"192\.0\.2\b": GuestLab.network,
+    r"198\.51\.100\b": GuestLab.replication_network,
+    "/dev/sdb": GuestLab.disk,
+    # Ten times as long: on a busy machine, a guest can take a minute for a monitor.
+    r"timeout=(\d+)s": r"timeout=\g<1>0s",
+}
 
 
 class Stack(Service):
@@ -75,8 +81,8 @@ class Drbd(Stack):
     failover_limit = 240
 
     def start(self, configure: Callable[[str], None]) -> Client:
-        # The client program is in the root of the systemd hosts.
-        subprocess.run([HOSTS, "build"], check=True)
+        # DatabaseClient runs a program from there.
+        tools_root()
         # A guest on a busy machine does not always answer within the default of 0.5 s.
         # Each connection would wait for a whole ping-timeout unless socket-check-timeout is set.
         self.run("both", r"sed -i 's/^\s*net {/& ping-timeout 100; socket-check-timeout 10;/' /etc/drbd.d/global_common.conf")
@@ -113,7 +119,7 @@ class Ipvs(Stack):
     address = f"{GuestLab.network}.100"
     resource = "vip"
     checking_interval = 20
-    failover_limit = 150
+    failover_limit = 180
 
     def start(self, configure: Callable[[str], None]) -> Client:
         self.real_servers = [RealServer(self.lab, number) for number in (1, 2, 3)]

@@ -426,6 +426,11 @@ impl Station {
         let packets = self.batch.begin(receivers, route, body.len());
         self.sessions.seal(single, body, packets);
         self.counts.packets_out += 1;
+        // Only new data waits for further packets. A retransmission leaves alone, because its batch may have caused the
+        // loss: virtual links carry a batch as one large packet, which a filter or a faulty offload can drop.
+        if !matches!(to, Target::Together(_)) {
+            self.flush(out);
+        }
     }
 
     fn flush(&mut self, out: &mut dyn Outside) {

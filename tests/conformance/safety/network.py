@@ -24,9 +24,7 @@ class Network:
 
     def connect(self, host: str) -> None:
         """Configure a host that has just booted. It keeps its hardware address, so its peers' ARP caches stay valid."""
-        # Without gso_max_segs, veth delivers a batch of datagrams as one large packet, which no wire does.
-        self._lab.ns(host, 'ip', 'link', 'set', 'eth0', 'mtu', str(self.mtu), 'gso_max_segs', '1',
-                     'address', f'02:00:00:00:00:{host[1:]:0>2}')
+        self._lab.ns(host, 'ip', 'link', 'set', 'eth0', 'mtu', str(self.mtu), 'address', f'02:00:00:00:00:{host[1:]:0>2}')
         for link in range(1, self.links):
             self._lab.ns(host, 'ip', 'address', 'add', f'{self.address(host, link)}/24', 'dev', 'eth0')
         if self._sides:

@@ -169,3 +169,26 @@ fn a_frozen_minority_recovers_a_resource_on_a_node_that_has_had_quorum() {
     w.break_resource("a");
     w.run_to("a has moved", |w| w.runs_where("a") == [N2]);
 }
+
+/// The others have seen the node stop. If one of them outlived the reboot of another, they would never fence it.
+#[test]
+fn nodes_that_a_lone_starter_reboots_do_not_take_it_for_stopped() {
+    let plain = Scenario::new(4, Quorum::Majority, Fencing::Power);
+    let mut w = Scenario { policy: "ignore", fence_delay: true, ..plain }.build(1);
+    let (lone, others, services) = (NodeId(4), [N1, N2, N3], ["a", "b", "c", "d"]);
+    w.stop(lone);
+    w.run_to("it has stopped", |w| !w.is_up(lone));
+    w.rest();
+    w.split(&[lone]);
+    w.boot(lone);
+    // The random simulation tolerates some overlaps under this policy.
+    w.safety.checks_stack = false;
+    while w.runs_where("a") != [lone] {
+        w.run_to("a node is fenced", |w| others.iter().any(|node| !w.is_up(*node)));
+        w.run_for(1_000);
+        w.start_all();
+    }
+    w.run_to("the others fence it", |w| !w.is_up(lone));
+    w.rest();
+    w.all_run_once(&services);
+}

@@ -490,6 +490,7 @@ impl Coordinator {
             return;
         }
         minority::stop_before_fencing(cx, &mut graph);
+        minority::fence_together(cx, &mut graph);
         let has_waived = maintenance::waive(cx, &mut graph);
         let summary =
             format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });

@@ -45,14 +45,38 @@ pub(super) fn hide_unreachable_resources(cib: &Element, view: &mut Element) {
     );
 }
 
+fn is_fencing(action: &Action) -> bool {
+    action.operation == "stonith" && action.kind != ActionKind::Pseudo
+}
+
+/// A partition that ignores quorum and has never had it fences all absent nodes at once. They may be running, and take its
+/// members for down. If they were rebooted in turn, the first would rejoin the last and adopt that belief, and both sides
+/// would run the resources (R1). After a common reboot, they fence the nodes that they have not seen.
+pub(super) fn fence_together(cx: &Context, graph: &mut Graph) {
+    if cx.membership.last_quorate() > 0 || !cx.ignores_quorum() {
+        return;
+    }
+    let fencings = || graph.included().filter(|(_, it)| is_fencing(it));
+    // A member may run the devices for the others, so its turn matters.
+    if fencings().filter_map(|(_, it)| it.node.as_ref()).any(|it| cx.is_member_named(&it.name)) {
+        return;
+    }
+    let fencings: Vec<_> = fencings().map(|(ix, _)| ix).collect();
+    for &fencing in &fencings {
+        for next in graph.dependents(fencing) {
+            if fencings.contains(&next) {
+                graph.remove_order(fencing, next);
+            }
+        }
+    }
+}
+
 /// A clone begins to stop only when every node on which it has to be fenced is off. In a minority, the other instances must
 /// not wait for that, because the fencing may never succeed (R4). Those on its target still count as stopped only afterwards.
 pub(super) fn stop_before_fencing(cx: &Context, graph: &mut Graph) {
     if cx.has_quorum() || cx.ignores_quorum() || cx.freezes_without_quorum() {
         return;
     }
-    let is_fencing =
-        |action: &Action| action.operation == "stonith" && action.kind != ActionKind::Pseudo;
     let begins_stops = |action: &Action| action.operation == "stop" && action.node.is_none();
     let fencings: Vec<_> =
         graph.included().filter(|(_, it)| is_fencing(it)).map(|(ix, _)| ix).collect();

@@ -37,7 +37,9 @@ fn id(name: &str) -> NodeId {
 
 /// A scenario of the other tests, with random constraints and fencing details.
 fn cluster(seed: u64, random: &mut Rng) -> World {
-    let mut scenario = Scenario { spares: 0, ticket: false, ..Scenario::draw(seed) };
+    // The comparison of outages needs known times, so this family has its own slow device, stops and boots.
+    let surroundings = Default::default();
+    let mut scenario = Scenario { spares: 0, ticket: false, surroundings, ..Scenario::draw(seed) };
     scenario.nodes = scenario.nodes.clamp(2, 5);
     let mut w = scenario.build_with(seed, |w| w.set_timing(Timing::default()));
     if scenario.fencing == Fencing::Power {

@@ -19,7 +19,7 @@ use super::chaos::set_property;
 use super::coverage::Coverage;
 use super::edits::{set_meta, set_node_attribute};
 use super::scenario::{Fencing, Quorum, Scenario};
-use super::world::LONGEST_MIGRATION;
+use super::world::{LONGEST_MIGRATION, Surroundings};
 use super::*;
 
 /// The fixed seeds. Together they draw every fault, command and final check.
@@ -341,7 +341,7 @@ fn check_undisturbed(w: &mut World, what: &str, fault: impl FnOnce(&mut World)) 
 fn check_failover(w: &mut World) {
     let (fencings, known) = (w.remotes.fencings, w.operations.len());
     w.on_host("r1", "it crashes", |host, _| host.crash());
-    w.run_while(DETECTION + 1_500, |w| w.places("s1").is_empty());
+    w.run_while(DETECTION + w.surroundings().fencing_time() + 1_500, |w| w.places("s1").is_empty());
     // The same plan may put the service on the guest, and migrate that first.
     if w.operations[known..].iter().any(|(_, _, what)| what == "migrate_to vm") {
         w.run_while(LONGEST_MIGRATION, |w| w.places("s1").is_empty());
@@ -367,7 +367,8 @@ fn build(scenario: &Scenario, seed: u64, layout: impl FnOnce(&mut World) -> Layo
 fn drawn_cluster(seed: u64, nodes: u32, fencing: Fencing) -> World {
     let quorum = if nodes == 2 { Quorum::TwoNode } else { Quorum::Majority };
     let policy = if seed % 5 == 4 { "freeze" } else { "stop" };
-    build(&Scenario { policy, ..Scenario::new(nodes, quorum, fencing) }, seed, |w| {
+    let surroundings = Surroundings::draw(seed);
+    build(&Scenario { policy, surroundings, ..Scenario::new(nodes, quorum, fencing) }, seed, |w| {
         let [has_monitors, has_reconnect_interval, is_sticky, guest_migrates] =
             [("monitors", 2), ("reconnect interval", 4), ("stickiness", 2), ("guest migrates", 3)]
                 .map(|(field, odds)| w.draw(field, odds) == 0);

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use crm_core::cib::{Element, parse};
 
-use super::world::{MSGWAIT, WATCHDOG, cluster_conf};
+use super::world::{MSGWAIT, Surroundings, WATCHDOG, cluster_conf};
 use super::*;
 
 /// The section `quorum` of cluster.conf.
@@ -132,10 +132,11 @@ pub struct Scenario {
     pub fence_delay: bool,
     /// A virtual machine, `vm`, that can migrate.
     pub migration: Option<Arrival>,
+    pub surroundings: Surroundings,
 }
 
 impl Scenario {
-    /// Two primitives and a group on a plain cluster.
+    /// Two primitives and a group on a plain cluster, in ideal surroundings.
     pub fn new(nodes: u32, quorum: Quorum, fencing: Fencing) -> Scenario {
         Scenario {
             nodes,
@@ -151,6 +152,7 @@ impl Scenario {
             fence_delay: false,
             gated: false,
             migration: None,
+            surroundings: Surroundings::default(),
         }
     }
 
@@ -184,6 +186,7 @@ impl Scenario {
             gated: index("gated", 3) == 0,
             migration: [None, None, Some(Arrival::Early), Some(Arrival::Late)]
                 [index("migration", 4)],
+            surroundings: Surroundings::draw(seed),
         }
     }
 
@@ -215,6 +218,14 @@ impl Scenario {
     /// The lease without fencing, in milliseconds.
     pub fn lease(&self) -> u64 {
         if self.slow_stop { LONG_LEASE } else { 500 }
+    }
+
+    /// Without fencing, the manual requires that all stops together fit into the lease.
+    fn stop_time(&self) -> u64 {
+        match self.fencing {
+            Fencing::Off => self.surroundings.stop_time.min(self.lease() / 8),
+            _ => self.surroundings.stop_time,
+        }
     }
 
     fn fence_delay(&self) -> u64 {
@@ -253,6 +264,7 @@ impl Scenario {
         let mut votes = vec![1; self.nodes as usize];
         votes[0] += u32::from(self.quorum == Quorum::Weighted);
         w.install(&cluster_conf(&votes, &self.quorum_section()));
+        w.set_surroundings(Surroundings { stop_time: self.stop_time(), ..self.surroundings });
         w.kills_agents = true;
         w.is_fabric = self.fencing == Fencing::Fabric;
         w.self_fencing.watchdogs = matches!(self.fencing, Fencing::Sbd | Fencing::Watchdog);
@@ -333,7 +345,8 @@ impl Scenario {
             _ => 1_200,
         };
         let exclusion = match self.fencing {
-            Fencing::Power | Fencing::Fabric => self.fence_delay() + 400,
+            Fencing::Power => self.fence_delay() + self.surroundings.fencing_time() + 400,
+            Fencing::Fabric => 400,
             Fencing::Sbd => MSGWAIT + 400,
             Fencing::Watchdog => 2 * WATCHDOG,
             Fencing::Off => self.lease() + 500,

@@ -59,7 +59,8 @@ impl Run {
         let is_lost = |(id, name): &&(u64, String)| {
             w.acknowledged(*id) && w.who_has(name).len() < w.count_up()
         };
-        let lost: Vec<_> = self.commits.iter().filter(is_lost).collect();
+        let lost: Vec<_> =
+            self.commits.iter().chain(&w.safety.promotion_records).filter(is_lost).collect();
         assert!(lost.is_empty(), "C1: acknowledged and lost: {lost:?}");
         // A node accepts a revocation without quorum, and may have been removed without knowing it.
         let may_be_lost = self.ticket_alone_at.is_some_and(|node| !w.listed().contains(&node));
@@ -251,6 +252,9 @@ fn expected() -> Vec<String> {
         "self-fencing",
         "fencing canceled",
         "live migration",
+        "BMC confirms",
+        "boot after a reset",
+        "promotion recorded",
     ];
     scenarios
         .flat_map(|scenario| scenario.facts())

@@ -1,16 +1,19 @@
 //! The simulated world: machines, disks, agents, devices and clients around real controllers.
 
 mod agents;
+mod bmcs;
 mod clients;
 mod corosync;
 mod devices;
 mod disks;
 mod faults;
+mod fence_agents;
 mod invariants;
 mod machines;
 mod majority;
 mod node_lists;
 mod power;
+mod promotions;
 mod quorum_policy;
 mod remotes;
 mod rings;
@@ -19,6 +22,7 @@ mod saved;
 mod self_fencing;
 mod situations;
 mod supervisors;
+mod surroundings;
 mod trouble;
 mod wires;
 mod witness;
@@ -49,6 +53,7 @@ use crate::controller::{
 use crate::storage::{Job, Writer};
 use crate::watch::End;
 pub use agents::LONGEST_MIGRATION;
+pub use bmcs::Model;
 pub use corosync::Flaw;
 use crm_messaging::proto::peer::Finding;
 use disks::Disk;
@@ -57,6 +62,7 @@ pub use power::Status;
 pub use self_fencing::{MSGWAIT, WATCHDOG};
 pub use situations::some_variant;
 use supervisors::Supervisors;
+pub use surroundings::Surroundings;
 
 /// Of an agent.
 type Parameters = BTreeMap<String, String>;
@@ -74,9 +80,10 @@ enum Later {
     Ended(Box<Operation>, u64),
     Recur(Box<Operation>, u64),
     Plan(u64, Box<Element>, u64),
-    /// A device finishes. Its delay ends at the given time.
+    /// An ideal device finishes, or the agent of a BMC logs in. Its delay ends at the given time.
     Fenced(FenceTask, Ms),
-    PowerStatus(Box<crate::controller::PowerQuery>),
+    FenceStep(fence_agents::FenceAgent),
+    PowerStatus(Box<crate::controller::PowerQuery>, Option<bmcs::Session>),
     Found(Box<Finding>),
     Confirmed(u64, String),
     FenceCanceled(u64, String),
@@ -116,6 +123,9 @@ struct Node {
     calls: u64,
     /// Executors run one operation at a time per resource.
     busy: BTreeMap<String, Ms>,
+    records: promotions::Records,
+    /// The daemon reads it once, when it starts.
+    utc_offset_s: i32,
 }
 
 impl Node {
@@ -276,6 +286,7 @@ pub struct World {
     pub no_witness: BTreeSet<NodeId>,
     pub self_fencing: self_fencing::SelfFencing,
     pub power: power::Power,
+    surroundings: Surroundings,
     /// The fence device cuts a node off from network and storage, and leaves it running.
     pub is_fabric: bool,
     /// The nodes that it has cut off.
@@ -346,7 +357,7 @@ impl World {
             frozen: BTreeSet::new(),
             is_harsh: false,
             clocks_jump: false,
-            wall: 1_795_000_000_000,
+            wall: Surroundings::default().first_wall_time(),
             bug: None,
             is_strict: false,
             maintenance: false,
@@ -376,6 +387,7 @@ impl World {
             no_witness: BTreeSet::new(),
             self_fencing: Default::default(),
             power: Default::default(),
+            surroundings: Surroundings::default(),
             is_fabric: false,
             isolated: BTreeSet::new(),
             unplugged: BTreeSet::new(),
@@ -388,6 +400,15 @@ impl World {
             log: crm_sim::seeds::is_replay(),
             digest: Digest::from_env(seed),
         }
+    }
+
+    /// To be called before any node starts.
+    pub fn set_surroundings(&mut self, surroundings: Surroundings) {
+        (self.surroundings, self.wall) = (surroundings, surroundings.first_wall_time());
+    }
+
+    pub fn surroundings(&self) -> Surroundings {
+        self.surroundings
     }
 
     /// A number below `bound`, for a test's choice of faults and work. The world itself uses [`World::draw`].
@@ -413,6 +434,10 @@ impl World {
 
     fn name(node: NodeId) -> String {
         format!("n{node}")
+    }
+
+    fn member_named(&self, name: &str) -> Option<NodeId> {
+        (1..=self.count).map(NodeId).find(|node| World::name(*node) == name)
     }
 
     /// A line of the log about what is done to a node.
@@ -548,6 +573,7 @@ impl World {
                 self.trace(node, format_args!("request {} succeeds: {good}", id.0));
                 self.check_fence_reply(id, &reply);
                 self.answers.insert(id.0, good);
+                self.resume_promotion(node, id, good);
                 self.replies.push(reply);
             }
             Effect::Leave => {
@@ -629,7 +655,8 @@ impl World {
             Later::Ended(op, call) => self.ended(node, op, call),
             Later::Recur(op, call) => self.recur(node, op, call),
             Later::Plan(generation, cib, now_s) => {
-                let now = Moment { epoch: i64::try_from(now_s).unwrap(), offset: 0 };
+                let offset = self.nodes[&node].utc_offset_s;
+                let now = Moment { epoch: i64::try_from(now_s).unwrap(), offset };
                 let graph = self.meter.time(|| schedule(&SchedulerInput::new(&cib, now)).graph);
                 if self.log {
                     for (_, a) in graph.included() {
@@ -643,7 +670,8 @@ impl World {
             Later::FenceCanceled(job, device) => {
                 self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Canceled });
             }
-            Later::PowerStatus(query) => self.answer_query(node, *query),
+            Later::FenceStep(agent) => self.continue_fence_agent(node, agent),
+            Later::PowerStatus(query, session) => self.answer_query(node, *query, session),
             Later::Found(finding) => self.feed(node, Input::Found(finding)),
             Later::Confirmed(job, device) => {
                 let verdict = match self.denies {
@@ -756,6 +784,7 @@ impl World {
             }
             self.run_witness();
             self.run_watchdogs();
+            self.finish_boots();
             self.run_remotes();
             self.follow_lists();
             self.check_quorum_policy();

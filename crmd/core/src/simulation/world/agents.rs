@@ -42,6 +42,9 @@ impl World {
                 Some((r, ms)) if op.action == "stop" && r == op.resource && self.runs(node, r) => {
                     ms
                 }
+                _ if service && op.action == "stop" && self.runs(node, &op.resource) => {
+                    delay + self.draw("stops", self.surroundings.stop_time + 1)
+                }
                 _ => delay,
             };
             let delay = match op.action.as_str() {
@@ -145,6 +148,11 @@ impl World {
             "migrate_to" => i32::from(!self.migrate(node, &op)),
             "migrate_from" => i32::from(!self.sees(node, &op)),
             "promote" => {
+                match self.may_promote(node, call) {
+                    None => return self.record_promotion(node, op, call),
+                    Some(false) => return self.report(node, op, call, 1),
+                    Some(true) => {}
+                }
                 let others: Vec<NodeId> =
                     self.safety.promoted.iter().copied().filter(|n| *n != node).collect();
                 others.into_iter().for_each(|other| self.check_overlap(node, other, &place.1));

@@ -46,9 +46,7 @@ impl World {
     pub fn confirmable(&self, node: NodeId) -> Vec<NodeId> {
         let own = self.nodes[&node].controller.replica();
         let place = |copy: &Replica| (copy.mark().era, copy.version().configuration());
-        let is_off = |other: &NodeId| {
-            !self.is_up(*other) && !self.supervisors.runs(*other) && self.runs_on(*other).is_empty()
-        };
+        let is_off = |other: &NodeId| !self.has_power(*other) && !self.is_resetting(*other);
         let has_no_more = |other: &NodeId| {
             self.stored(*other).is_some_and(|copy| !copy.mark().alone && place(&copy) <= place(own))
         };

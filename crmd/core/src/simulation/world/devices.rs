@@ -13,8 +13,7 @@ impl World {
         if self.fence_host(node, task) {
             return;
         }
-        let target = (1..=self.count).map(NodeId).find(|n| World::name(*n) == task.target);
-        let target = target.expect("a target is a node");
+        let target = self.member_named(&task.target).expect("a target is a node");
         self.fence_calls.push((task.device.clone(), task.action.clone(), target));
         let call = (task.device.as_str(), task.action.as_str());
         let broken = self.broken_calls.iter().any(|b| (b.0, b.1) == call);
@@ -26,6 +25,9 @@ impl World {
             return self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
         }
         let works = self.fencing_works && !broken && !self.isolated.contains(&node);
+        if let Some(model) = self.bmc().filter(|_| works) {
+            return self.start_fence_agent(node, task.clone(), model);
+        }
         if self.self_fencing.sbd && works && self.self_fencing.poison(node, target) {
             return self.schedule_at(
                 node,

@@ -5,6 +5,7 @@ use super::*;
 impl World {
     /// Starts the daemon of a node, alone in a ring.
     pub fn boot(&mut self, node: NodeId) {
+        self.power.booting.remove(&node);
         let Some((conf, next)) = self.read_conf(node) else { return };
         self.fenced.remove(&node);
         self.remotes.forget_daemon(node);
@@ -25,7 +26,9 @@ impl World {
             }
             _ => self.boots.get(&node).copied().unwrap_or_default(),
         };
+        let utc_offset_s = self.surroundings.utc_offset_s(self.clock().wall_ms);
         let settings = Settings {
+            utc_offset_s,
             incarnation: format!("{:08}-0000-0000-0000-{:012}", node.0, self.number),
             boot: format!("boot-{boot}"),
             version: "sim".into(),
@@ -64,6 +67,8 @@ impl World {
             recurring: BTreeMap::new(),
             calls: 0,
             busy: BTreeMap::new(),
+            records: Default::default(),
+            utc_offset_s,
         };
         if self.is_large {
             tamper(&mut entry.controller).treat_cluster_as_large();
@@ -88,6 +93,7 @@ impl World {
     pub(super) fn lose_power(&mut self, node: NodeId) {
         self.trace(node, format_args!("it loses its power"));
         *self.boots.entry(node).or_default() += 1;
+        self.power.booting.remove(&node);
         self.disk_loses_power(node);
         self.model().into_iter().for_each(|model| model.power_off(node));
         self.active.retain(|(n, _)| *n != node);

@@ -1,8 +1,9 @@
-//! Failure timeouts, paused machines, and the power status that fence devices report.
+//! Failure timeouts, paused and booting machines, and the power status that fence devices report.
 
 use crm_lrm::PowerStatus;
 use crm_messaging::totem::{CHANGE, Timing};
 
+use super::bmcs::{Bmcs, Session};
 use super::*;
 use crate::controller::PowerQuery;
 
@@ -28,9 +29,39 @@ pub struct Power {
     pub queries: u64,
     /// How much longer a fence device takes.
     pub switching_time: Ms,
+    pub(super) bmcs: Bmcs,
+    /// When the machines that are booting start their daemons.
+    pub(super) booting: BTreeMap<NodeId, Ms>,
 }
 
 impl World {
+    pub(super) fn has_power(&self, node: NodeId) -> bool {
+        self.is_up(node)
+            || self.supervisors.runs(node)
+            || !self.runs_on(node).is_empty()
+            || self.power.booting.contains_key(&node)
+    }
+
+    /// A machine that is off begins to boot, if the surroundings have such hosts.
+    pub(super) fn switch_on(&mut self, node: NodeId) {
+        if let Some(time) = self.surroundings.boot_time.filter(|_| !self.has_power(node)) {
+            self.power.booting.insert(node, self.now + time);
+        }
+    }
+
+    /// Whether a machine is being reset, so that an administrator can neither start it nor rely on it to stay off.
+    pub(super) fn is_resetting(&self, node: NodeId) -> bool {
+        self.power.booting.contains_key(&node) || self.is_held_off(node)
+    }
+
+    pub(super) fn finish_boots(&mut self) {
+        let due: Vec<_> = self.power.booting.extract_if(.., |_, at| *at <= self.now).collect();
+        for (node, _) in due {
+            self.seen.note("boot after a reset");
+            self.boot(node);
+        }
+    }
+
     /// All rings use these times from now on, also after a restart.
     pub fn set_timing(&mut self, timing: Timing) {
         let Some(rings) = &mut self.wires else { return };
@@ -78,32 +109,42 @@ impl World {
     pub(super) fn query_power(&mut self, node: NodeId, query: PowerQuery) {
         self.power.queries += 1;
         let is_slow = self.power.status == Status::Slow;
-        let time = if is_slow { supervisors::ms(query.timeout) } else { ANSWER };
-        self.schedule_at(node, time, Later::PowerStatus(Box::new(query)));
+        let answer = ANSWER + self.bmc().map_or(0, |bmc| bmc.login);
+        let time = if is_slow { supervisors::ms(query.timeout) } else { answer };
+        let session = self.bmc().and_then(|_| self.power.bmcs.log_in(&query.target, self.now));
+        self.schedule_at(node, time, Later::PowerStatus(Box::new(query), session));
     }
 
+    /// The agents are killed, so their sessions stay open.
     pub(super) fn cancel_queries(&mut self, node: NodeId, round: u64) {
         if let Some(n) = self.nodes.get_mut(&node) {
-            n.later
-                .retain(|_, later| !matches!(later, Later::PowerStatus(it) if it.round == round));
+            n.later.retain(
+                |_, later| !matches!(later, Later::PowerStatus(it, _) if it.round == round),
+            );
         }
     }
 
-    /// For how long status queries keep a device busy. It accepts one session at a time.
+    /// For how long status queries keep an ideal device busy. It accepts one session at a time.
     pub(super) fn device_busy_for(&self, device: &str) -> Ms {
         let all = self.nodes.values().flat_map(|n| &n.later);
-        let queries = all
-            .filter(|(_, later)| matches!(later, Later::PowerStatus(it) if it.device.id == device));
+        let queries = all.filter(
+            |(_, later)| matches!(later, Later::PowerStatus(it, None) if it.device.id == device),
+        );
         queries.map(|((at, _), _)| at.saturating_sub(self.now)).max().unwrap_or(0)
     }
 
-    pub(super) fn answer_query(&mut self, node: NodeId, query: PowerQuery) {
-        let target = (1..=self.count).map(NodeId).find(|n| World::name(*n) == query.target);
-        let is_on = |it: NodeId| {
-            self.is_up(it) || self.supervisors.runs(it) || !self.runs_on(it).is_empty()
-        };
+    pub(super) fn answer_query(
+        &mut self,
+        node: NodeId,
+        query: PowerQuery,
+        session: Option<Session>,
+    ) {
+        let is_on = self.member_named(&query.target).is_some_and(|it| self.has_power(it));
+        let is_refused = self.bmc().is_some() && session.is_none();
+        session.into_iter().for_each(|session| self.power.bmcs.log_out(session));
         let status = match self.power.status {
-            Status::Honest if target.is_some_and(is_on) => PowerStatus::On,
+            _ if is_refused => PowerStatus::Failed("it has no free session".into()),
+            Status::Honest if is_on => PowerStatus::On,
             Status::AlwaysOn => PowerStatus::On,
             Status::Honest | Status::AlwaysOff => PowerStatus::Off,
             Status::Slow | Status::Failing => PowerStatus::Failed("it does not answer".into()),

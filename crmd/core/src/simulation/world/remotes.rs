@@ -133,19 +133,33 @@ impl World {
         if self.lies {
             verdict = FenceVerdict::Done;
         } else if self.fencing_works {
-            let boot_time = 1_000 + self.draw("host boots", 8_000);
-            self.on_host(&task.target, "it is fenced", |host, now| {
-                host.power_off();
-                host.unconfirmed.clear();
-                host.boots_at = Some(now + boot_time).filter(|_| task.action == "reboot");
-            });
-            self.fencings += 1;
-            self.remotes.fencings += 1;
-            self.seen.note("remote: host fenced");
+            if let Some(model) = self.bmc() {
+                self.start_fence_agent(node, task.clone(), model);
+                return true;
+            }
+            self.switch_host_off(&task.target);
+            if task.action == "reboot" {
+                self.switch_host_on(&task.target);
+            }
             verdict = FenceVerdict::Done;
         }
         self.feed(node, Input::FenceDone { job: task.job, device: task.device.clone(), verdict });
         true
+    }
+
+    pub(super) fn switch_host_off(&mut self, name: &str) {
+        self.on_host(name, "it is fenced", |host, _| {
+            host.power_off();
+            host.unconfirmed.clear();
+        });
+        self.fencings += 1;
+        self.remotes.fencings += 1;
+        self.seen.note("remote: host fenced");
+    }
+
+    pub(super) fn switch_host_on(&mut self, name: &str) {
+        let boot_time = 1_000 + self.draw("host boots", 8_000);
+        self.on_host(name, "it boots", |host, now| host.boots_at = Some(now + boot_time));
     }
 
     /// R4: a member that has long been without quorum fences no host, which the majority may be using.

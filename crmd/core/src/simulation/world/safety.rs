@@ -23,6 +23,8 @@ pub struct Safety {
     pub checks_stack: bool,
     pub has_disk: bool,
     pub promoted: BTreeSet<NodeId>,
+    /// The requests by which agents have recorded promotions, and the names of their properties.
+    pub promotion_records: Vec<(u64, String)>,
     /// Since when each daemon's configuration has maintenance mode, for the cluster or for its node.
     maintenance_since: BTreeMap<NodeId, Ms>,
     /// The configuration for which that was last determined.

@@ -82,6 +82,7 @@ impl World {
                 self.trace(node, format_args!("it fences itself"));
                 self.seen.note("self-fencing");
                 self.crash(node);
+                self.switch_on(node);
             }
         }
     }

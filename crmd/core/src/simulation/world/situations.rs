@@ -32,7 +32,11 @@ impl World {
     /// The node on which a device is fencing `target`, or waits out its delay.
     pub fn fencer_of(&self, target: NodeId) -> Option<NodeId> {
         let name = World::name(target);
-        let is_it = |later: &Later| matches!(later, Later::Fenced(task, _) if task.target == name);
+        let is_it = |later: &Later| match later {
+            Later::Fenced(task, _) => task.target == name,
+            Later::FenceStep(agent) => agent.task.target == name,
+            _ => false,
+        };
         self.nodes.iter().find(|(_, n)| n.later.values().any(is_it)).map(|(node, _)| *node)
     }
 

@@ -69,7 +69,7 @@ impl World {
         // An administrator reboots what was isolated before reconnecting it.
         self.isolated.clone().into_iter().for_each(|node| self.crash(node));
         for node in self.listed() {
-            if !self.is_up(node) {
+            if !self.is_up(node) && !self.is_resetting(node) {
                 self.boot(node);
             }
         }

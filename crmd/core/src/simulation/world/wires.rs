@@ -1,11 +1,24 @@
 //! The real ring below the controllers, in the place of an ordered channel.
 
-use crm_messaging::engine::Nodes;
+use crm_messaging::config::AuthKey;
+use crm_messaging::engine::{EngineConfig, Nodes};
+use crm_messaging::link::OVERHEAD;
 use crm_messaging::quorum::{NodeList, QuorumConfig};
 use crm_messaging::totem::Effect as RingEffect;
 use crm_sim::ring::{HEAD, World as Rings};
 
 use super::*;
+
+/// As in a cloud network. Larger packets are lost.
+const PATH_MTU: usize = 1450;
+/// Of IPv6 and UDP.
+const HEADERS: usize = 48;
+
+/// The size of a daemon's IP packets, if cluster.conf does not set it.
+fn default_mtu() -> usize {
+    let (conf, key) = (cluster_conf(&[1], ""), AuthKey::new(vec![1; 32]).unwrap());
+    EngineConfig::new(&conf, NodeId(1), key, Default::default()).unwrap().mtu.into()
+}
 
 impl World {
     /// A world of complete nodes.
@@ -15,7 +28,8 @@ impl World {
         // Every node is switched on when the test says so.
         rings.ids().into_iter().for_each(|node| rings.crash(node));
         rings.now = Duration::from_millis(world.now);
-        rings.max_packet = 1400;
+        rings.max_packet = default_mtu() - HEADERS - OVERHEAD;
+        rings.network.mtu = PATH_MTU - HEADERS - OVERHEAD;
         rings.heard = Some(Vec::new());
         rings.log = world.log;
         world.wires = Some(Box::new(rings));

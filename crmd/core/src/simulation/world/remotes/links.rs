@@ -211,7 +211,10 @@ impl World {
             if let Command::Execute(op) = &command {
                 self.begin_on_host(member, &link.target.node, op);
             }
-            let duration = 1 + self.draw("remote agents", 80);
+            let mut duration = 1 + self.draw("remote agents", 80);
+            if matches!(&command, Command::Execute(op) if op.action == "stop") {
+                duration += self.draw("stops", self.surroundings.stop_time + 1);
+            }
             let host = self.remotes.hosts.get_mut(&link.target.node).expect("the host exists");
             if let Command::CheckWatchdog(value) = &command {
                 link.from_host.push_back(Event::WatchdogChecked(value.clone()));

@@ -1,0 +1,67 @@
+//! The fence agent for [`Bmcs`](super::bmcs::Bmcs). It ends with its daemon, which can leave a host off and a session open.
+
+use super::bmcs::{Model, Session, Step};
+use super::*;
+
+/// An agent that has logged in.
+#[derive(Debug)]
+pub struct FenceAgent {
+    pub task: FenceTask,
+    model: Model,
+    session: Session,
+    next: Step,
+}
+
+impl World {
+    /// The model of the BMCs, if the cluster is fenced by those.
+    pub(super) fn bmc(&self) -> Option<Model> {
+        self.surroundings.bmc.filter(|_| !self.is_fabric && !self.self_fencing.sbd)
+    }
+
+    pub(super) fn start_fence_agent(&mut self, node: NodeId, task: FenceTask, model: Model) {
+        let Some(session) = self.power.bmcs.log_in(&task.target, self.now) else {
+            self.seen.note("BMC without a free session");
+            let verdict = FenceVerdict::Failed("the device has no free session".into());
+            return self
+                .feed(node, Input::FenceDone { job: task.job, device: task.device, verdict });
+        };
+        let (time, next) = model.next(&task.action, None);
+        self.schedule_at(node, time, Later::FenceStep(FenceAgent { task, model, session, next }));
+    }
+
+    pub(super) fn continue_fence_agent(&mut self, node: NodeId, agent: FenceAgent) {
+        let (step, target) = (agent.next, agent.task.target.as_str());
+        self.trace(node, format_args!("its fence agent for {target}: {step:?}"));
+        match (step, self.member_named(target)) {
+            (Step::Off, Some(member)) => {
+                self.fenced.insert(member);
+                self.fencings += 1;
+                self.crash(member);
+            }
+            (Step::Off, None) => self.switch_host_off(target),
+            (Step::On, Some(member)) => self.switch_on(member),
+            (Step::On, None) => self.switch_host_on(target),
+            (Step::Confirm, _) => {
+                self.power.bmcs.log_out(agent.session);
+                self.seen.note("BMC confirms");
+                let FenceTask { job, device, .. } = agent.task;
+                return self
+                    .feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Done });
+            }
+        }
+        let (time, next) = agent.model.next(&agent.task.action, Some(step));
+        self.schedule_at(node, time, Later::FenceStep(FenceAgent { next, ..agent }));
+    }
+
+    /// Whether an agent has cut the power of a machine, and has neither restored it nor confirmed that it is off.
+    pub(super) fn is_held_off(&self, node: NodeId) -> bool {
+        let holds = |agent: &FenceAgent| {
+            matches!(
+                (&*agent.task.action, agent.next),
+                ("reboot", Step::On) | ("off", Step::Confirm)
+            ) && agent.task.target == World::name(node)
+        };
+        let mut all = self.nodes.values().flat_map(|n| n.later.values());
+        all.any(|later| matches!(later, Later::FenceStep(agent) if holds(agent)))
+    }
+}

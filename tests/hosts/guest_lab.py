@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
-from lab import CURRENT, DEADLINE, HERE, Host, Lab, Package, Result, join_command
+from lab import CURRENT, DEADLINE, HERE, HOSTS, Host, Lab, Package, Result, join_command
 
 GUESTS = HERE.parent / "guests"
 # As in the image's /etc/hosts. Labs do not collide, because each has its own network namespace.
@@ -22,7 +22,7 @@ SWITCH = (f"{NET}.0.1", "7788")
 # Seconds. An emulated guest on a busy machine is many times slower than a container.
 GUEST_DEADLINE = 600
 # Milliseconds.
-GUEST_TOKEN = 15000
+GUEST_TOKEN = 30000
 
 T = TypeVar("T")
 
@@ -31,6 +31,12 @@ def on_each(hosts: Sequence[Host], action: Callable[[Host], T]) -> list[T]:
     """Acts on all hosts at the same time."""
     with ThreadPoolExecutor() as pool:
         return list(pool.map(action, hosts))
+
+
+def tools_root() -> str:
+    """Returns the root of the systemd hosts, which has programs that this machine may lack. Builds it if it is missing."""
+    subprocess.run([HOSTS, "build"], check=True)
+    return subprocess.check_output([HOSTS, "root"], text=True).strip()
 
 
 class GuestLab(Lab):
@@ -139,6 +145,13 @@ class GuestLab(Lab):
         self.processes.append(process)
         return process
 
+    def drop_arriving(self, host: Host, matches: Sequence[str]) -> None:
+        """Replaces the nftables matches for packets that do not reach a guest. The bridges filter, because user-mode Linux lacks the family 'ip'."""
+        rules = "".join(f'oifname "t{host.number}n*" {match} drop\n' for match in matches)
+        table = f"table bridge {host}"
+        script = f"add {table}\ndelete {table}\n{table} {{\nchain arriving {{\ntype filter hook forward priority 0\n{rules}}}\n}}\n"
+        self.control("net", "chroot", tools_root(), "nft", script)
+
     def install(self, package: Package = CURRENT, hosts: Sequence[Host] = ()) -> None:
         file = self.share(package.path())
         on_each(hosts or self.hosts, lambda host: host.run(f"dpkg --install {file}"))
@@ -148,7 +161,7 @@ class GuestLab(Lab):
         first.run(f"crm cluster init name={name} address={first.address}; crm corosync set totem.token {GUEST_TOKEN}; crm corosync reload")
         for host in others:
             host.run(join_command(first.run("crm cluster token 2>&1")))
-        first.run(f"crm cluster wait_for_startup {GUEST_DEADLINE}; crm configure op_defaults timeout=120s")
+        first.run(f"crm cluster wait_for_startup {GUEST_DEADLINE}; crm configure op_defaults timeout=300s")
 
     def diagnostics(self, lines: int = 60) -> str:
         """Adds the consoles, which remain when a guest does not answer."""

@@ -22,11 +22,11 @@ class Command:
 
 
 def commands(page: str, title: str, replacements: dict[str, str]) -> list[Command]:
-    """Returns the commands of a section, with the example's addresses and devices replaced."""
+    """Returns the commands of a section, after replacing regular expressions such as the example's addresses."""
     section = (REPOSITORY / "docs/guide" / page).read_text().partition(f"\n## {title}\n")[2].partition("\n## ")[0]
     session = "".join(re.findall(r"(?s)```console\n(.*?)```", section))
     for old, new in replacements.items():
-        session = session.replace(old, new)
+        session = re.sub(old, new, session)
     found = re.findall(r"(?m)^(\w+)# (.*<<END\n(?s:.*?)^END|(?:.*\\\n)*.*)\n((?:(?!\w+# ).*\n)*)", session)
     if not found:
         raise AssertionError(f"{page} has no commands under '{title}'")

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
-from lab import CURRENT, DEADLINE, HERE, HOSTS, Host, Lab, Package, Result, join_command
+from lab import CURRENT, DEADLINE, HERE, Host, Lab, Package, Result, join_command
 
 GUESTS = HERE.parent / "guests"
 # As in the image's /etc/hosts. Labs do not collide, because each has its own network namespace.
@@ -33,18 +33,14 @@ def on_each(hosts: Sequence[Host], action: Callable[[Host], T]) -> list[T]:
         return list(pool.map(action, hosts))
 
 
-def tools_root() -> str:
-    """Returns the root of the systemd hosts, which has programs that this machine may lack. Builds it if it is missing."""
-    subprocess.run([HOSTS, "build"], check=True)
-    return subprocess.check_output([HOSTS, "root"], text=True).strip()
-
-
 class GuestLab(Lab):
     """Guests with a disk and a second network for replication. They have no /storage and no package repository."""
 
     network = f"{NET}.1"
     replication_network = f"{NET}.2"
     interface = "eth1"
+    bridge_ports = "t{}n*"
+    command_limit = 120
     fence_agent = "fence_guest"
     disk = "/dev/lab/data"
 
@@ -144,13 +140,6 @@ class GuestLab(Lab):
         process = subprocess.Popen(["setpriv", "--pdeathsig=KILL", *self.in_network(argv)], env=self.environment, **options)
         self.processes.append(process)
         return process
-
-    def drop_arriving(self, host: Host, matches: Sequence[str]) -> None:
-        """Replaces the nftables matches for packets that do not reach a guest. The bridges filter, because user-mode Linux lacks the family 'ip'."""
-        rules = "".join(f'oifname "t{host.number}n*" {match} drop\n' for match in matches)
-        table = f"table bridge {host}"
-        script = f"add {table}\ndelete {table}\n{table} {{\nchain arriving {{\ntype filter hook forward priority 0\n{rules}}}\n}}\n"
-        self.control("net", "chroot", tools_root(), "nft", script)
 
     def install(self, package: Package = CURRENT, hosts: Sequence[Host] = ()) -> None:
         file = self.share(package.path())

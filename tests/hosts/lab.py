@@ -72,6 +72,12 @@ def wait_until(what: str, condition: Callable[[], T | None], timeout: float = DE
     return value
 
 
+def tools_root() -> str:
+    """Returns the root of the systemd hosts, which has programs that this machine may lack. Builds it if it is missing."""
+    subprocess.run([HOSTS, "build"], check=True)
+    return subprocess.check_output([HOSTS, "root"], text=True).strip()
+
+
 class Host:
     """One machine of a lab."""
 
@@ -197,6 +203,10 @@ class Lab:
     # Host K has the address .1K in this /24 network, and clients have .1.
     network: ClassVar[str] = "192.0.2"
     interface: ClassVar[str] = "eth0"
+    # The names of a host's ports on the bridges, by its number.
+    bridge_ports: ClassVar[str] = "node{}"
+    # Seconds after which the administrator of a trial gives up on a command.
+    command_limit: ClassVar[float] = 40
     fence_agent: ClassVar[str] = "fence_hosts"
 
     def __init__(self, count: int, release: int | None = None) -> None:
@@ -260,6 +270,13 @@ class Lab:
     def spawn_client(self, argv: Sequence[str], **options: Any) -> "subprocess.Popen[bytes]":
         """Starts a program of this machine on the lab's network. Killing the returned process ends it."""
         return subprocess.Popen([HOSTS, "net", *argv], env=self.environment, **options)
+
+    def drop_arriving(self, host: Host, matches: Sequence[str]) -> None:
+        """Replaces the nftables matches for packets that the bridges do not forward to a host."""
+        rules = "".join(f'oifname "{self.bridge_ports.format(host.number)}" {match} drop\n' for match in matches)
+        table = f"table bridge {host}"
+        script = f"add {table}\ndelete {table}\n{table} {{\nchain arriving {{\ntype filter hook forward priority 0\n{rules}}}\n}}\n"
+        self.control("net", "chroot", tools_root(), "nft", script)
 
     def share(self, file: Path) -> str:
         """Makes a file readable on all hosts, and returns its path there."""

@@ -67,6 +67,14 @@ class Clients(LabTest):
     def prepare(cls) -> None:
         cls.hosts[0].run(f"ip address add {VIP}/24 dev eth0; systemctl start nginx")
 
+    def test_a_filter_drops_only_what_it_matches(self) -> None:
+        first, second = self.hosts
+        request = f"curl -sf -m 3 http://{first.address}"
+        self.lab.drop_arriving(first, [f"ip saddr {second.address}"])
+        self.assertFalse(second.succeeds(request))
+        self.lab.drop_arriving(first, [f"ip saddr {second.address} ip length > 1300"])
+        second.wait_for(request)
+
     def test_a_second_owner_and_an_outage_are_seen(self) -> None:
         with closing(Probe(self.lab, "conflict", VIP)) as conflicts, closing(WebClient(self.lab, VIP)) as client:
             wait_until("the page is served", lambda: client.is_served(client.GAP))

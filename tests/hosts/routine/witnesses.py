@@ -9,7 +9,7 @@ import time
 from collections.abc import Collection
 from typing import IO
 
-from lab import HOSTS, Host, Lab, wait_until
+from lab import Host, Lab, tools_root, wait_until
 
 from .checks import Event
 
@@ -76,8 +76,7 @@ class Writer:
 
     def __init__(self, lab: Lab, address: str) -> None:
         self.lab = lab
-        root = subprocess.check_output([HOSTS, "root"], env=lab.environment, text=True).strip()
-        self.client = ["chroot", root, "mariadb", "--no-defaults", f"--host={address}", "--user=soak", "--skip-ssl"]
+        self.client = ["chroot", tools_root(), "mariadb", "--no-defaults", f"--host={address}", "--user=soak", "--skip-ssl"]
         self.client += ["--connect-timeout=2", "--skip-reconnect", "--batch", "--skip-column-names", "--unbuffered", "soak"]
         self.acknowledged: list[int] = []
         # When each of them was acknowledged, on the monotonic clock.

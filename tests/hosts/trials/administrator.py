@@ -34,7 +34,7 @@ class Administrator:
         """Runs a command, by default on the best node that has power. A node that hangs gives a failed result."""
         node = node or next((node for node in self.nodes if node.is_on()), self.nodes[0])
         try:
-            result = node.attempt(command, timeout=40)
+            result = node.attempt(command, timeout=node.lab.command_limit)
         except AssertionError as error:
             result = Result(TIMED_OUT, "", str(error))
         self.note(f"{node}# {command}: exit status {result.status}\n{result.output}".strip())
@@ -44,7 +44,7 @@ class Administrator:
         """Runs a command that the cluster has to accept."""
         result = self.attempt(command, node)
         if result.status:
-            self.refusals.append(f"'{command}' exited with {result.status}: {result.output.strip()[-200:]}")
+            self.refusals.append(f"'{command}' exited with {result.status}: {' '.join(result.output.split())[:200]}")
         return result.status == 0
 
     def is_all_clear(self, severity: str = "warning", node: Host | None = None) -> bool:

@@ -142,18 +142,17 @@ class NoCarrier(Ailment):
 class Firewall(Ailment):
     @abstractmethod
     def dropped(self) -> list[str]:
-        """Returns nftables matches for the arriving packets that the node drops."""
+        """Returns nftables matches for the packets that do not reach the node."""
 
     def from_peers(self) -> str:
         return f"ip saddr {{ {', '.join(node.address for node in self.service.nodes if node is not self.node)} }}"
 
     def begin(self) -> None:
-        rules = "".join(f"{match} drop\n" for match in self.dropped())
-        self.node.write("/etc/nftables.conf", f"table ip ailment {{\nchain arriving {{\ntype filter hook prerouting priority -450\n{rules}}}\n}}\n")
-        self.node.run("systemctl enable nftables; systemctl restart nftables; nft list table ip ailment")
+        self.node.lab.drop_arriving(self.node, self.dropped())
 
     def repair(self) -> bool:
-        return self.on_node(": > /etc/nftables.conf && nft 'add table ip ailment; delete table ip ailment'")
+        self.node.lab.drop_arriving(self.node, [])
+        return True
 
 
 class LossyLink(Firewall):
@@ -183,7 +182,7 @@ class LostReplica(Firewall):
         return service.replication_port is not None
 
     def dropped(self) -> list[str]:
-        return [f"iif != lo ip saddr != {self.node.lab.network}.1 tcp {end} {self.service.replication_port}" for end in ("sport", "dport")]
+        return [f"ip saddr != {self.node.lab.network}.1 tcp {end} {self.service.replication_port}" for end in ("sport", "dport")]
 
 
 class FenceDevice(Ailment):

@@ -53,7 +53,7 @@ class Manager(ABC):
             return "property stonith-enabled=false no-quorum-policy=ignore\n"
         return "".join(
             f"primitive fence-{node} stonith:{self.lab.fence_agent} params port={node} pcmk_host_list={node}"
-            f"{' pcmk_delay_base=5s' if self.layout.hosts == 2 and node.number == 1 else ''} op monitor interval=10s timeout=60s\n"
+            f"{' pcmk_delay_base=5s' if self.layout.hosts == 2 and node.number == 1 else ''} op monitor interval=10s timeout=180s\n"
             for node in self.nodes
         )
 

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Callable
 from typing import ClassVar
 
-from guest_lab import GUEST_DEADLINE, GuestLab, on_each, tools_root
+from guest_lab import GUEST_DEADLINE, GuestLab, on_each
 from guide import Command, commands
 from lab import Lab, wait_until
 from routine.witnesses import Writer
@@ -81,8 +81,6 @@ class Drbd(Stack):
     failover_limit = 240
 
     def start(self, configure: Callable[[str], None]) -> Client:
-        # DatabaseClient runs a program from there.
-        tools_root()
         # A guest on a busy machine does not always answer within the default of 0.5 s.
         # Each connection would wait for a whole ping-timeout unless socket-check-timeout is set.
         self.run("both", r"sed -i 's/^\s*net {/& ping-timeout 100; socket-check-timeout 10;/' /etc/drbd.d/global_common.conf")

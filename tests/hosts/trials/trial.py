@@ -176,7 +176,7 @@ class Trial:
             return True
 
         if not holds_within(3 * Client.GAP, is_settled):
-            self.administrator.note("the rows could not be read")
+            raise AssertionError("the service accepts rows, but they cannot be read")
         self.administrator.note(f"lost rows: {len(self.evidence.lost)}")
 
     def resets(self) -> list[str]:

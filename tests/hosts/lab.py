@@ -22,6 +22,8 @@ VIP = "192.0.2.100"
 DEADLINE = 180.0
 # Milliseconds. The default failure timeout is too short for a busy test machine.
 TOKEN = 5000
+# Releases up to 0.3 do not work with a smaller MTU.
+OLD_MTU = 1500
 
 T = TypeVar("T")
 
@@ -209,7 +211,7 @@ class Lab:
     command_limit: ClassVar[float] = 40
     fence_agent: ClassVar[str] = "fence_hosts"
 
-    def __init__(self, count: int, release: int | None = None) -> None:
+    def __init__(self, count: int, release: int | None = None, mtu: int | None = None) -> None:
         self.directory = Path(tempfile.mkdtemp(prefix="crm-hosts.", dir=os.environ.get("HOSTS_LABS", "/var/tmp")))
         self.run_directory = self.directory / "run"
         # Every host has this directory as /storage, like a shared disk.
@@ -222,6 +224,8 @@ class Lab:
         }
         if release:
             self.environment["HOSTS_RELEASE"] = str(release)
+        if mtu:
+            self.environment["HOSTS_MTU"] = str(mtu)
         signal.signal(signal.SIGTERM, signal.default_int_handler)
         atexit.register(self.close)
         (self.directory / "share").mkdir()
@@ -344,6 +348,8 @@ class LabTest(unittest.TestCase):
     host_count: ClassVar[int] = 2
     # The Debian release; None follows HOSTS_RELEASE.
     release: ClassVar[int | None] = None
+    # None follows HOSTS_MTU.
+    mtu: ClassVar[int | None] = None
     lab: ClassVar[Lab]
     hosts: ClassVar[list[Host]]
 
@@ -356,7 +362,7 @@ class LabTest(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls) -> None:
-        cls.lab = Lab(cls.host_count, cls.release)
+        cls.lab = Lab(cls.host_count, cls.release, cls.mtu)
         cls.addClassCleanup(cls.lab.close)
         cls.hosts = cls.lab.hosts
         try:

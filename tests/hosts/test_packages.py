@@ -9,6 +9,7 @@ from lab import (
     CURRENT,
     FOR_COROSYNC,
     OLD,
+    OLD_MTU,
     REPOSITORY,
     TOKEN,
     Host,
@@ -121,6 +122,7 @@ class Upgrade(LabTest):
     """Two members and a remote node of the last release."""
 
     host_count = 3
+    mtu = OLD_MTU
 
     @classmethod
     def prepare(cls) -> None:

@@ -41,7 +41,10 @@ class Administrator:
         return result
 
     def repair(self, command: str, node: Host | None = None) -> bool:
-        """Runs a command that the cluster has to accept."""
+        """Runs a command that the cluster has to accept. A node that is still booting cannot refuse it."""
+        node = node or next((node for node in self.nodes if self.attempt("systemctl is-active crm pacemaker", node).status == 0), None)
+        if not node:
+            return False
         result = self.attempt(command, node)
         if result.status:
             self.refusals.append(f"'{command}' exited with {result.status}: {' '.join(result.output.split())[:200]}")

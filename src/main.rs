@@ -78,6 +78,7 @@ const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 fn main() -> ExitCode {
     restore_process_name();
     crm_client::access::on_slow_request(crm_shell::progress::report_slow_request);
+    crm_client::access::on_provisional_commit(|notice| report(&format!("WARNING: {notice}")));
     let words: Vec<String> =
         std::env::args_os().map(|w| w.to_string_lossy().into_owned()).collect();
     let (called, arguments) = words.split_first().map_or(("crm", &[][..]), |(c, a)| (&**c, a));
@@ -126,6 +127,9 @@ fn remoted(arguments: &[String]) -> ExitCode {
 
 fn links_for_agents(directory: &Path) -> Result<(), String> {
     let executable = std::env::current_exe().map_err(|e| e.to_string())?;
+    // The kernel appends this to the path of a file that an upgrade has replaced.
+    let replacement = executable.to_str().and_then(|path| path.strip_suffix(" (deleted)"));
+    let executable = replacement.map_or(executable.clone(), PathBuf::from);
     crm_client::neighbours::provide(&executable);
     // Agents ask about this cluster, whatever else is installed.
     make_links(&executable, directory, |_| true)

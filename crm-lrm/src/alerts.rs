@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use crate::Lrm;
-use crate::process::{self, Command, Ending, Limits};
+use crate::process::{self, Command, Ending};
 
 /// Events that wait for one recipient, at most.
 const QUEUE: usize = 256;
@@ -91,7 +91,7 @@ async fn deliver(lrm: Lrm, mut events: mpsc::Receiver<(AlertTarget, AlertEvent)>
         let shared = lrm.shared();
         let env = environment(shared.around().environment(), &target, &event);
         let command = Command { program: target.path.clone(), env, ..Command::default() };
-        let limits = Limits { cgroup: None, ..shared.limits(target.timeout) };
+        let limits = shared.limits(target.timeout);
         let finished = process::run_unattended(&command, &limits).await;
         let trouble = match finished.ending {
             Ending::Exited(0) => continue,

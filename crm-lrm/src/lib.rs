@@ -9,7 +9,7 @@ pub mod alerts;
 pub mod calls;
 pub mod carried;
 pub mod fencing;
-mod leftover;
+pub mod leftover;
 mod lrm;
 pub mod metadata;
 pub mod neighbors;
@@ -22,6 +22,7 @@ pub mod standalone;
 pub mod stonith;
 mod sys;
 pub mod systemd;
+pub mod threads;
 
 pub use agents::{AgentPaths, BuiltIn, Catalog};
 pub use fencing::{FenceDevice, FenceResult, PowerStatus, Survey};

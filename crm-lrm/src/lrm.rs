@@ -5,6 +5,10 @@
 //! executes, which must hold up nobody else, and what belongs to a run happens in one place, without
 //! a thread that wakes another one (a third of the cost of a monitor).
 
+mod inherited;
+mod runs;
+mod shortage;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
@@ -17,13 +21,13 @@ use tokio::time::{Instant, sleep_until};
 use crate::agents::{Agent, AgentPaths, BuiltIn, Catalog, Interface};
 use crate::calls::{self, Surroundings};
 use crate::fencing::{Lists, Question, Silent, Turns};
-use crate::leftover::{self, Leftover};
+use crate::leftover::{self, Leftover, Note};
 use crate::metadata::{self, Metadata, MetadataError};
 use crate::operation::{
     AgentName, CallId, ExecutionStatus, ExitCode, Implementation, Operation, OperationResult,
 };
 use crate::process::{self, Abort, Command, Limits, Program, Resident};
-use crate::schedule::{self, CallInfo, CallState, Effect, Moment, RunEnd, Schedule};
+use crate::schedule::{self, CallInfo, CallState, Moment, RunEnd, Schedule};
 use crate::secrets::{self, SecretError};
 use crate::systemd::{Systemd, SystemdPlaces, unit_name};
 
@@ -42,8 +46,6 @@ pub struct LrmConfig {
     pub max_running: usize,
     /// From SIGTERM to SIGKILL when an agent's time is over.
     pub kill_grace: Duration,
-    /// A cgroup v2 directory delegated to this process, if there is one.
-    pub cgroup: Option<PathBuf>,
     /// Where systemd is.
     pub systemd: SystemdPlaces,
     /// Where secrets lie that the CIB only refers to.
@@ -69,7 +71,6 @@ impl Default for LrmConfig {
             built_in: Vec::new(),
             max_running: (8 * processors).max(32),
             kill_grace: Duration::from_millis(500),
-            cgroup: None,
             systemd: SystemdPlaces::default(),
             secrets: PathBuf::from("/var/lib/crm/secrets"),
             in_flight: None,
@@ -100,6 +101,8 @@ pub(crate) struct Shared {
     describe: bool,
     started: Instant,
     state: Mutex<State>,
+    failures: Mutex<inherited::Failures>,
+    runtime: tokio::runtime::Handle,
     turns: Turns,
     lists: Lists,
     silent: Silent,
@@ -112,7 +115,10 @@ pub(crate) struct Shared {
 #[derive(Debug)]
 struct State {
     schedule: Schedule,
-    aborts: BTreeMap<CallId, watch::Sender<Abort>>,
+    runs: BTreeMap<CallId, runs::Running>,
+    /// By resource: a run that was reported as overdue. Its channel closes when it really ends.
+    blocked: BTreeMap<String, watch::Sender<Abort>>,
+    unstarted: shortage::Unstarted,
     /// What recurring calls run, and the agent that it was made for.
     programs: BTreeMap<CallId, (Agent, Program)>,
     /// The agents that wait for the next run of their recurring call.
@@ -129,9 +135,7 @@ impl Lrm {
     /// The system refuses a thread, or what a thread needs to wait for events.
     pub fn new(config: LrmConfig, results: mpsc::Sender<OperationResult>) -> io::Result<Self> {
         let ocf_root = config.paths.ocf.first().map_or_else(PathBuf::new, |p| calls::ocf_root(p));
-        if let Some(cgroup) = &config.cgroup {
-            process::sweep_cgroups(cgroup);
-        }
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let shared = Arc::new(Shared {
             around: Surroundings {
                 node_name: config.node_name,
@@ -140,12 +144,7 @@ impl Lrm {
                 extra: config.environment,
             },
             catalog: Catalog { paths: config.paths, built_in: config.built_in },
-            limits: Limits {
-                timeout: Duration::ZERO,
-                kill_grace: config.kill_grace,
-                cgroup: config.cgroup,
-                note: None,
-            },
+            limits: Limits { timeout: Duration::ZERO, kill_grace: config.kill_grace, note: None },
             metadata: metadata::Cache::default(),
             systemd: Systemd::new(config.systemd),
             secrets: config.secrets,
@@ -154,11 +153,15 @@ impl Lrm {
             started: Instant::now(),
             state: Mutex::new(State {
                 schedule: Schedule::new(config.max_running),
-                aborts: BTreeMap::new(),
+                runs: BTreeMap::new(),
+                blocked: BTreeMap::new(),
+                unstarted: shortage::Unstarted::default(),
                 programs: BTreeMap::new(),
                 residents: BTreeMap::new(),
                 devices: BTreeSet::new(),
             }),
+            failures: Mutex::default(),
+            runtime: runtime.handle().clone(),
             turns: Turns::default(),
             lists: Lists::default(),
             silent: Silent::default(),
@@ -166,16 +169,19 @@ impl Lrm {
             ended: Notify::new(),
         });
         let (alive, gone) = watch::channel(());
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         // Held before anything can be asked for.
         let leftovers = hold_leftovers(&shared);
+        let (watched, late_results) = (Arc::clone(&shared), results.downgrade());
+        let enforce = move || runs::enforce_deadlines(&watched, &late_results);
+        std::thread::Builder::new().name("deadlines".to_owned()).spawn(enforce)?;
         let own = Arc::clone(&shared);
         std::thread::Builder::new().name("executor".to_owned()).spawn(move || {
             runtime.block_on(async {
                 leftovers.into_iter().for_each(|left| await_leftover(&own, left));
+                tokio::spawn(crate::threads::keep_one_ready());
                 tokio::spawn(watch_units(Arc::clone(&own)));
                 // As a task: to wake what `block_on` itself waits for takes a system call.
-                let _ = tokio::spawn(drive(own, results, gone)).await;
+                let _ = tokio::spawn(runs::drive(own, results, gone)).await;
             });
         })?;
         Ok(Self { shared, _alive: Arc::new(alive) })
@@ -210,6 +216,7 @@ impl Lrm {
     /// is in flight runs to its end.
     pub fn stop_all(&self) {
         self.shared.change(Schedule::stop_all);
+        self.shared.failures().forget_own();
     }
 
     /// Takes back everything that runs once and could leave a resource active, and kills it where it
@@ -257,6 +264,10 @@ impl Shared {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn failures(&self) -> MutexGuard<'_, inherited::Failures> {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn now(&self) -> Moment {
         Moment(self.started.elapsed())
     }
@@ -267,8 +278,7 @@ impl Shared {
         outcome
     }
 
-    /// The program of an operation, kept for the next run of a recurring one. Not what has a secret
-    /// in it, and not what enters a cgroup: the next run has another one.
+    /// The program of an operation, kept for the next run of a recurring one, unless it has a secret in it.
     fn program(
         &self,
         agent: &Agent,
@@ -281,8 +291,7 @@ impl Shared {
             return Ok(program.clone());
         }
         let program = Program::from(&self.command(agent, operation)?);
-        let constant = !secrets::are_in(&operation.params) && self.limits.cgroup.is_none();
-        if constant && !operation.interval.is_zero() {
+        if !secrets::are_in(&operation.params) && !operation.interval.is_zero() {
             self.state().programs.insert(call, (agent.clone(), program.clone()));
         }
         Ok(program)
@@ -345,61 +354,6 @@ impl Shared {
     }
 }
 
-/// Performs effects until the daemon has gone.
-async fn drive(
-    shared: Arc<Shared>,
-    results: mpsc::Sender<OperationResult>,
-    mut gone: watch::Receiver<()>,
-) {
-    // One timer, for to set one costs a system call where it is the next of all.
-    let due = sleep_until(shared.started);
-    tokio::pin!(due);
-    loop {
-        loop {
-            let effect = {
-                let mut state = shared.state();
-                let now = shared.now();
-                state.schedule.advance(now);
-                state.schedule.next_effect()
-            };
-            match effect {
-                None => break,
-                Some(Effect::Start { call, operation }) => start(&shared, call, operation),
-                Some(Effect::Abort { call, at_once }) => {
-                    let how = if at_once { Abort::AtOnce } else { Abort::Gently };
-                    if let Some(abort) = shared.state().aborts.get(&call) {
-                        abort.send_replace(how);
-                    }
-                }
-                Some(Effect::Report(result)) => {
-                    if result.status == ExecutionStatus::Cancelled {
-                        // The last word of a recurring call.
-                        shared.state().programs.remove(&result.call_id);
-                        // Ended outside of the lock.
-                        let resident = shared.state().residents.remove(&result.call_id);
-                        drop(resident);
-                    }
-                    if results.send(*result).await.is_err() {
-                        return;
-                    }
-                }
-            }
-        }
-        shared.ended.notify_waiters();
-        let wakeup = shared.state().schedule.next_wakeup();
-        if let Some(Moment(at)) = wakeup
-            && due.deadline() != shared.started + at
-        {
-            due.as_mut().reset(shared.started + at);
-        }
-        tokio::select! {
-            () = shared.work.notified() => {}
-            () = &mut due, if wakeup.is_some() => {}
-            _ = gone.changed() => return,
-        }
-    }
-}
-
 /// Runs the monitors of a unit as soon as systemd signals that it is no longer active.
 async fn watch_units(shared: Arc<Shared>) {
     let suspect = |unit: &str| {
@@ -419,7 +373,7 @@ fn hold_leftovers(shared: &Shared) -> Vec<Leftover> {
     if let Err(error) = std::fs::create_dir_all(directory) {
         tracing::warn!(%error, path = %directory.display(), "cannot record which agents are running");
     }
-    let leftovers = leftover::find(directory);
+    let leftovers: Vec<Leftover> = leftover::find(directory).collect();
     for left in &leftovers {
         tracing::info!(resource = left.resource, "waiting for an agent of an earlier daemon");
         shared.state().schedule.hold(&left.resource);
@@ -431,7 +385,9 @@ fn await_leftover(shared: &Arc<Shared>, left: Leftover) {
     let shared = Arc::clone(shared);
     tokio::spawn(async move {
         let resource = left.resource.clone();
-        left.end().await;
+        if let Some(failure) = left.end().await {
+            shared.failures().inherit(resource.clone(), failure);
+        }
         shared.change(|schedule, now| schedule.release(&resource, now));
     });
 }
@@ -513,22 +469,6 @@ async fn describe(
     }
 }
 
-fn start(shared: &Arc<Shared>, call: CallId, operation: Arc<Operation>) {
-    let (abort, aborted) = watch::channel(Abort::No);
-    shared.state().aborts.insert(call, abort);
-    let shared = Arc::clone(shared);
-    tokio::spawn(async move {
-        let end = perform_described(&shared, call, &operation, aborted).await;
-        {
-            let mut state = shared.state();
-            state.aborts.remove(&call);
-            let now = shared.now();
-            state.schedule.finished(call, end, now);
-        }
-        shared.work.notify_one();
-    });
-}
-
 /// One run of one operation.
 async fn perform(
     shared: &Shared,
@@ -589,10 +529,13 @@ async fn run(
 ) -> RunEnd {
     let changes = schedule::changes_state(&operation.action);
     let note = shared.in_flight.as_deref().filter(|_| changes);
-    let note = note.and_then(|directory| leftover::place(directory, &operation.resource));
+    let note =
+        note.and_then(|directory| Note::new(directory, &operation.resource, &operation.action));
     let limits = Limits { note, ..shared.limits(calls::effective_timeout(operation)) };
-    let finished = process::run(program, &limits, abort).await;
-    calls::outcome(interface, operation, finished)
+    let mut finished = process::run(program, &limits, abort).await;
+    shared.state().unstarted.adjust(operation, &mut finished.ending);
+    let end = calls::outcome(interface, operation, finished);
+    shared.failures().conclude(operation, limits.note, end)
 }
 
 fn is_recurring_monitor(operation: &Operation) -> bool {

@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::io;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 pub(crate) use self::resident::Resident;
-use crate::leftover;
+use crate::leftover::Note;
 use crate::output::Captured;
 use crate::sys;
 
@@ -101,10 +101,8 @@ pub struct Limits {
     pub timeout: Duration,
     /// Between SIGTERM and SIGKILL.
     pub kill_grace: Duration,
-    /// A delegated cgroup v2 directory in which each run gets a cgroup of its own.
-    pub cgroup: Option<PathBuf>,
     /// Where it is noted that the program runs, for a daemon that has to follow this one.
-    pub note: Option<PathBuf>,
+    pub note: Option<Note>,
 }
 
 /// An order to end a run before its time.
@@ -162,28 +160,43 @@ async fn begin_and_end(
     started: Instant,
     abort: watch::Receiver<Abort>,
 ) -> io::Result<Ending> {
-    let mut run = begin(program, input(&program.stdin)?, limits).await?;
+    let stdin = input(&program.stdin)?;
+    let mut run = match &limits.note {
+        Some(note) if note.is_for_stop() => {
+            Box::pin(begin_with_lasting_pipes(program, stdin, limits)).await?
+        }
+        _ => begin(program, stdin, limits).await?,
+    };
     if let Some(note) = &limits.note {
-        leftover::write(note, run.child.id(), limits.timeout + limits.kill_grace);
+        note.begin(run.child.id(), limits.timeout + limits.kill_grace);
     }
-    let ending = run.until_ended(streams, started, limits.timeout, abort).await;
-    if let Some(note) = &limits.note {
-        let _ = std::fs::remove_file(note);
-    }
-    Ok(ending)
+    Ok(run.until_ended(streams, started, limits.timeout, abort).await)
 }
 
 async fn begin(program: &Program, stdin: Stdio, limits: &Limits) -> io::Result<Run> {
-    let cgroup = limits.cgroup.as_deref().and_then(make_cgroup);
-    match spawn(program, stdin, cgroup.as_deref()).await {
-        Ok(child) => Run::new(child, limits, cgroup),
-        Err(error) => {
-            if let Some(cgroup) = &cgroup {
-                let _ = std::fs::remove_dir(cgroup);
-            }
-            Err(error)
-        }
-    }
+    Run::new(spawn(program, stdin).await?, limits)
+}
+
+/// Starts a program that gets no SIGPIPE if this process dies, because its ends of the pipes are open for reading too.
+/// A service must not inherit such a pipe: it would block once the pipe is full.
+async fn begin_with_lasting_pipes(
+    program: &Program,
+    stdin: Stdio,
+    limits: &Limits,
+) -> io::Result<Run> {
+    let pipe = || {
+        let (ours, theirs) = io::pipe()?;
+        let path = format!("/proc/self/fd/{}", theirs.as_raw_fd());
+        let both = OpenOptions::new().read(true).write(true).open(path);
+        io::Result::Ok((OwnedFd::from(ours), both.map_or_else(|_| theirs.into(), Stdio::from)))
+    };
+    let ((stdout, their_stdout), (stderr, their_stderr)) = (pipe()?, pipe()?);
+    program.process().stdout(their_stdout).stderr(their_stderr);
+    let child = spawn(program, stdin).await;
+    program.process().stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = child?;
+    (child.stdout, child.stderr) = (Some(stdout.into()), Some(stderr.into()));
+    Run::new(child, limits)
 }
 
 /// Runs a program that nobody will abort.
@@ -205,16 +218,9 @@ impl Streams {
     }
 }
 
-async fn spawn(program: &Program, stdin: Stdio, cgroup: Option<&Path>) -> io::Result<Child> {
+async fn spawn(program: &Program, stdin: Stdio) -> io::Result<Child> {
     let mut busy = 0;
-    {
-        let mut process = program.process();
-        process.stdin(stdin);
-        if let Some(cgroup) = cgroup {
-            let procs = OpenOptions::new().write(true).open(cgroup.join("cgroup.procs"))?;
-            sys::enter_before_exec(&mut process, procs);
-        }
-    }
+    program.process().stdin(stdin);
     loop {
         match start(program).await {
             Err(error) if error.kind() == io::ErrorKind::ExecutableFileBusy => {
@@ -272,7 +278,6 @@ struct Run {
     exit: AsyncFd<OwnedFd>,
     stdout: Pipe,
     stderr: Pipe,
-    cgroup: Option<PathBuf>,
     kill_grace: Duration,
 }
 
@@ -285,7 +290,7 @@ enum Pipe {
 }
 
 impl Run {
-    fn new(mut child: Child, limits: &Limits, cgroup: Option<PathBuf>) -> io::Result<Self> {
+    fn new(mut child: Child, limits: &Limits) -> io::Result<Self> {
         let parts = (|| {
             let pid = rustix::process::Pid::from_child(&child);
             // It is only polled, so it needs no PIDFD_NONBLOCK, which kernels before 5.10 reject.
@@ -296,13 +301,14 @@ impl Run {
         match parts {
             Ok((exit, stdout, stderr)) => {
                 let kill_grace = limits.kill_grace;
-                Ok(Self { child, exit, stdout, stderr, cgroup, kill_grace })
+                Ok(Self { child, exit, stdout, stderr, kill_grace })
             }
             Err(error) => {
                 // Without a way to watch it the program must not go on.
                 signal_group(&child, Signal::SIGKILL);
                 let _ = child.wait();
-                Err(error)
+                // It has run for a moment, so this must not look like a refusal to start it.
+                Err(io::Error::other::<io::Error>(error))
             }
         }
     }
@@ -336,6 +342,9 @@ impl Run {
             // In a place of its own, like all that few runs need: the future of every run would be
             // twice as large.
             aborted = Box::pin(long).await;
+            // After a pause of the daemon, the timer can fire before an exit has been noticed.
+            aborted
+                .take_if(|(ending, _)| matches!(ending, Ending::TimedOut) && self.reap().is_some());
         }
         if let Some((ending, how)) = &aborted {
             let past_deadline = matches!(ending, Ending::TimedOut);
@@ -367,7 +376,7 @@ impl Run {
         }
     }
 
-    /// Ends the whole group, and the cgroup.
+    /// Ends the whole group.
     async fn kill(
         &mut self,
         how: Abort,
@@ -392,9 +401,6 @@ impl Run {
             }
         }
         signal_group(&self.child, Signal::SIGKILL);
-        if let Some(cgroup) = &self.cgroup {
-            let _ = std::fs::write(cgroup.join("cgroup.kill"), "1");
-        }
         // A process in an uninterruptible sleep stays; `reap` leaves it behind.
         let _ = timeout(REAP_WAIT, self.exited(streams)).await;
     }
@@ -406,10 +412,6 @@ impl Run {
     }
 
     fn reap(&mut self) -> Option<ExitStatus> {
-        if let Some(cgroup) = &self.cgroup {
-            // Not empty after a start: the service lives there, and the directory stays.
-            let _ = std::fs::remove_dir(cgroup);
-        }
         self.child.try_wait().ok().flatten()
     }
 }
@@ -517,31 +519,5 @@ fn signal_group(child: &Child, signal: Signal) {
     if let Ok(pid) = i32::try_from(child.id()) {
         // Fails only if the whole group is gone, which is what is wanted.
         let _ = killpg(Pid::from_raw(pid), signal);
-    }
-}
-
-/// Removes cgroups of runs whose services have ended. Only where nothing is in flight: a cgroup
-/// that is about to be entered is empty as well.
-pub fn sweep_cgroups(parent: &Path) {
-    for entry in std::fs::read_dir(parent).into_iter().flatten().flatten() {
-        if entry.file_name().to_string_lossy().starts_with("operation-") {
-            // The kernel refuses where processes are left.
-            let _ = std::fs::remove_dir(entry.path());
-        }
-    }
-}
-
-/// Makes a cgroup for one run; `None` where that cannot be had.
-fn make_cgroup(parent: &Path) -> Option<PathBuf> {
-    static NEXT: AtomicU64 = AtomicU64::new(1);
-    let number = NEXT.fetch_add(1, Ordering::Relaxed);
-    // An earlier daemon's services may still live in cgroups that it made.
-    let cgroup = parent.join(format!("operation-{}-{number}", std::process::id()));
-    match std::fs::create_dir(&cgroup) {
-        Ok(()) => Some(cgroup),
-        Err(error) => {
-            tracing::debug!(%error, path = %cgroup.display(), "no cgroup for this operation");
-            None
-        }
     }
 }

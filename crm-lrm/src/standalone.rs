@@ -62,7 +62,6 @@ impl Standalone {
         let limits = Limits {
             timeout: calls::effective_timeout(operation),
             kill_grace: Duration::from_millis(500),
-            cgroup: None,
             note: None,
         };
         let finished = process::run_unattended(&command, &limits).await;

@@ -3,7 +3,7 @@
 pub struct Envelope {
     #[prost(
         oneof = "envelope::Body",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 120, 31, 32, 33, 110, 111, 210, 220"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 120, 31, 32, 33, 110, 111, 210, 220, 221"
     )]
     pub body: ::core::option::Option<envelope::Body>,
 }
@@ -75,6 +75,8 @@ pub mod envelope {
         Remote(super::RemoteChange),
         #[prost(message, tag = "220")]
         Note(super::Note),
+        #[prost(message, tag = "221")]
+        NodeTroubles(super::NodeTroubles),
     }
 }
 /// A ring, as the epoch of a coordinator.
@@ -265,6 +267,12 @@ pub struct Copy {
     /// The newest commit that is known to be acknowledged.
     #[prost(message, optional, tag = "4")]
     pub acknowledged: ::core::option::Option<Link>,
+    /// The last commit before those that were made outside an era, if there are any.
+    #[prost(message, optional, tag = "5")]
+    pub branch: ::core::option::Option<Link>,
+    /// The newest provisional commit, until it is acknowledged.
+    #[prost(message, optional, tag = "6")]
+    pub provisional: ::core::option::Option<Link>,
 }
 /// The authoritative replica, sent when members differ.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -316,6 +324,9 @@ pub struct Revision {
     /// What it changed.
     #[prost(string, repeated, tag = "5")]
     pub objects: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For a commit that merges the changes of another partition: the digest of that partition's chain.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub merged: ::prost::bytes::Bytes,
 }
 /// The same on disk.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -358,6 +369,9 @@ pub struct Rejoin {
     pub node_state: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "3")]
     pub secrets: ::prost::alloc::vec::Vec<Secret>,
+    /// The sender's configuration, if it has provisional commits that have to be merged.
+    #[prost(message, optional, tag = "4")]
+    pub branch: ::core::option::Option<State>,
     /// As in State.
     #[prost(uint64, tag = "120")]
     pub parts_bytes: u64,
@@ -400,6 +414,9 @@ pub struct Commit {
     /// The resources that must be up when `trial_s` ends. If there are any and they are, the cluster confirms the commit itself.
     #[prost(string, repeated, tag = "13")]
     pub awaited: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// It is applied even if no era is open. This counts only if every member has feature level 4.
+    #[prost(bool, tag = "14")]
+    pub provisional: bool,
 }
 /// The sender has this configuration on disk.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -411,12 +428,15 @@ pub struct Stored {
     /// The era that is on the disk with it.
     #[prost(message, optional, tag = "3")]
     pub era: ::core::option::Option<Ring>,
-    /// Why the disk takes nothing now; nothing else is said then.
+    /// Why the disk cannot be written. The other fields then count only with `in_memory`.
     #[prost(string, tag = "4")]
     pub trouble: ::prost::alloc::string::String,
     /// Nodes whose announced restart is on the disk.
     #[prost(uint32, repeated, tag = "5")]
     pub away: ::prost::alloc::vec::Vec<u32>,
+    /// With `trouble`: the sender has this era and version in memory, and will wait for its peer after a restart.
+    #[prost(bool, tag = "6")]
+    pub in_memory: bool,
 }
 /// A change of a transient attribute.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -731,6 +751,9 @@ pub struct Failure {
     pub reason: ::prost::alloc::string::String,
     #[prost(uint64, tag = "5")]
     pub time_s: u64,
+    /// The transition key of a pending stop that has failed. It counts only if every member has feature level 4.
+    #[prost(string, tag = "6")]
+    pub stop_key: ::prost::alloc::string::String,
 }
 /// The coordinator asks one node to fence another.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1013,6 +1036,13 @@ pub struct Note {
     /// An encoded crm.v1.Event.
     #[prost(bytes = "bytes", tag = "1")]
     pub event: ::prost::bytes::Bytes,
+}
+/// The current problems of the sender's machine. Like a Note, it has no position in the order of messages.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeTroubles {
+    /// Each is an encoded crm.v1.TroubleReport.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub reports: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// A client's question that members answer from their own machines, each by a Finding.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -205,8 +205,11 @@ impl Session {
         }
         let changes = rules::changes(self.level(), call);
         if changes && self.failed > 0 && !self.options.force {
-            let text = "not run, because an earlier command has failed";
-            self.printer.say(&Message::warning(text).at(call.place(usize::MAX)));
+            self.skipped += 1;
+            if self.skipped == 1 {
+                let text = "not run, because an earlier command has failed";
+                self.printer.say(&Message::warning(text).at(call.place(usize::MAX)));
+            }
             return Ok(());
         }
         let is_previewed =
@@ -312,6 +315,11 @@ impl Session {
         let outcome = self.leave_to(1).and_then(|()| editor::finish(self));
         if let Err(failure) = outcome {
             self.report(failure, None);
+        }
+        if let skipped @ 2.. = std::mem::take(&mut self.skipped) {
+            self.warn(format!(
+                "{skipped} commands were not run, because an earlier one has failed"
+            ));
         }
         let carried_out = std::mem::take(&mut self.carried_out);
         if self.failed > 0 && !self.options.force && !carried_out.is_empty() {

@@ -85,6 +85,8 @@ pub struct Session {
     pub line: String,
     /// Errors in this batch so far; a batch with errors commits nothing.
     pub failed: usize,
+    /// How many commands of this batch were not run because of them.
+    pub skipped: usize,
     /// The commands of this batch that have changed something, without secrets.
     pub carried_out: Vec<String>,
     /// `apply --dry-run` has found a difference.
@@ -119,6 +121,7 @@ impl Session {
             asked_about: None,
             line: String::new(),
             failed: 0,
+            skipped: 0,
             carried_out: Vec::new(),
             has_drift: false,
             shadow: None,

@@ -1,19 +1,22 @@
-//! Takes over what was set up for Corosync on a machine where this program has its place.
+//! Keeps one configuration and one key, whether they are written to our paths or to Corosync's.
 //!
 //! `pcs cluster setup` and playbooks write corosync.conf and a key to every node, and then start the units `corosync`
 //! and `pacemaker`, which are other names of ours there. The files stay where they are, so that a playbook that runs again
 //! finds nothing to change: cluster.conf becomes a symbolic link, and our key a hard link.
 
 mod destruction;
+mod pair;
 
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use crm_api::trouble::Trouble;
 use crm_messaging::config::{AuthKey, ClusterConf};
 use crmd_core::files;
 
+use self::pair::{Pair, Source, link};
 use crate::running;
 
 /// Corosync's files, and its program: where that is, they are its own.
@@ -23,64 +26,178 @@ const PROGRAM: &str = "usr/sbin/corosync";
 /// Who comes from Pacemaker has this, and decides himself when: `crm cluster import`.
 const CIB: &str = "var/lib/pacemaker/cib/cib.xml";
 
-/// Where this node has its own.
-pub(crate) struct Own<'a> {
-    pub(crate) config: &'a Path,
-    pub(crate) authkey: &'a Path,
-    pub(crate) state: &'a Path,
-    pub(crate) run: &'a Path,
+/// Where this node has its files.
+pub(crate) struct Places {
+    /// What the paths of other programs are relative to.
+    pub(crate) root: PathBuf,
+    pub(crate) config: PathBuf,
+    pub(crate) authkey: PathBuf,
+    pub(crate) state: PathBuf,
+    pub(crate) run: PathBuf,
 }
 
-/// Makes Corosync's files this node's, if they were written after its own. Says so in words.
-///
-/// # Errors
-/// They cannot be used, or not all of them could be written; the next start tries again. The state of an old cluster may
-/// be set aside by then, but it never comes into the new one.
-pub(crate) fn adopt(root: &Path, own: &Own<'_>) -> Result<Option<String>, String> {
-    let (conf, key) = (root.join(CONF), root.join(KEY));
-    let is_linked = is_file(&conf) && fs::read_link(own.config).is_ok_and(|to| to == conf);
-    let has_news =
-        if is_linked { is_newer(&key, own.authkey) } else { is_newer(&conf, own.config) };
-    if !has_news || root.join(PROGRAM).exists() || pacemaker_has_run(&root.join(CIB)) {
-        return Ok(None);
+/// For the configuration and the key, in this order: the file that has to take effect, if there are two.
+type Sources = [Option<Source>; 2];
+
+impl Places {
+    fn pairs(&self) -> [Pair; 2] {
+        [(&self.config, CONF, "conf-digest"), (&self.authkey, KEY, "key-digest")].map(
+            |(own, theirs, record)| Pair {
+                own: own.clone(),
+                theirs: self.root.join(theirs),
+                record: self.state.join(record),
+            },
+        )
     }
-    ClusterConf::load(&conf)?;
-    let failed = |path: &Path| {
-        let path = path.display().to_string();
-        move |error: io::Error| format!("{path}: {error}")
-    };
-    let mut new_key = None;
-    if is_file(&key) {
-        AuthKey::load(&key).map_err(|error| error.to_string())?;
-        new_key = Some(files::read_own(&key)?.content);
+
+    /// Files that were never linked to ours count only if they are newer, and if no Pacemaker has used them.
+    fn sources(&self) -> Sources {
+        if self.root.join(PROGRAM).exists() {
+            return [None, None];
+        }
+        let [conf, key] = self.pairs();
+        let is_unused = || !pacemaker_has_run(&self.root.join(CIB));
+        let is_new_setup = conf.replaced().is_none() && conf.is_theirs_newer() && is_unused();
+        let new_key = || match is_new_setup && key.is_split() {
+            true => Some(Source::Theirs),
+            false if !(conf.is_linked() && key.is_theirs_newer() && is_unused()) => None,
+            false if conf.own.is_symlink() || !key.differs() => Some(Source::Theirs),
+            // Release 0.3 has ignored this file, so the other nodes may not use it.
+            false => Some(Source::Unclear),
+        };
+        [
+            conf.replaced().or(is_new_setup.then_some(Source::Theirs)),
+            key.replaced().or_else(new_key),
+        ]
     }
-    let mut anew = String::new();
-    if destruction::has_happened(root) {
-        let former = destruction::set_aside(own.state).map_err(failed(own.state))?;
-        running::forget_quorum(own.run);
-        anew = format!(
-            "; the previous cluster was destroyed, and its state is kept in {}",
-            former.display()
-        );
+
+    /// The problems of files that differ. Call it regularly, because it also follows the files that are linked.
+    pub(crate) fn differences(&self, node: &str) -> Vec<Trouble> {
+        let pairs = self.pairs();
+        pairs.iter().for_each(Pair::remember);
+        let differing = pairs
+            .iter()
+            .zip(self.sources())
+            .filter(|(pair, source)| source.is_some() && pair.differs());
+        let shown = |path: &Path| path.display().to_string();
+        differing
+            .map(|(pair, _)| Trouble::FilesDiffer {
+                node: node.into(),
+                own: shown(&pair.own),
+                other: shown(&pair.theirs),
+            })
+            .collect()
     }
-    if let Some(new) = new_key {
-        // No hard link leads to another file system.
-        link(own.authkey, |new| fs::hard_link(&key, new))
-            .or_else(|_| files::put(own.authkey, &new, Permissions::from_mode(0o400)))
-            .map_err(failed(own.authkey))?;
+
+    /// The problem of a configuration with which the next daemon would not start.
+    pub(crate) fn invalid_conf(&self, node: &str) -> Option<Trouble> {
+        let (path, content) =
+            (self.config.display().to_string(), files::read_own(&self.config).ok()?.content);
+        let error = ClusterConf::from_bytes(&path, &content).err()?;
+        let error = error.lines().next().unwrap_or_default();
+        Some(Trouble::Other(format!(
+            "the cluster could not start again on {node} until its cluster.conf is corrected: {error}"
+        )))
     }
-    link(own.config, |new| symlink(&conf, new)).map_err(failed(own.config))?;
-    let (conf, config) = (conf.display(), own.config.display());
-    Ok(Some(format!("{conf} was written for this node: {config} is a link to it now{anew}")))
+
+    /// Links the files again before the daemon starts, and completes a `pcs cluster destroy`. Returns what it has done.
+    ///
+    /// # Errors
+    /// They cannot be used, or not all of them could be written; the next start tries again. The state of an old cluster may
+    /// be set aside by then, but it never comes into the new one.
+    pub(crate) fn adopt_for_start(&self) -> Result<Vec<String>, String> {
+        let (mut sources, is_destroyed) = (self.sources(), destruction::has_happened(&self.root));
+        for source in sources.iter_mut().filter(|it| is_destroyed && **it == Some(Source::Unclear))
+        {
+            *source = Some(Source::Theirs);
+        }
+        self.check(sources)?;
+        let mut former = None;
+        if is_destroyed && sources.contains(&Some(Source::Theirs)) {
+            former = Some(destruction::set_aside(&self.state).map_err(failed(&self.state))?);
+            running::forget_quorum(&self.run);
+        }
+        let mut done = self.relink(sources)?;
+        done.extend(former.map(|it| {
+            format!("the previous cluster was destroyed, and its state is kept in {}", it.display())
+        }));
+        Ok(done)
+    }
+
+    /// Links the files again while the daemon runs.
+    ///
+    /// # Errors
+    /// A file is invalid or cannot be written, or both paths have changed.
+    pub(crate) fn adopt_for_reload(&self) -> Result<(), String> {
+        let sources = self.sources();
+        if let Some((pair, _)) =
+            self.pairs().iter().zip(sources).find(|(_, it)| *it == Some(Source::Unclear))
+        {
+            let (own, theirs) = (pair.own.display(), pair.theirs.display());
+            return Err(format!(
+                "{own} and {theirs} differ, and both may have been changed: copy the right one over the other"
+            ));
+        }
+        self.check(sources)?;
+        self.relink(sources)?.iter().for_each(|text| tracing::info!("{text}"));
+        Ok(())
+    }
+
+    /// No file is given up for one that is invalid.
+    fn check(&self, [for_conf, for_key]: Sources) -> Result<(), String> {
+        let [conf, key] = self.pairs();
+        let path = |pair: Pair, source| match source? {
+            Source::Theirs => Some(pair.theirs),
+            Source::Own => Some(pair.own),
+            Source::Unclear => None,
+        };
+        path(conf, for_conf).map(|path| ClusterConf::load(&path)).transpose()?;
+        path(key, for_key)
+            .map(|path| AuthKey::load(&path))
+            .transpose()
+            .map(drop)
+            .map_err(|error| error.to_string())
+    }
+
+    fn relink(&self, sources: Sources) -> Result<Vec<String>, String> {
+        let mut done = Vec::new();
+        // The key comes first, because only a new configuration shows that a key belongs to a new setup.
+        for (pair, source) in self.pairs().iter().zip(sources).rev() {
+            let (file, other) = match source {
+                Some(Source::Theirs) => (&pair.theirs, &pair.own),
+                Some(Source::Own) => (&pair.own, &pair.theirs),
+                Some(Source::Unclear) | None => continue,
+            };
+            let linked = match *other == self.authkey {
+                // No hard link leads to another file system.
+                true => link(other, |new| fs::hard_link(file, new)).or_else(|_| {
+                    files::put(other, &fs::read(file)?, Permissions::from_mode(0o400))
+                }),
+                false => link(other, |new| symlink(file, new)),
+            };
+            linked.map_err(failed(other))?;
+            pair.remember();
+            done.push(format!(
+                "{} was written for this node: {} is a link to it now",
+                file.display(),
+                other.display()
+            ));
+        }
+        Ok(done)
+    }
+
+    /// Prepares the detection of the next `pcs cluster destroy`. Call it after [`Places::adopt_for_start`] has succeeded.
+    ///
+    /// # Errors
+    /// The marker cannot be written.
+    pub(crate) fn mark_configured(&self) -> Result<(), String> {
+        // A start between `destroy` and `setup` finds a dangling link, and must leave the evidence for the next one.
+        if self.config.exists() { destruction::place_marker(&self.root) } else { Ok(()) }
+    }
 }
 
-/// Prepares the detection of the next `pcs cluster destroy`. Call it after [`adopt`] has succeeded.
-///
-/// # Errors
-/// The marker cannot be written.
-pub(crate) fn mark_configured(root: &Path, own: &Own<'_>) -> Result<(), String> {
-    // A start between `destroy` and `setup` finds a dangling link, and must leave the evidence for the next one.
-    if own.config.exists() { destruction::place_marker(root) } else { Ok(()) }
+fn failed(path: &Path) -> impl FnOnce(io::Error) -> String {
+    move |error| format!("{}: {error}", path.display())
 }
 
 /// Playbooks put a property into a CIB of their own making before the first start. Only Pacemaker's has nodes.
@@ -89,33 +206,17 @@ fn pacemaker_has_run(cib: &Path) -> bool {
     cib.exists() && !fs::read_to_string(cib).is_ok_and(has_nothing)
 }
 
-/// Replaces `path` in one step by the link that `make` makes.
-fn link(path: &Path, make: impl FnMut(&Path) -> io::Result<()>) -> io::Result<()> {
-    let directory = path.parent().unwrap_or(Path::new("/"));
-    // Dropped, it removes the name that a rename between two links of one file leaves.
-    let new = tempfile::Builder::new().make_in(directory, make)?;
-    fs::rename(new.path(), path)?;
-    fs::File::open(directory)?.sync_all()
-}
-
-fn is_file(path: &Path) -> bool {
-    fs::symlink_metadata(path).is_ok_and(|about| about.is_file())
-}
-
-fn is_newer(theirs: &Path, own: &Path) -> bool {
-    let written = |path: &Path| fs::metadata(path).and_then(|about| about.modified()).ok();
-    is_file(theirs) && written(theirs) > written(own)
-}
-
 #[cfg(test)]
 mod tests {
-    use std::path::PathBuf;
     use std::time::{Duration, SystemTime};
 
     use super::*;
 
     const TEXT: &str = "totem {\n  cluster_name: web\n}\nnodelist {\n  node {\n    ring0_addr: \
                         10.0.0.1\n    name: n1\n    nodeid: 1\n  }\n}\n";
+
+    const OWN_CONF: &str = "etc/crm/cluster.conf";
+    const OWN_KEY: &str = "etc/crm/authkey";
 
     struct Machine(tempfile::TempDir);
 
@@ -143,12 +244,16 @@ mod tests {
             file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(second)).unwrap();
         }
 
+        fn places(&self) -> Places {
+            let [root, config, authkey, state, run] =
+                ["", OWN_CONF, OWN_KEY, "state", "run"].map(|name| self.path(name));
+            Places { root, config, authkey, state, run }
+        }
+
         fn adopt(&self) -> Result<Option<String>, String> {
-            let at = |name| self.path(name);
-            let (config, authkey) = (at("etc/crm/cluster.conf"), at("etc/crm/authkey"));
-            let (state, run) = (at("state"), at("run"));
-            let own = Own { config: &config, authkey: &authkey, state: &state, run: &run };
-            adopt(self.0.path(), &own).inspect(|_| mark_configured(self.0.path(), &own).unwrap())
+            let done = self.places().adopt_for_start()?;
+            self.places().mark_configured().unwrap();
+            Ok(done.last().cloned())
         }
 
         /// Writes Corosync's files with this key, and starts.
@@ -170,7 +275,7 @@ mod tests {
         machine.write(CIB, "<cib><nodes/></cib>", 1);
         assert!(machine.adopt().unwrap().unwrap().contains("was written for this node"));
         assert_eq!(fs::read_to_string(machine.path("etc/crm/cluster.conf")).unwrap(), TEXT);
-        assert!(is_file(&machine.path(CONF)) && is_file(&machine.path(KEY)));
+        assert!(!machine.path(CONF).is_symlink() && !machine.path(KEY).is_symlink());
         assert_eq!(machine.adopt(), Ok(None));
         // The same cluster with another file, in which the node keeps what it has.
         let later = u64::from(u32::MAX);
@@ -182,6 +287,35 @@ mod tests {
         fs::remove_dir_all(machine.path("var/lib/pacemaker")).unwrap();
         machine.set_up(3, later + 2);
         assert!(machine.path("state/cib").exists() && !machine.path("state/former").exists());
+    }
+
+    #[test]
+    fn a_replaced_path_is_a_problem_until_a_reload_adopts_it_however_old_it_is() {
+        let machine = Machine::new();
+        let places = machine.places();
+        let text = |name| TEXT.replace("web", name);
+        for (own, theirs) in [(OWN_CONF, CONF), (OWN_KEY, KEY)] {
+            machine.write(own, TEXT, 9);
+            symlink(machine.path(own), machine.path(theirs)).unwrap();
+            assert_eq!(places.differences("n1"), []);
+            for (path, name) in [(theirs, "first"), (own, "second"), (theirs, "third")] {
+                machine.write(path, text(name), 1);
+                assert_eq!(places.differences("n1").len(), 1, "{path}");
+                places.adopt_for_reload().unwrap();
+                assert_eq!(
+                    [own, theirs].map(|it| fs::read_to_string(machine.path(it)).unwrap()),
+                    [name; 2].map(text)
+                );
+                assert_eq!(places.differences("n1"), []);
+            }
+        }
+        machine.write(CONF, text("one"), 1);
+        machine.write(OWN_CONF, text("other"), 2);
+        assert!(places.adopt_for_reload().unwrap_err().contains("copy the right one"));
+        assert_eq!((machine.adopt(), places.differences("n1").len()), (Ok(None), 1));
+        assert_eq!(places.invalid_conf("n1"), None);
+        machine.write(OWN_CONF, "totem {", 3);
+        assert!(places.invalid_conf("n1").is_some());
     }
 
     #[test]

@@ -9,6 +9,7 @@ mod batching;
 mod clients;
 mod configuration;
 mod disk;
+mod disk_probe;
 mod events;
 mod fencer;
 mod group;
@@ -22,6 +23,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crm_api::proto::StateReply;
+use crm_api::trouble::Trouble;
 use crm_lrm::operation::OperationResult;
 use crm_messaging::group::Event;
 use crmd_core::controller::{Controller, Effect, Input, Now, Reply};
@@ -40,6 +42,7 @@ pub use background::{Background, Completions};
 pub use clients::Clients;
 pub use configuration::Configuration;
 pub use disk::Disk;
+pub use disk_probe::DiskProbe;
 pub use events::{Beginning, EventLog};
 pub use fencer::Fencer;
 pub use group::Group;
@@ -78,6 +81,8 @@ pub struct Parts {
     pub planner: Planner,
     /// Persistent storage.
     pub disk: Disk,
+    /// Finds out whether that works.
+    pub disk_probe: DiskProbe,
     /// The runtime files from which the next daemon adopts running resources.
     pub running: Running,
     /// The runtime file from which agents read their promotion scores.
@@ -108,12 +113,23 @@ struct Driver {
     alarm: Alarm,
     /// Set when the controller has decided to exit at once.
     fatal: Option<String>,
+    /// The problems of this machine that the controller knows of.
+    troubles: Vec<Trouble>,
+    late_plan: Option<Trouble>,
 }
 
 /// Runs until the daemon has left the cluster or cannot continue. `cib_directory` receives the final checkpoint.
 pub async fn run(controller: Controller, parts: Parts, cib_directory: PathBuf) -> End {
     let (started, alarm) = (Instant::now(), Alarm::new());
-    let mut driver = Driver { controller, parts, started, alarm, fatal: None };
+    let mut driver = Driver {
+        controller,
+        parts,
+        started,
+        alarm,
+        fatal: None,
+        troubles: Vec::new(),
+        late_plan: None,
+    };
     let end = loop {
         let step = match driver.next_input().await {
             Ok(Some(input)) => driver.step(input),
@@ -144,10 +160,14 @@ impl Driver {
             biased;
             // These two come first, so that a busy loop is not mistaken for a hung disk or a hung daemon.
             Some(stored) = disk.next_report() => Some(Input::Stored(stored)),
-            () = heartbeat.next_second() => self.every_second(),
+            () = heartbeat.next_second() => self.every_second()?,
             input = group.next() => return self.on_group(input),
             Some(result) = results.recv() => Some(Input::Operation(Box::new(result))),
-            Some(completion) = completions.recv() => self.on_completion(completion),
+            Some(completion) = completions.recv() => {
+                // A client that has repaired something must not find the problem after its answer.
+                self.report_troubles()?;
+                self.on_completion(completion)
+            }
             Some(input) = remotes.recv() => Some(input),
             Some(request) = clients.recv(), if held.is_none() => {
                 self.parts.clients.accept(request, self.parts.group.engine(), self.started.elapsed())
@@ -209,10 +229,27 @@ impl Driver {
         inputs
     }
 
-    fn every_second(&mut self) -> Option<Input> {
+    fn every_second(&mut self) -> Result<Option<Input>, End> {
         self.parts.scores.follow(self.controller.replica().cib());
         self.parts.configuration.poll_peers();
-        machine::load().map(|(percent, cores)| Input::Load { percent, cores })
+        if let Some(error) = self.parts.disk_probe.every_second() {
+            self.step(Input::Stored(Err(error)))?;
+        }
+        self.late_plan = self.parts.planner.every_second();
+        self.report_troubles()?;
+        Ok(machine::load().map(|(percent, cores)| Input::Load { percent, cores }))
+    }
+
+    fn report_troubles(&mut self) -> Result<(), End> {
+        let Parts { configuration, disk_probe, .. } = &self.parts;
+        let mut troubles = configuration.troubles();
+        troubles.extend(disk_probe.trouble(&self.controller.local_name()));
+        troubles.extend(self.late_plan.clone());
+        if troubles != self.troubles {
+            self.troubles.clone_from(&troubles);
+            self.step(Input::Troubles(troubles))?;
+        }
+        Ok(())
     }
 
     fn on_group(&mut self, input: GroupInput) -> Result<Option<Input>, End> {
@@ -224,6 +261,7 @@ impl Driver {
                 }
                 self.parts.fetch.on_view(&view);
                 self.controller.set_external_timeout(self.parts.group.engine().external_timeout());
+                self.controller.set_unplugged(self.parts.group.engine().is_unplugged());
                 Some(Input::View(view))
             }
             GroupInput::Event(Event::Message { from, data }) => Some(Input::Message { from, data }),
@@ -342,6 +380,7 @@ impl Driver {
                 if reboot {
                     machine::reboot();
                 }
+                parts.executor.shut_down();
                 self.fatal = Some(reason);
             }
             Effect::Leave => self.leave(self.controller.back_within()),

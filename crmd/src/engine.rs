@@ -59,6 +59,16 @@ pub trait Engine: Send + Sync {
         None
     }
 
+    /// Whether all ring links had lost their carrier when the peer fell silent.
+    fn is_unplugged(&self) -> bool {
+        false
+    }
+
+    /// The nodes whose ID two machines use.
+    fn twins(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     /// How soon the other members may exclude this node if its process stops running now.
     fn time_to_exclusion(&self) -> Duration;
 

@@ -1,5 +1,5 @@
 //! The cluster key of a running daemon: the steps of a [rotation](crm_messaging::link::rotation), and whether the
-//! key file still holds the key in use.
+//! key file still holds the key in use. Its thread also follows the files in [Corosync's places](crate::adopt).
 //!
 //! Beside the key file, `NAME.next` holds a staged key and `NAME.previous` the key from before a switch. A daemon
 //! that starts during a rotation accepts those too.
@@ -12,12 +12,14 @@ use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
+use crm_api::trouble::Trouble;
 use crm_messaging::config::{AuthKey, Keyring};
 use crm_messaging::link::rotation::{Recipient, Request, Status, Step};
 use crmd_core::files;
 use prost::Message as _;
 use tokio::sync::watch;
 
+use crate::adopt::Places;
 use crate::engine::Engine;
 
 const NEXT: &str = "next";
@@ -31,17 +33,23 @@ const COROSYNC_KEY: &str = "/etc/corosync/authkey";
 
 /// An encoded [`Status`], or why the request failed.
 type Answer = Result<Vec<u8>, String>;
-type Job = (Vec<u8>, Box<dyn FnOnce(Answer) + Send>);
+
+enum Job {
+    /// An encoded [`Request`].
+    Rotation(Vec<u8>, Box<dyn FnOnce(Answer) + Send>),
+    Reload(Box<dyn FnOnce(Result<(), String>) + Send>),
+}
 
 /// The connection to the thread that owns the key files. It handles requests in the order of the ring.
 #[derive(Debug)]
 pub struct Keys {
     jobs: SyncSender<Job>,
-    state: watch::Receiver<(AuthKey, Vec<String>)>,
+    state: watch::Receiver<(AuthKey, Vec<Trouble>)>,
 }
 
 impl Keys {
-    /// Starts the thread. `current` is the key that the ring was started with.
+    /// Starts the thread. `current` is the key that the ring was started with. `shared` is none if this daemon
+    /// has nothing to do with Corosync's files.
     ///
     /// # Errors
     /// The thread cannot be created.
@@ -49,6 +57,7 @@ impl Keys {
         path: &Path,
         current: AuthKey,
         node: &str,
+        shared: Option<Places>,
         engine: Arc<dyn Engine>,
     ) -> io::Result<Keys> {
         let mut store = Store::open(path, current.clone());
@@ -57,17 +66,30 @@ impl Keys {
         let (publish, state) = watch::channel((current, Vec::new()));
         let node = node.to_owned();
         let serve = move || {
+            let publish = |store: &Store| {
+                let mut problems: Vec<Trouble> =
+                    store.problems(&node).into_iter().map(Trouble::Other).collect();
+                problems.extend(shared.iter().flat_map(|places| places.differences(&node)));
+                problems.extend(shared.as_ref().and_then(|places| places.invalid_conf(&node)));
+                publish.send_replace((store.current.clone(), problems));
+            };
+            publish(&store);
             loop {
-                let done = match queue.recv_timeout(CHECK_EVERY) {
-                    Ok((request, reply)) => Some((store.handle(&request), reply)),
-                    Err(RecvTimeoutError::Timeout) => None,
+                match queue.recv_timeout(CHECK_EVERY) {
+                    Ok(Job::Rotation(request, reply)) => {
+                        let answer = store.handle(&request);
+                        publish(&store);
+                        // Before the answer, which lets other nodes take the next step.
+                        engine.set_keys(store.keyring());
+                        reply(answer.map(|status| status.encode_to_vec()));
+                    }
+                    Ok(Job::Reload(then)) => {
+                        let adopted = shared.as_ref().map_or(Ok(()), Places::adopt_for_reload);
+                        publish(&store);
+                        then(adopted.and_then(|()| store.file_warning(&node).map_or(Ok(()), Err)));
+                    }
+                    Err(RecvTimeoutError::Timeout) => publish(&store),
                     Err(RecvTimeoutError::Disconnected) => return,
-                };
-                publish.send_replace((store.current.clone(), store.problems(&node)));
-                if let Some((answer, reply)) = done {
-                    // Before the answer, which lets other nodes take the next step.
-                    engine.set_keys(store.keyring());
-                    reply(answer.map(|status| status.encode_to_vec()));
                 }
             }
         };
@@ -81,15 +103,24 @@ impl Keys {
     }
 
     /// What an administrator should know about the key of this node.
-    pub fn problems(&self) -> Vec<String> {
+    pub fn problems(&self) -> Vec<Trouble> {
         self.state.borrow().1.clone()
     }
 
     /// Queues an encoded [`Request`]. If the disk hangs and the queue is full, the client gets a timeout.
     pub fn request(&self, request: Vec<u8>, reply: impl FnOnce(Answer) + Send + 'static) {
-        if self.jobs.try_send((request, Box::new(reply))).is_err() {
+        self.submit(Job::Rotation(request, Box::new(reply)));
+    }
+
+    /// Adopts the files that have been replaced, and then checks that the key file holds the key in use.
+    pub fn prepare_reload(&self, then: impl FnOnce(Result<(), String>) + Send + 'static) {
+        self.submit(Job::Reload(Box::new(then)));
+    }
+
+    fn submit(&self, job: Job) {
+        if self.jobs.try_send(job).is_err() {
             tracing::error!(
-                "a request about the cluster key was dropped: the disk does not respond"
+                "a reload or a request about the cluster key was dropped: the disk does not respond"
             );
         }
     }
@@ -128,6 +159,7 @@ impl Store {
                 self.recipient = Some(Recipient::new().ok_or("the system has no random bytes")?);
             }
             Step::Stage => self.stage(&request)?,
+            Step::Load => self.load(&request.key_id)?,
             Step::Switch => self.switch(&request.key_id)?,
             Step::Retire => self.retire(&request.key_id)?,
         }
@@ -135,6 +167,7 @@ impl Store {
             key_id: self.current.id(),
             accepts_previous: self.previous.is_some(),
             file_problem: self.file_problem().unwrap_or_default(),
+            file_key_id: AuthKey::load(&self.path).map(|key| key.id()).unwrap_or_default(),
             offer: self.recipient.as_ref().map(|r| r.offer().to_vec()).unwrap_or_default(),
         })
     }
@@ -152,6 +185,15 @@ impl Store {
         Ok(())
     }
 
+    fn load(&mut self, id: &[u8]) -> Result<(), String> {
+        let key = AuthKey::load(&self.path).map_err(|error| error.to_string())?;
+        if key.id() != id {
+            return Err(format!("{} has changed again", self.path.display()));
+        }
+        self.next = Some(key).filter(|_| self.current.id() != id);
+        Ok(())
+    }
+
     fn switch(&mut self, id: &[u8]) -> Result<(), String> {
         if self.current.id() == id {
             return Ok(());
@@ -166,7 +208,7 @@ impl Store {
         self.next = None;
         tracing::info!("this node now sends with a new cluster key");
         if is_shared {
-            // A different key there would later be taken for that of a new cluster.
+            // A different key there would be reported as a problem.
             let relink =
                 fs::remove_file(COROSYNC_KEY).and_then(|()| fs::hard_link(&file, COROSYNC_KEY));
             relink.map_err(|error| format!("{COROSYNC_KEY}: {error}"))?;
@@ -194,14 +236,19 @@ impl Store {
         }
     }
 
-    fn problems(&self, node: &str) -> Vec<String> {
+    fn file_warning(&self, node: &str) -> Option<String> {
         let path = self.path.display();
-        let file = self.file_problem().map(|why| {
+        self.file_problem().map(|why| {
             format!(
                 "the key in {path} is not the one in use on {node}: {why}. After a restart {node} could not \
-                 rejoin; 'crm cluster rotate-key' installs a new key on all nodes"
+                 rejoin; 'crm corosync reload' applies a key that all nodes have in that file, and \
+                 'crm cluster rotate-key' installs a new one"
             )
-        });
+        })
+    }
+
+    fn problems(&self, node: &str) -> Vec<String> {
+        let file = self.file_warning(node);
         let unfinished = (self.next.is_some() || self.previous.is_some()).then(|| {
             format!("a key rotation is unfinished on {node}: 'crm cluster rotate-key' completes it")
         });
@@ -280,5 +327,10 @@ mod tests {
 
         write(&path, &key(9)).unwrap();
         assert!(store.problems("n1")[0].contains("is not the one in use on n1"));
+        assert!(ask(store, Step::Load, 3, &[]).is_err());
+        for step in [Step::Load, Step::Switch, Step::Retire] {
+            assert_eq!(ask(store, step, 9, &[]).unwrap().file_key_id, key(9).id());
+        }
+        assert!(store.current.id() == key(9).id() && store.problems("n1").is_empty());
     }
 }

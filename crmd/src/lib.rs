@@ -22,6 +22,7 @@ mod logging;
 mod modes;
 mod nodelist;
 mod notify;
+mod panics;
 mod reload;
 mod remote;
 mod remote_hosts;

@@ -25,10 +25,9 @@ use tokio::sync::mpsc;
 
 use self::environment::Environment;
 use crate::account::Traces;
-use crate::adopt::Own;
 use crate::driver::{
-    self, AgentOutput, Background, Beginning, Clients, Configuration, Disk, End, EventLog, Fencer,
-    Group, NodeQueries, Parts, Planner, Supervision,
+    self, AgentOutput, Background, Beginning, Clients, Configuration, Disk, DiskProbe, End,
+    EventLog, Fencer, Group, NodeQueries, Parts, Planner, Supervision,
 };
 use crate::engine::corosync_api;
 use crate::history_fetch::HistoryFetch;
@@ -92,6 +91,18 @@ impl Places {
         self.config == Path::new("/etc/crm/cluster.conf")
     }
 
+    fn shared_with_corosync(&self) -> Option<adopt::Places> {
+        let [config, authkey, state, run] =
+            [&self.config, &self.authkey, &self.state, &self.run].map(PathBuf::clone);
+        self.are_the_machines().then(|| adopt::Places {
+            root: "/".into(),
+            config,
+            authkey,
+            state,
+            run,
+        })
+    }
+
     fn socket(&self) -> PathBuf {
         self.run.join("crm.sock")
     }
@@ -148,6 +159,7 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
             return ExitCode::from(64);
         }
     };
+    crate::panics::make_fatal();
     let code = match start(carried, link) {
         Ok(End::Clean) => ExitCode::SUCCESS,
         Ok(End::Failed(reason)) => {
@@ -165,15 +177,11 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
 
 /// Takes what was written for Corosync, unless this node has its files in places of its own, or a daemon uses them.
 fn take_over(places: &Places) {
-    if !places.are_the_machines() || modes::share(&places.run).is_err() {
-        return;
-    }
+    let Some(shared) = places.shared_with_corosync() else { return };
     let Ok(_lock) = lock(places) else { return };
-    let Places { config, authkey, state, run } = places;
-    let (root, own) = (Path::new("/"), Own { config, authkey, state, run });
-    let done = adopt::adopt(root, &own).and_then(|taken| {
+    let done = shared.adopt_for_start().and_then(|taken| {
         taken.iter().for_each(|text| logging::notice(&format!("crmd: {text}")));
-        adopt::mark_configured(root, &own)
+        shared.mark_configured()
     });
     if let Err(error) = done {
         say(&format!("crmd: {error}"));
@@ -237,7 +245,7 @@ fn executor(
         run_dir: places.run.clone(),
         built_in: agents,
         secrets: places.state.join("secrets"),
-        in_flight: Some(places.run.join("agents")),
+        in_flight: Some(places.run.join(supervisor::AGENT_NOTES)),
         describe: true,
         // Our commands, called by agents, are to find this daemon.
         environment: log
@@ -363,6 +371,8 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
         let lrm = executor(&places, &local.name, carried.agents, Some(&agents_log), for_agents);
         serve(&places, &local.name, controller, ring, kept, in_force, lrm).await
     });
+    // A panic of a task that is being dropped must not turn a clean exit into a restart.
+    drop(std::panic::take_hook());
     // Threads that still work for somebody (a plan, a device) are not waited for.
     runtime.shutdown_background();
     end
@@ -390,6 +400,9 @@ async fn serve(
     let supervision = Supervision::new(supervisor.clone(), controller.health())?;
     let cib_directory = places.state.join("cib");
     let disk = Disk::start(&cib_directory, places.state.join("secrets"))?;
+    let disk_probe = DiskProbe::start(cib_directory.clone())
+        .map_err(|e| format!("cannot start the thread that probes the disk: {e}"))?;
+    tokio::spawn(crm_lrm::threads::keep_one_ready());
     let (key, peers) = (ring.key.clone(), ring.nodes.clone());
     let kind = in_force.conf().engine;
     let local = peers.iter().find(|peer| peer.id == ring.local);
@@ -404,8 +417,9 @@ async fn serve(
             .map_err(|e| format!("cannot start the thread for Corosync's client API: {e}"))?;
     }
     let engine = Arc::clone(&connection.engine);
-    let keys = Keys::start(&places.authkey, key, node, Arc::clone(&engine))
-        .map_err(|e| format!("cannot start the thread for the cluster key: {e}"))?;
+    let keys =
+        Keys::start(&places.authkey, key, node, places.shared_with_corosync(), Arc::clone(&engine))
+            .map_err(|e| format!("cannot start the thread for the cluster key: {e}"))?;
     let (done, results) = mpsc::channel(QUEUE);
     let lrm = Lrm::new(lrm, done).map_err(|e| format!("cannot run agents: {e}"))?;
     let (ask, requests) = mpsc::channel(QUEUE);
@@ -452,6 +466,7 @@ async fn serve(
         fencer: Fencer::new(lrm.clone(), background.clone()),
         planner: Planner::new(background.clone()),
         disk,
+        disk_probe,
         running,
         scores: ScoreFile::new(&places.run, node),
         clients: Clients::new(requests, server::SocketMode::new(socket.clone(), open)),

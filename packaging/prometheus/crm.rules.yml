@@ -31,7 +31,7 @@ groups:
           description: "Run 'crm why {{ $labels.subject }}'."
 
       - alert: CrmSplitBrainRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|vrrp-two-masters|configuration-forked"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|vrrp-two-masters|configuration-forked|primary-conflict|node-duplicated"})
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"
           description: "Data may diverge. Run 'crm cluster health'."
@@ -59,14 +59,14 @@ groups:
           description: "Run 'crm status', fix the cause, then run 'crm resource cleanup {{ $labels.subject }}'."
 
       - alert: CrmNodeDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"node-offline|node-unresponsive|node-not-listed|link-down|clock-skew|disk-failed"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"node-offline|node-unresponsive|node-not-listed|link-down|clock-skew|disk-failed|disk-low|files-differ"})
         for: 5m
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"
           description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmProtectionDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|state-unavailable|daemon-warning"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
         for: 5m
         annotations:
           summary: "{{ $labels.job }} may not survive the next failure ({{ $labels.code }})"

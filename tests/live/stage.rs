@@ -211,7 +211,8 @@ impl Stage {
 }
 
 /// The cluster configuration. The token is long, so that nothing depends on the machine's speed.
-fn conf(names: &[&str], first: u8) -> String {
+/// `first` is the last byte of the first address: 11 in the first cluster of a stage.
+pub fn conf(names: &[&str], first: u8) -> String {
     let mut text = format!(
         "totem {{\n version: 2\n cluster_name: {}\n token: 8000\n}}\n\
          quorum {{\n provider: corosync_votequorum\n}}\n\

@@ -99,7 +99,7 @@ pub async fn ask(
         stdin: stdin.to_vec(),
     };
     command.args.extend(words.iter().map(OsString::from));
-    let limits = Limits { timeout: TIMEOUT, kill_grace: TIMEOUT / 20, cgroup: None, note: None };
+    let limits = Limits { timeout: TIMEOUT, kill_grace: TIMEOUT / 20, note: None };
     let program = Program::from(&command);
     let (_never, abort) = tokio::sync::watch::channel(Abort::No);
     let finished = process::run(&program, &limits, abort).await;

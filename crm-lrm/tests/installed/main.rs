@@ -5,7 +5,6 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-mod cgroup;
 mod fencer;
 mod real_agents;
 
@@ -16,12 +15,7 @@ use libtest_mimic::Arguments;
 
 fn main() -> ExitCode {
     let arguments = Arguments::from_args();
-    // Before any thread starts, because it changes the mount namespace.
-    let delegated = cgroup::Delegated::new();
-    let tests = harness::in_suites([
-        ("fencer", fencer::tests()),
-        ("real_agents", real_agents::tests()),
-        ("cgroup", cgroup::tests(&delegated)),
-    ]);
+    let tests =
+        harness::in_suites([("fencer", fencer::tests()), ("real_agents", real_agents::tests())]);
     harness::run(&arguments, tests)
 }

@@ -6,6 +6,7 @@ mod common;
 mod alerts;
 mod classes;
 mod executor_suite;
+mod leftovers;
 mod nasty;
 mod resident;
 mod systemd;

@@ -165,8 +165,8 @@ impl Disk {
                 };
                 while let Err(error) = store(&state_dir, name, &text) {
                     shared.failed(format!(
-                        "cannot store {name} in {}: {error}; make room there, or \
-                         this node can enter only a few hundred more rings",
+                        "cannot store {name} in {}: {error}; repair that disk \
+                         before any node restarts",
                         state_dir.display()
                     ));
                     std::thread::sleep(retry);

@@ -23,6 +23,8 @@ const MAX_QUEUED: usize = 65_536;
 /// What the layer above asks for, beside messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Command {
+    /// Ring numbers below this one may be used, although they are not stored yet.
+    UseNumbers(u64),
     Leave,
     DeclareDead(NodeId),
     StopWaiting,
@@ -214,6 +216,11 @@ pub struct Handle {
 }
 
 impl Handle {
+    /// Reads a part of the statistics without copying them.
+    pub fn with_stats<T>(&self, read: impl FnOnce(&Stats) -> T) -> T {
+        read(&lock(&self.shared.stats))
+    }
+
     pub(super) fn new(shared: Arc<Shared>) -> Handle {
         Handle { shared }
     }

@@ -55,6 +55,12 @@ pub struct Stats {
     pub deaf: Vec<(NodeId, NodeId)>,
     /// What a human should know, each once: wrong key, other cluster name, other version.
     pub troubles: Vec<String>,
+    /// The nodes whose ID two machines use.
+    pub twins: Vec<NodeId>,
+    /// Sends that the kernel has refused, by link.
+    pub send_errors: Vec<u64>,
+    /// No link of this node had a carrier when its peer fell silent, and that peer has not been heard since.
+    pub is_unplugged: bool,
     /// The addresses of this node that no interface has, by link.
     pub missing_addresses: BTreeMap<usize, IpAddr>,
     /// Real-time priority was requested and denied.

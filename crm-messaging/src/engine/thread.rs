@@ -51,6 +51,8 @@ pub(super) struct Driver {
     realtime: bool,
     stats_at: Time,
     troubles: Troubles,
+    /// Why the latest write has failed, until it succeeds.
+    disk_failure: Option<String>,
     backlog: Backlog,
     /// What a quorum device has said.
     claim: Option<Claim>,
@@ -125,6 +127,7 @@ impl Driver {
             realtime: config.realtime,
             stats_at: Time::default(),
             troubles,
+            disk_failure: None,
             backlog: Backlog::default(),
             claim: None,
         })
@@ -276,10 +279,15 @@ impl Driver {
             self.take_claim(claim);
         }
         if let Some(why) = failure {
-            self.trouble(why.clone());
+            if self.disk_failure.replace(why.clone()).is_none() {
+                tracing::warn!("{why}");
+            }
             if self.station.ring.numbers_left() < LAST_NUMBERS {
                 self.wires.give_up(why);
             }
+        }
+        if stored.is_some() || stored_electorates {
+            self.disk_failure = None;
         }
         if let Some(nodes) = nodes {
             self.set_nodes(&nodes);
@@ -303,6 +311,7 @@ impl Driver {
             match command {
                 Command::Leave => ring.leave(now),
                 Command::DeclareDead(node) => ring.declare_dead(node),
+                Command::UseNumbers(upto) => ring.reserved(upto, now),
                 Command::StopWaiting => ring.stop_waiting(),
                 Command::ContinueWithout(nodes) => ring.continue_without(nodes),
                 Command::SetTiming(timing) => ring.set_timing(timing, now),

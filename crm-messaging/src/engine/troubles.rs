@@ -77,18 +77,34 @@ impl Troubles {
         })
     }
 
-    /// All that is so now. `heard`: whether a peer's packets are accepted at present.
+    /// The nodes whose ID two machines use now.
+    pub(super) fn twins(&self, now: Time) -> Vec<NodeId> {
+        let present = self.peers.iter().filter(|(_, seen)| seen.is_present(now));
+        present
+            .filter(|((_, trouble), _)| *trouble == Trouble::Twin)
+            .map(|((node, _), _)| *node)
+            .collect()
+    }
+
+    /// All else that is so now. `heard`: whether a peer's packets are accepted at present.
     pub(super) fn all(&mut self, heard: impl Fn(NodeId) -> bool, now: Time) -> Vec<String> {
         let lasts = |trouble: &Trouble| matches!(trouble, Trouble::Size | Trouble::Twin);
         self.peers.retain(|(peer, trouble), seen| {
             now.since(seen.last) < REPEAT_AFTER && (lasts(trouble) || !heard(*peer))
         });
-        let present = self.peers.values().filter(|s| s.is_sure() && now.since(s.last) < OVER_AFTER);
-        self.own.iter().cloned().chain(present.map(|seen| seen.text.clone())).collect()
+        let present = self
+            .peers
+            .iter()
+            .filter(|((_, trouble), seen)| *trouble != Trouble::Twin && seen.is_present(now));
+        self.own.iter().cloned().chain(present.map(|(_, seen)| seen.text.clone())).collect()
     }
 }
 
 impl Seen {
+    fn is_present(&self, now: Time) -> bool {
+        self.is_sure() && now.since(self.last) < OVER_AFTER
+    }
+
     fn is_sure(&self) -> bool {
         self.count >= ENOUGH
     }

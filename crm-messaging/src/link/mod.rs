@@ -7,6 +7,7 @@ mod paths;
 mod replay;
 pub mod rotation;
 mod session;
+mod twin;
 
 pub use echo::{ASK_EVERY, Echoes, Quality};
 pub use header::Reject;

@@ -6,6 +6,7 @@
 //! 3. [`Step::Switch`]: each daemon sends with the new key.
 //! 4. [`Step::Retire`]: each daemon stops accepting the old key.
 //!
+//! If the key files have been replaced by other means, [`Step::Load`] takes the place of the first two.
 //! A step begins only when every node has completed the one before, so any two nodes always share a key.
 
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
@@ -32,6 +33,8 @@ pub enum Step {
     Switch = 3,
     /// Accept only the new key.
     Retire = 4,
+    /// Accept the key that the key file holds now.
+    Load = 5,
 }
 
 /// One step of a rotation.
@@ -63,6 +66,9 @@ pub struct Status {
     /// Its public key, after [`Step::Offer`].
     #[prost(bytes = "vec", tag = "4")]
     pub offer: Vec<u8>,
+    /// [`AuthKey::id`] of the key in the key file. It is empty if that cannot be read, and from older releases.
+    #[prost(bytes = "vec", tag = "5")]
+    pub file_key_id: Vec<u8>,
 }
 
 /// A cluster key, encrypted for one [`Recipient`].

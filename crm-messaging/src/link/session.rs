@@ -18,6 +18,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 
 use super::header::{ClusterTag, HEADER, Header, Kind, Reject, Salt, SessionId, TAG, field};
 use super::replay::ReplayWindow;
+use super::twin::OtherSession;
 use crate::config::{AuthKey, Keyring};
 use crate::group::NodeId;
 use crate::totem::{Incarnation, Time};
@@ -93,6 +94,7 @@ struct Peer {
     past: VecDeque<SessionId>,
     /// The last of these that has proved to be alive.
     twin: Option<SessionId>,
+    other: Option<OtherSession>,
     /// What this peer must answer before a session of it is accepted.
     challenge: Secret,
     accepted: Option<Session>,
@@ -182,6 +184,7 @@ impl Sessions {
             let peer = Peer {
                 past: VecDeque::new(),
                 twin: None,
+                other: None,
                 challenge: draw(&mut self.random)?,
                 accepted: None,
                 ask_at: Time::default(),
@@ -335,6 +338,13 @@ impl Sessions {
         }
         let keys = derive_all(&self.secrets, &self.cluster, header.from, &header.session);
         let body = decrypt(&keys, &header, head, content)?;
+        if let Some(accepted) = &peer.accepted {
+            let (id, counters) = (header.session, (header.counter, accepted.window.highest()));
+            let other = peer.other.get_or_insert_with(|| OtherSession::new(id, counters, now));
+            if other.observe(id, counters, now) {
+                self.twins.insert(header.from);
+            }
+        }
         if header.kind == Kind::Hello {
             self.on_hello(&header, body, Some(keys), now);
             return Ok(None);
@@ -394,6 +404,8 @@ impl Sessions {
             if let Some(old) = peer.accepted.take() {
                 peer.past.truncate(PAST - 1);
                 peer.past.push_front(old.id);
+                let counters = (old.window.highest(), header.counter);
+                peer.other = Some(OtherSession::new(old.id, counters, now));
             }
             peer.accepted = Some(Session { id: header.session, keys, window });
         }

@@ -64,6 +64,7 @@ mod preview;
 pub mod problems;
 mod question;
 pub mod quorum;
+pub mod reload;
 pub mod resources;
 pub mod revisions;
 pub mod summary;

@@ -156,6 +156,10 @@ fn text(state: &StateReply) -> String {
         }
     }
     suspicions(&mut page, state, ring);
+    page.metric("crm_link_send_errors_total", "counter", "Sends that the kernel has refused.");
+    for (link, errors) in ring.send_errors.iter().enumerate() {
+        page.value("crm_link_send_errors_total", &[("link", &link.to_string())], errors);
+    }
     type Pick = fn(&LinkState) -> Option<f64>;
     let links: [(&str, &str, &str, Pick); 4] = [
         ("crm_link_up", "gauge", "Whether a link carries packets from a node.", |l| {

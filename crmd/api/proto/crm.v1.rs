@@ -67,6 +67,9 @@ pub struct CommitRequest {
     /// The resources that must be up when `trial_s` ends. If there are any and they are, the cluster confirms the commit itself.
     #[prost(string, repeated, tag = "12")]
     pub awaited: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The client was started by a resource agent, so the change counts as a record.
+    #[prost(bool, tag = "13")]
+    pub by_agent: bool,
     #[prost(oneof = "commit_request::Change", tags = "2, 3")]
     pub change: ::core::option::Option<commit_request::Change>,
 }
@@ -124,11 +127,14 @@ pub struct RevisionReply {
     #[prost(string, tag = "3")]
     pub after: ::prost::alloc::string::String,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommitReply {
     /// The version after the commit.
     #[prost(message, optional, tag = "1")]
     pub version: ::core::option::Option<Version>,
+    /// If the commit is only provisional: a sentence that says where it is stored.
+    #[prost(string, tag = "2")]
+    pub provisional: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AttributeUpdate {
@@ -170,6 +176,9 @@ pub struct AttributeUpdate {
     pub author: ::prost::alloc::string::String,
     #[prost(string, tag = "31")]
     pub command: ::prost::alloc::string::String,
+    /// As in CommitRequest.
+    #[prost(bool, tag = "32")]
+    pub by_agent: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TicketUpdate {
@@ -222,6 +231,9 @@ pub struct Attribute {
 pub struct AttributeReply {
     #[prost(message, repeated, tag = "1")]
     pub attributes: ::prost::alloc::vec::Vec<Attribute>,
+    /// As in CommitReply.
+    #[prost(string, tag = "2")]
+    pub provisional: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CleanupRequest {
@@ -484,6 +496,9 @@ pub struct RingState {
     /// How long a member may be silent before it is declared failed; 0 if unknown.
     #[prost(uint64, tag = "14")]
     pub failure_timeout_ms: u64,
+    /// Sends that the kernel has refused since the start, by link.
+    #[prost(uint64, repeated, tag = "15")]
+    pub send_errors: ::prost::alloc::vec::Vec<u64>,
     /// Present if this daemon serves Corosync's client API.
     #[prost(message, optional, tag = "180")]
     pub corosync_api: ::core::option::Option<CorosyncApi>,

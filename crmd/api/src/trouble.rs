@@ -113,10 +113,24 @@ troubles! {
     Disk { node: String, error: String } = "the disk of {node} cannot be written: {error}";
     /// Another node cannot write it, for an unknown reason.
     SilentDisk { node: String } = "the disk of {node} cannot be written";
+    /// The file system of a node's state directory has no free blocks or inodes.
+    DiskFull { node: String } = "the disk of {node} is full, so the configuration is written to reserved space";
+    /// It will soon have none.
+    DiskLow { node: String, left: String } = "the disk of {node} is almost full, with {left} left";
+    /// Commits have been accepted that are not on enough disks to be acknowledged.
+    Provisional { place: String } = "the latest configuration changes are provisional: they are stored {place}";
+    /// Two machines use the ID of one node.
+    Twin { node: String } = "two machines claim to be {node}, and each may run its resources";
+    /// A node has two paths for its configuration or its key, and the files differ.
+    FilesDiffer { node: String, own: String, other: String } = "on {node}, the file {other} differs from {own}";
     /// Absent nodes may have commits that no member has.
     MayHaveCommits { nodes: Vec<String> } =
         "the configuration cannot be changed here before {nodes} is back: it may have changed it without this node. \
          If it is powered off, confirm that: {nodes:clearstate}";
+    /// The same in a partition that accepts provisional commits.
+    LimitedChanges { nodes: Vec<String> } =
+        "except for fence devices and for holds such as standby, the configuration cannot be changed here before {nodes} \
+         is back: it may have changed it without this node. If it is powered off, confirm that: {nodes:clearstate}";
     /// This node started without its peers, which may have continued without it.
     StartedAlone { nodes: Vec<String> } =
         "resources are not started before {nodes} is back: this node started alone, and its configuration may be \

@@ -134,7 +134,7 @@ impl Revisions {
                 patch,
                 ..Commit::default()
             }),
-            objects: Vec::new(),
+            ..Revision::default()
         };
         let all = Arc::make_mut(&mut self.all);
         all.drain(surplus.clone());
@@ -161,6 +161,14 @@ impl Revisions {
         let is_due =
             end - start >= MERGED || added.map(|r| r.encoded_len()).sum::<usize>() > MOST_BYTES;
         is_due.then_some(start..end)
+    }
+
+    /// The newest commit has merged the changes of another partition, whose chain ends with `chain`.
+    pub fn note_merged(&mut self, chain: Chain) {
+        if let Some(newest) = Arc::make_mut(&mut self.all).front_mut() {
+            Arc::make_mut(newest).merged = chain.0.to_vec().into();
+        }
+        self.recount();
     }
 
     /// Revisions, newest first.

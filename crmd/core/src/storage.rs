@@ -19,11 +19,10 @@ mod log;
 mod recover;
 mod revisions;
 mod snapshot;
+pub mod space;
 
-use std::path::Path;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::time::Duration;
+use std::sync::mpsc::{Receiver, Sender, channel};
 
 use crm_core::cib::Version;
 use crm_core::model::status;
@@ -39,11 +38,6 @@ pub use recover::{checkpoint, open};
 const SNAPSHOT_RECORDS: usize = 2048;
 /// Bytes of log after which a new snapshot is written.
 const SNAPSHOT_BYTES: u64 = 8 << 20;
-
-/// How often a disk that has nothing to do is looked at.
-const LOOK: Duration = Duration::from_secs(5);
-/// With less room than this the next commit fails.
-const LEAST_BYTES: u64 = 64 << 10;
 
 /// Something for the disk.
 #[derive(Debug)]
@@ -112,28 +106,29 @@ impl Writer {
     }
 
     fn run(&mut self, jobs: &Receiver<Vec<Job>>, report: &impl Fn(Result<Durable, String>)) {
-        let mut was_full = false;
-        loop {
-            let first = match jobs.recv_timeout(LOOK) {
-                Ok(first) => first,
-                Err(RecvTimeoutError::Disconnected) => return,
-                // A full disk is told of before somebody needs it. The controller then tries it now and again.
-                Err(RecvTimeoutError::Timeout) => {
-                    let full = is_full(&self.files.place());
-                    if full && !was_full {
-                        report(Err("it is full".into()));
-                    }
-                    was_full = full;
-                    continue;
-                }
-            };
+        while let Ok(first) = jobs.recv() {
             let batch: Vec<Job> = std::iter::once(first).chain(jobs.try_iter()).flatten().collect();
-            match self.write(batch) {
+            match self.write_with_reserve(batch) {
                 Ok(Some(version)) => report(Ok(version)),
                 Ok(None) => {}
                 Err(error) => report(Err(error.to_string())),
             }
         }
+    }
+
+    /// While the disk is full, releases a part of the reserve and writes everything again.
+    fn write_with_reserve(&mut self, batch: Vec<Job>) -> std::io::Result<Option<Durable>> {
+        let Some(Job::Append(_, newest) | Job::Mark(.., newest) | Job::Snapshot(newest)) =
+            batch.last()
+        else {
+            return Ok(None);
+        };
+        let newest = Arc::clone(newest);
+        let mut outcome = self.write(batch);
+        while outcome.as_ref().is_err_and(space::is_full) && space::release(&self.files.place()) {
+            outcome = self.write(vec![Job::Snapshot(Arc::clone(&newest))]);
+        }
+        outcome
     }
 
     /// Writes a batch with one `fdatasync`, and returns what is on disk then.
@@ -198,13 +193,6 @@ impl Writer {
         self.gap = false;
         Ok(())
     }
-}
-
-/// Whether the file system of a directory has no room left, not even for root. Some have no size.
-fn is_full(directory: &Path) -> bool {
-    nix::sys::statvfs::statvfs(directory).is_ok_and(|space| {
-        space.blocks() > 0 && space.blocks_free() * space.fragment_size() < LEAST_BYTES
-    })
 }
 
 #[cfg(test)]

@@ -74,11 +74,18 @@ impl Configuration {
         &self.keys
     }
 
-    /// Adds key problems, and whether the cluster would lose quorum without this node.
+    /// Problems with the key, with the files, and with the identity of a node.
+    pub(super) fn troubles(&self) -> Vec<Trouble> {
+        let twins =
+            self.engine.twins().into_iter().filter_map(|node| self.in_force.conf().node(node));
+        twins
+            .map(|node| Trouble::Twin { node: node.name.clone() })
+            .chain(self.keys.problems())
+            .collect()
+    }
+
+    /// Adds whether the cluster would lose quorum without this node.
     pub(super) fn add_status(&self, state: &mut StateReply) {
-        for text in self.keys.problems() {
-            state.add_trouble(&Trouble::Other(text));
-        }
         let conf = self.in_force.conf();
         state.needed_for_quorum = Some(
             state.quorate

@@ -65,12 +65,13 @@ impl NodeQueries {
                 (reply.content, reply.trouble) = (output.into(), failure);
                 found(reply)
             }),
-            Some(What::Reload(reload)) => self.background.spawn_blocking(move || {
-                Some(Completion::ConfigRead(
-                    reply,
-                    Box::new(Read::from_file(&config, &reload.sha1)),
-                ))
-            }),
+            Some(What::Reload(reload)) => {
+                let background = self.background.clone();
+                keys.prepare_reload(move |prepared| {
+                    let read = prepared.and_then(|()| Read::from_file(&config, &reload.sha1));
+                    background.complete(Completion::ConfigRead(reply, Box::new(read)));
+                });
+            }
             None => {
                 reply.trouble = "this version of the daemon does not support the request".into();
                 self.background.complete(Completion::Input(found(reply)));

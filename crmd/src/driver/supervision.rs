@@ -59,7 +59,9 @@ impl Supervision {
             interrupt: catch(SignalKind::interrupt())?,
             reports: supervisor.words().map_err(unreadable)?,
         };
-        let (regular, mut fast) = (interval(HEARTBEAT_INTERVAL), interval(PULSES));
+        let (mut regular, mut fast) = (interval(HEARTBEAT_INTERVAL), interval(PULSES));
+        // Deadlines count these seconds, and a pause of the machine must not use them up.
+        regular.set_missed_tick_behavior(MissedTickBehavior::Skip);
         fast.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let heartbeat = Heartbeat { supervisor, health, regular, fast, is_in_lease: false };
         Ok(Supervision { heartbeat, notices })

@@ -183,6 +183,14 @@ impl Engine for Layer {
         self.inner.withholds_view()
     }
 
+    fn is_unplugged(&self) -> bool {
+        self.inner.is_unplugged()
+    }
+
+    fn twins(&self) -> Vec<NodeId> {
+        self.inner.twins()
+    }
+
     fn time_to_exclusion(&self) -> Duration {
         self.inner.time_to_exclusion()
     }

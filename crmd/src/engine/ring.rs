@@ -48,6 +48,14 @@ impl Engine for Handle {
         Handle::is_quorate(self)
     }
 
+    fn is_unplugged(&self) -> bool {
+        self.with_stats(|stats| stats.is_unplugged)
+    }
+
+    fn twins(&self) -> Vec<NodeId> {
+        self.with_stats(|stats| stats.twins.clone())
+    }
+
     fn time_to_exclusion(&self) -> Duration {
         Handle::time_to_exclusion(self)
     }
@@ -160,6 +168,7 @@ fn add_statistics(state: &mut StateReply, stats: &Stats, failure_timeout: Durati
         priority_denied: stats.priority_denied,
         memory_lock_denied: stats.memory_lock_denied,
         failure_timeout_ms: micros(failure_timeout) / 1000,
+        send_errors: stats.send_errors.clone(),
         corosync_api: None,
     };
     state.ring = Some(ring);

@@ -20,6 +20,16 @@ use crate::gate::Origin;
 /// One answer for each update of a stream.
 pub(super) type Answers = ReceiverStream<Result<AttributeReply, Status>>;
 
+/// What a client learns of a successful update.
+pub(super) fn answer(reply: Reply) -> AttributeReply {
+    match reply {
+        Reply::Provisional(_, provisional) => {
+            AttributeReply { provisional, ..AttributeReply::default() }
+        }
+        _ => AttributeReply::default(),
+    }
+}
+
 /// Authorizes attribute updates and submits them.
 #[derive(Clone)]
 pub(super) struct Attributes {
@@ -73,7 +83,7 @@ impl Attributes {
                 while let Some(reply) = open.pop_front() {
                     let outcome = async { await_reply(reply?, REQUEST_TIMEOUT).await }.await;
                     let is_refused = outcome.is_err();
-                    let sent = answers.send(outcome.map(|_| AttributeReply::default())).await;
+                    let sent = answers.send(outcome.map(answer)).await;
                     if is_refused || sent.is_err() {
                         return;
                     }

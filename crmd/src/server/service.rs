@@ -122,12 +122,12 @@ impl Cluster for Service {
             true => self.controller.ask(Wanted::Commit(Box::new(commit)), REQUEST_TIMEOUT).await?,
             false => self.access.commit_as(&caller, commit).await?,
         };
-        match reply {
-            Reply::Committed(version) => {
-                Ok(Response::new(proto::CommitReply { version: Some(wire_version(version)) }))
-            }
-            other => Err(unexpected(&other)),
-        }
+        let (version, provisional) = match reply {
+            Reply::Committed(version) => (version, String::new()),
+            Reply::Provisional(version, notice) => (version, notice),
+            other => return Err(unexpected(&other)),
+        };
+        Ok(Response::new(proto::CommitReply { version: Some(wire_version(version)), provisional }))
     }
 
     async fn revisions(
@@ -151,8 +151,7 @@ impl Cluster for Service {
         request: Request<proto::AttributeUpdate>,
     ) -> Result<Response<proto::AttributeReply>, Status> {
         let reply = self.attributes.submit(Origin::of(&request), request.get_ref().clone()).await?;
-        await_reply(reply, REQUEST_TIMEOUT).await?;
-        Ok(Response::new(proto::AttributeReply::default()))
+        Ok(Response::new(attributes::answer(await_reply(reply, REQUEST_TIMEOUT).await?)))
     }
 
     type UpdateAttributesStream = attributes::Answers;
@@ -201,7 +200,7 @@ impl Cluster for Service {
         let wanted = Wanted::QueryAttributes(request.into_inner());
         match self.controller.ask(wanted, REQUEST_TIMEOUT).await? {
             Reply::Attributes(attributes) => {
-                Ok(Response::new(proto::AttributeReply { attributes }))
+                Ok(Response::new(proto::AttributeReply { attributes, ..Default::default() }))
             }
             other => Err(unexpected(&other)),
         }

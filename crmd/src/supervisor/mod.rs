@@ -46,6 +46,8 @@ use crate::running::Running;
 pub(crate) const GUARDED: &str = "guarded";
 /// The argument that makes it stop what a daemon has left running.
 pub(crate) const RELEASE: &str = "release";
+/// In the runtime directory: the [notes](crm_lrm::leftover) about running agents.
+pub(crate) const AGENT_NOTES: &str = "agents";
 const SCORE: &str = "/proc/self/oom_score_adj";
 
 /// Signals that are meant for the daemon.
@@ -141,6 +143,8 @@ fn guard(
     let score = fs::read_to_string(SCORE).unwrap_or_default();
     // Without the right to it the supervisor is as likely to be chosen as any small process.
     let _ = fs::write(SCORE, "-1000");
+    // The agents of a daemon that dies become children of this process, which thus learns their results.
+    nix::sys::prctl::set_child_subreaper(true)?;
     let clock = Instant::now();
     let mut watch = Watch::new(delay);
     if let Some(left) = noted_lease(run_directory).filter(|left| !left.is_zero()) {
@@ -216,7 +220,12 @@ fn guard(
         }
         while let Some((pid, end)) = reap() {
             if child.as_ref().is_none_or(|c| c.pid != pid) {
-                // As the first process of a container it is everybody's parent.
+                let (End::Exited(status) | End::Died(status)) = end;
+                crm_lrm::leftover::record_exit(
+                    &run_directory.join(AGENT_NOTES),
+                    pid.as_raw(),
+                    status,
+                );
                 continue;
             }
             // What it said last may not have been heard yet.

@@ -78,7 +78,15 @@ fn a_start_that_waits_for_a_fence_device_is_an_outage() {
 
 #[test]
 fn a_failed_monitor_is_a_warning_while_the_cluster_recovers() {
-    let cluster = web_with(|web| web.set("nginx", &[MonitorFailed, Stopped, Stopped]));
+    let mut cluster = web_with(|web| web.set("nginx", &[MonitorFailed, Stopped, Stopped]));
+    assert_eq!(
+        codes(&cluster),
+        ["resource-stopped nginx", "operation-failed nginx"],
+        "it failed in 1970"
+    );
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let recent = cluster.cib.to_string().replace("change=\"1000\"", &format!("change=\"{now}\""));
+    cluster.cib = crm_core::cib::parse(&recent).unwrap();
     assert_eq!(codes(&cluster), ["resource-starting nginx", "operation-failed nginx"]);
 }
 

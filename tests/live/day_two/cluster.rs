@@ -102,7 +102,7 @@ fn rotate_key(stage: &Stage, hosts: &[&str]) -> Result<(), Failed> {
         "cp -p /etc/crm/authkey /srv/old-key && head -c 64 /dev/urandom > /etc/crm/authkey",
     )?;
     refuses(stage, hosts[1], "crm cluster restart", "is not the one in use")?;
-    prints(stage, hosts[0], "crm corosync reload", "is not the one in use")?;
+    refuses(stage, hosts[0], "crm corosync reload", "is not the one in use")?;
     let health = || stage.sh(hosts[1], "crm cluster health 2>&1; true").unwrap_or_default();
     stage.until("health reports the key", || health().contains("is not the one in use"))?;
 

@@ -35,6 +35,9 @@ const WITH_HANDLERS: &[Scene] = &[
     scene("drbd_8_bans_its_peer_until_it_is_up_to_date", drbd_8),
 ];
 
+const OF_PAIR: &Scene =
+    &scene("drbd_bans_its_peer_whichever_disk_of_a_pair_has_failed", drbd_with_failed_disks);
+
 const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
     Scene { name, needs: &[], users: false, play }
 }
@@ -78,6 +81,7 @@ pub fn cases() -> Vec<Case> {
     let handlers = || if unpacked().is_some() { Ok(()) } else { skip::files(&[HANDLER]) };
     let mut cases = stage::cases(SCENES, make);
     cases.extend(WITH_HANDLERS.iter().map(|scene| scene.case(make, handlers)));
+    cases.push(OF_PAIR.case(|| make_for(&HOSTS[..2]), handlers));
     cases
 }
 
@@ -87,6 +91,10 @@ fn unpacked() -> Option<PathBuf> {
 }
 
 fn make() -> Result<Stage, LabError> {
+    make_for(&HOSTS)
+}
+
+fn make_for(hosts: &[&str]) -> Result<Stage, LabError> {
     let root = unpacked().unwrap_or_else(|| "/".into());
     let programs = [("cat", PROC), ("sed", PROC), ("drbdsetup", DRBDSETUP), ("logger", LOGGER)];
     let mut files: Vec<(PathBuf, u32, Vec<u8>)> = programs
@@ -109,17 +117,25 @@ fn make() -> Result<Stage, LabError> {
             files.push((format!("{DRBD}/{name}").into(), 0o755, content));
         }
     }
-    Stage::with_files(&[&HOSTS], &files)
+    if hosts.len() == 2 {
+        let conf = stage::conf(hosts, 11).replace("quorum {", "quorum {\n two_node: 1");
+        files.push(("/etc/crm/cluster.conf".into(), 0o644, conf.into()));
+    }
+    Stage::with_files(&[hosts], &files)
 }
 
 fn begin(s: &Stage) -> Result<(), Failed> {
-    s.up(&HOSTS)?;
+    begin_with(s, &HOSTS)
+}
+
+fn begin_with(s: &Stage, hosts: &[&str]) -> Result<(), Failed> {
+    s.up(hosts)?;
     s.configure(
         "n1",
         "property stonith-enabled=true stonith-action=off\n\
          primitive switch stonith:external/switch params hostlist=\"n1 n2 n3\"",
     )?;
-    s.rest(&HOSTS)
+    s.rest(hosts)
 }
 
 /// What a command says, its errors included, and its exit status.
@@ -279,8 +295,8 @@ fn write(s: &Stage, file: &str, text: &str) -> Result<(), Failed> {
 }
 
 /// A promotable clone with the resource, as the handlers look for it. It need not run.
-fn replicated(s: &Stage) -> Result<(), Failed> {
-    begin(s)?;
+fn replicated(s: &Stage, hosts: &[&str]) -> Result<(), Failed> {
+    begin_with(s, hosts)?;
     let clone = "<clone id='ms-r0'><meta_attributes id='m'><nvpair id='m1' name='promotable' value='true'/>\
         <nvpair id='m2' name='target-role' value='Stopped'/></meta_attributes>\
         <primitive id='r0' class='ocf' provider='pacemaker' type='Stateful'>\
@@ -288,7 +304,7 @@ fn replicated(s: &Stage) -> Result<(), Failed> {
         </instance_attributes></primitive></clone>";
     let create = clone.replace('\'', "\"");
     check(s, &format!("cibadmin -C -o resources -X '{create}'"), &["=> 0"])?;
-    s.rest(&HOSTS)
+    s.rest(hosts)
 }
 
 const RULE: &str = "drbd-fence-by-handler-r0-ms-r0";
@@ -298,20 +314,47 @@ fn is_banned(s: &Stage, banned: bool) -> Result<(), Failed> {
     check(s, &format!("crm configure show | grep {RULE}"), &[wanted])
 }
 
-fn drbd_9(s: &Stage) -> Result<(), Failed> {
-    replicated(s)?;
-    let state = |peer: &str| {
-        let link = if peer == "UpToDate" { "Connected" } else { "Connecting" };
-        let text = format!(
-            "exists resource name:r0 role:Primary suspended:no\n\
-             exists connection name:r0 peer-node-id:1 conn-name:n2 connection:{link} role:Unknown\n\
-             exists device name:r0 volume:0 minor:0 disk:UpToDate\n\
-             exists peer-device name:r0 peer-node-id:1 conn-name:n2 volume:0 peer-disk:{peer}\n\
-             exists -"
-        );
-        write(s, "events", &text)
+const NODE_IDS: &str = "DRBD_MY_NODE_ID=0 DRBD_PEER_NODE_ID=1 DRBD_NODE_ID_0=n1 DRBD_NODE_ID_1=n2";
+
+fn set_peer_disk(s: &Stage, peer: &str) -> Result<(), Failed> {
+    let link = if peer == "UpToDate" { "Connected" } else { "Connecting" };
+    let text = format!(
+        "exists resource name:r0 role:Primary suspended:no\n\
+         exists connection name:r0 peer-node-id:1 conn-name:n2 connection:{link} role:Unknown\n\
+         exists device name:r0 volume:0 minor:0 disk:UpToDate\n\
+         exists peer-device name:r0 peer-node-id:1 conn-name:n2 volume:0 peer-disk:{peer}\n\
+         exists -"
+    );
+    write(s, "events", &text)
+}
+
+fn drbd_with_failed_disks(s: &Stage) -> Result<(), Failed> {
+    replicated(s, &HOSTS[..2])?;
+    set_peer_disk(s, "DUnknown")?;
+    let fail_disk = |host: &str| {
+        let fail = "mount --bind -o ro /var/lib/crm/cib /var/lib/crm/cib";
+        s.sh(
+            host,
+            &format!("{fail} && until crm status | grep 'disk of {host} cannot'; do sleep 1; done"),
+        )
     };
-    let nodes = "DRBD_MY_NODE_ID=0 DRBD_PEER_NODE_ID=1 DRBD_NODE_ID_0=n1 DRBD_NODE_ID_1=n2";
+    let fence_peer = |status| {
+        handler(s, &format!("{NODE_IDS} UP_TO_DATE_NODES=0x1"), "crm-fence-peer.9.sh", status)?;
+        is_banned(s, true)?;
+        s.sh("n1", &format!("crm -F configure delete {RULE}")).map(drop)
+    };
+    fail_disk("n2")?;
+    fence_peer(4)?;
+    // No disk is left after this.
+    fail_disk("n1")?;
+    s.lab.power_off("n2")?;
+    s.rest(&["n1"])?;
+    fence_peer(7)
+}
+
+fn drbd_9(s: &Stage) -> Result<(), Failed> {
+    replicated(s, &HOSTS)?;
+    let (state, nodes) = (|peer| set_peer_disk(s, peer), NODE_IDS);
     // The cluster still reaches the peer; only the replication has lost it.
     state("DUnknown")?;
     handler(s, &format!("{nodes} UP_TO_DATE_NODES=0x1"), "crm-fence-peer.9.sh", 4)?;
@@ -331,7 +374,7 @@ fn drbd_9(s: &Stage) -> Result<(), Failed> {
 }
 
 fn drbd_8(s: &Stage) -> Result<(), Failed> {
-    replicated(s)?;
+    replicated(s, &HOSTS)?;
     let state = |link: &str, peer: &str| {
         write(s, "proc", &format!(" 0: cs:{link} ro:Primary/Unknown ds:UpToDate/{peer} C r-----"))
     };

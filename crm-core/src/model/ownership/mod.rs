@@ -6,11 +6,14 @@
 //! - A *hold* is an operator's temporary instruction: standby, maintenance, a manual stop, move or ban.
 //! - A *record* is what an agent, a fence handler or the cluster has noted, such as which database server has the newest data.
 
+pub mod conflict;
+mod purpose;
 mod recognize;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
+pub use self::purpose::Purpose;
 use self::recognize::Resources;
 use super::properties::SECTION as PROPERTIES;
 use crate::cib::{Child, Element};
@@ -72,6 +75,11 @@ impl<'a> Entry<'a> {
             Some(_) => self.element.attr("value") == other.element.attr("value"),
             None => self.element == other.element,
         }
+    }
+
+    /// Whether it is what an agent or a handler has noted about a resource's data.
+    fn describes_data(&self) -> bool {
+        self.kind == Kind::Record && !recognize::is_progress(self.element)
     }
 
     fn is_in(&self, set: &Element) -> bool {

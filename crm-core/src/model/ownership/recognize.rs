@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Entry, Holder, Kind, PROPERTIES, RENAME, ROLL};
+use super::{Entry, Holder, Kind, PROPERTIES, RENAME, ROLL, conflict};
 use crate::cib::{Child, Element, requests, restart};
 use crate::model::properties::name;
 use crate::scalar::{is_true, parse_bool};
@@ -41,9 +41,11 @@ pub(super) fn resources(configuration: &Element) -> Resources<'_> {
     all.filter(is_resource).filter_map(|it| Some((it.id()?, it))).collect()
 }
 
-/// Whether a set is the record of a command in progress as a whole.
+/// Whether an element as a whole is the record of a command in progress, or of an unresolved conflict.
 pub(super) fn is_progress(set: &Element) -> bool {
-    matches!(set.id(), Some(ROLL | RENAME)) || restart::is_part_of_request(set)
+    matches!(set.id(), Some(ROLL | RENAME))
+        || restart::is_part_of_request(set)
+        || conflict::is_marker(set)
 }
 
 /// Whether the records in a set stay when their resource is deleted. Its agent still writes them while it stops, and needs

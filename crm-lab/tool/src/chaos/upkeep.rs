@@ -112,7 +112,7 @@ pub fn run_when_writable(cluster: &Cluster, command: &[&str], say: Progress<'_>)
 }
 
 /// Repeats a commit until it succeeds. A daemon takes a moment to notice that its disk has room again.
-pub fn retry_commit(cluster: &Cluster, say: Progress<'_>, commit: impl Fn() -> Result) -> Result {
+fn retry_commit(cluster: &Cluster, say: Progress<'_>, commit: impl Fn() -> Result) -> Result {
     let mut last = Ok(());
     let waited = cluster.wait_for("a commit to succeed", cluster.settle_limit(), say, || {
         last = commit();

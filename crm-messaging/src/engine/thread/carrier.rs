@@ -1,4 +1,6 @@
-//! `totem.isolate_without_carrier`: a node whose links have all lost their carrier does not wait for silent peers.
+//! Finds out whether a peer is silent because this node's links have all lost their carrier.
+//!
+//! Such a node yields in a fence race. With `totem.isolate_without_carrier`, it also does not wait for the failure timeout.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,12 +11,14 @@ use super::super::handle::{Command, Shared};
 use super::super::net::to_std;
 use crate::group::NodeId;
 
-/// Gives up `suspect` if none of this node's ring addresses is on an interface with a carrier.
+/// Publishes the finding, and gives up `suspect`, if none of this node's ring addresses is on an interface with a carrier.
 ///
 /// Listing the interfaces can block, so another thread does it. If that fails, the failure timeout applies.
-pub(super) fn check(suspect: NodeId, own: Vec<IpAddr>, shared: Arc<Shared>) {
+pub(super) fn check(suspect: Option<NodeId>, own: Vec<IpAddr>, shared: Arc<Shared>) {
     let look = move || match interfaces() {
         Ok(interfaces) if is_unplugged(&own, &interfaces) => {
+            shared.update_stats(|stats| stats.is_unplugged = true);
+            let Some(suspect) = suspect else { return };
             tracing::warn!(
                 crm.kind = "link",
                 "no link has a carrier, so the failure timeout for node {suspect} is not awaited"
@@ -24,7 +28,9 @@ pub(super) fn check(suspect: NodeId, own: Vec<IpAddr>, shared: Arc<Shared>) {
         Ok(_) => {}
         Err(error) => tracing::warn!("cannot list the network interfaces: {error}"),
     };
-    if let Err(error) = std::thread::Builder::new().name("carrier".into()).spawn(look) {
+    if let Err(error) =
+        std::thread::Builder::new().name("carrier".into()).stack_size(256 << 10).spawn(look)
+    {
         tracing::warn!("cannot check the carrier of the links: {error}");
     }
 }
@@ -39,7 +45,9 @@ fn interfaces() -> nix::Result<Vec<(IpAddr, bool)>> {
 }
 
 fn is_unplugged(own: &[IpAddr], interfaces: &[(IpAddr, bool)]) -> bool {
-    !interfaces.iter().any(|(address, has_carrier)| *has_carrier && own.contains(address))
+    // The loopback interface serves a whole network, but lists only one address.
+    !own.iter().any(IpAddr::is_loopback)
+        && !interfaces.iter().any(|(address, has_carrier)| *has_carrier && own.contains(address))
 }
 
 #[cfg(test)]

@@ -64,7 +64,15 @@ impl Driver {
         let (station, now) = (&self.station, self.station.now());
         let peers = self.wires.peers.ids().into_iter();
         let peers = peers.map(|node| (node, station.peer_stats(node))).collect();
-        let troubles = self.troubles.all(|node| station.hears(node), now);
+        let mut troubles = self.troubles.all(|node| station.hears(node), now);
+        troubles.extend(self.disk_failure.clone());
+        for (index, link) in self.wires.links.iter_mut().enumerate() {
+            troubles.extend(link.errors.lasting(now).map(|error| {
+                format!("this node's packets cannot be sent on link {index} ({error}): check its firewall and its interface")
+            }));
+        }
+        let send_errors = self.wires.links.iter().map(|link| link.errors.total()).collect();
+        let twins = self.troubles.twins(now);
         let (ring, counts, clock) = (&station.ring, &station.counts, &station.clock);
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         self.shared.dead_after.store(millis(ring.timing().dead_after), Ordering::Relaxed);
@@ -95,6 +103,8 @@ impl Driver {
             stats.longest_pause = clock.longest;
             stats.peers = peers;
             stats.troubles = troubles;
+            stats.twins = twins;
+            stats.send_errors = send_errors;
         });
     }
 }

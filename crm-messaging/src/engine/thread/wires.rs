@@ -10,7 +10,7 @@ use nix::errno::Errno;
 use super::super::StartError;
 use super::super::disk::Disk;
 use super::super::events::EventSender;
-use super::super::handle::Shared;
+use super::super::handle::{Command, Shared};
 use super::super::net::{Group, Link};
 use super::super::peers::Peers;
 use super::super::station::Outside;
@@ -76,18 +76,23 @@ impl Outside for Wires {
             Effect::View(view) => {
                 tracing::debug!(?view, "new view");
                 self.shared.quorate.store(view.quorate, Ordering::Relaxed);
+                if view.members.len() > 1 {
+                    self.shared.update_stats(|stats| stats.is_unplugged = false);
+                }
                 self.events.push(Event::View(view));
             }
             Effect::Silence(silence) => {
-                if let Silence::Began { node, may_end_early: true, .. } = silence
-                    && self.isolates_without_carrier
-                {
-                    let own = self.own.iter().map(|own| own.address.ip()).collect();
-                    carrier::check(node, own, Arc::clone(&self.shared));
-                }
+                self.check_carrier(silence);
                 self.events.push(Event::Silence(silence));
             }
-            Effect::Reserve(upto) => self.disk.reserve(upto),
+            Effect::Reserve(upto) => {
+                self.disk.reserve(upto);
+                // A restarted peer begins beyond this node's bound. If a failed disk kept the two apart, the node with that
+                // disk would fence the healthy one. Every ring of the two follows the numbers of both.
+                if self.is_one_of_two() {
+                    self.shared.command(Command::UseNumbers(upto));
+                }
+            }
             Effect::Ordered { messages, bytes } => self.shared.ordered(messages, bytes),
             Effect::Stopped => self.up = false,
             // The station seals and sends these.
@@ -105,6 +110,24 @@ impl Outside for Wires {
 }
 
 impl Wires {
+    fn is_one_of_two(&self) -> bool {
+        self.peers.links().count() == 1
+    }
+
+    fn check_carrier(&self, silence: Silence) {
+        match silence {
+            Silence::Began { node, may_end_early, .. } => {
+                let isolates = may_end_early && self.isolates_without_carrier;
+                if isolates || self.is_one_of_two() {
+                    let own = self.own.iter().map(|own| own.address.ip()).collect();
+                    carrier::check(isolates.then_some(node), own, Arc::clone(&self.shared));
+                }
+            }
+            Silence::Ended { .. } => self.shared.update_stats(|stats| stats.is_unplugged = false),
+            Silence::Revised { .. } | Silence::Paused { .. } => {}
+        }
+    }
+
     /// The sockets of a node's addresses.
     pub(super) fn open(addresses: &[SocketAddr]) -> Result<Vec<Link>, StartError> {
         let failed = |address: SocketAddr| move |source| StartError::Socket { address, source };

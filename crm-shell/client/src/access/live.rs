@@ -35,6 +35,25 @@ pub fn on_slow_request(notify: fn(Duration)) {
     ON_SLOW_REQUEST.get_or_init(|| notify);
 }
 
+static ON_PROVISIONAL_COMMIT: OnceLock<fn(&str)> = OnceLock::new();
+
+/// Has `notify` called with the daemon's sentence whenever a commit is only provisional, except in an agent.
+pub fn on_provisional_commit(notify: fn(&str)) {
+    ON_PROVISIONAL_COMMIT.get_or_init(|| notify);
+}
+
+fn announce(notice: &str) {
+    if let Some(notify) = ON_PROVISIONAL_COMMIT.get().filter(|_| !notice.is_empty() && !is_agent())
+    {
+        notify(notice);
+    }
+}
+
+/// Whether a resource agent has started this process.
+fn is_agent() -> bool {
+    std::env::var_os("OCF_RESOURCE_INSTANCE").is_some()
+}
+
 /// Reaches the daemon for a process that may not open its socket.
 pub trait Connector: Send + Sync {
     /// A new connection. The daemon attributes it to the user for whom it was opened.
@@ -258,6 +277,7 @@ fn request(note: &Note) -> proto::CommitRequest {
         trial_s,
         awaited: note.awaited.clone(),
         settles: note.settles,
+        by_agent: is_agent(),
         ..proto::CommitRequest::default()
     }
 }
@@ -283,6 +303,7 @@ fn checked(mut update: proto::AttributeUpdate) -> Result<proto::AttributeUpdate>
     refuse_unfit(&update.name)?;
     refuse_unfit(update.value.as_deref().unwrap_or_default())?;
     if !update.transient {
+        update.by_agent = is_agent();
         update.command = command_line(std::env::args()).unwrap_or_default();
     }
     Ok(update)
@@ -349,13 +370,17 @@ impl Access for LiveAccess {
             feature_set: base.attr(super::FEATURE_SET).unwrap_or_default().into(),
             ..request(note)
         };
-        self.call(self.timeout, async |c| c.commit(request).await.map(drop))
+        self.call(self.timeout, async |c| {
+            c.commit(request).await.map(|reply| announce(&reply.get_ref().provisional))
+        })
     }
 
     fn confirm(&mut self, version: proto::Version, note: &Note) -> Result<()> {
         let request =
             proto::CommitRequest { settles: Some(version), always: true, ..request(note) };
-        self.call(self.timeout, async |c| c.commit(request).await.map(drop))
+        self.call(self.timeout, async |c| {
+            c.commit(request).await.map(|reply| announce(&reply.get_ref().provisional))
+        })
     }
 
     fn revisions(&mut self, of: Option<proto::Version>) -> Result<proto::RevisionReply> {
@@ -366,12 +391,16 @@ impl Access for LiveAccess {
     fn bump(&mut self) -> Result<()> {
         let note = Note { command: typed("cibadmin --bump"), ..Note::default() };
         let request = proto::CommitRequest { always: true, ..request(&note) };
-        self.call(self.timeout, async |c| c.commit(request).await.map(drop))
+        self.call(self.timeout, async |c| {
+            c.commit(request).await.map(|reply| announce(&reply.get_ref().provisional))
+        })
     }
 
     fn update_attribute(&mut self, update: &proto::AttributeUpdate) -> Result<()> {
         let update = checked(update.clone())?;
-        self.call(self.timeout, async |c| c.update_attribute(update).await.map(drop))
+        self.call(self.timeout, async |c| {
+            c.update_attribute(update).await.map(|reply| announce(&reply.get_ref().provisional))
+        })
     }
 
     fn update_attributes(&mut self, updates: Updates) -> Result<()> {

@@ -16,7 +16,7 @@ use crm_core::scheduler::model::Release;
 
 pub use file::FileAccess;
 pub use file::is_in_group;
-pub use live::{Connector, LiveAccess, on_slow_request};
+pub use live::{Connector, LiveAccess, on_provisional_commit, on_slow_request};
 
 /// The attribute of a CIB that selects the scheduler's rules, together with the schema.
 const FEATURE_SET: &str = "crm_feature_set";

@@ -58,6 +58,7 @@ pub fn may_commit(state: &StateReply) -> bool {
         matches!(
             trouble,
             Trouble::MayHaveCommits { .. }
+                | Trouble::LimitedChanges { .. }
                 | Trouble::LostCopy { .. }
                 | Trouble::StartedAlone { .. }
                 | Trouble::AwaitsStopped { .. }

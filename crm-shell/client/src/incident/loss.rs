@@ -354,13 +354,19 @@ impl<'a> Case<'_, 'a> {
 
     /// Whether the history would have a suspicion or a stall from `node` if anything had run there until `loss`.
     fn would_have_recorded(&self, node: &str, loss: &Fact<'a>, began: u64) -> bool {
-        // A disk that cannot be written is reported every 10 s.
+        // A daemon starts only with a disk that works.
+        let is_about_disk = |it: &&Fact<'a>| {
+            it.node == node
+                && [Code::DiskFailed, Code::DiskRecovered, Code::Started]
+                    .iter()
+                    .any(|code| it.is(*code))
+        };
         let facts = &self.log.facts;
-        let recent = &facts[facts.partition_point(|it| it.time + 30_000 < began)..];
-        let mut recent = recent.iter().take_while(|it| it.time <= loss.time);
+        let disk =
+            facts[..facts.partition_point(|it| it.time <= loss.time)].iter().rfind(is_about_disk);
         loss.time >= began + LATENCY_MS + ACCOUNT_MS
             && self.log.knows(node)
-            && !recent.any(|it| it.is(Code::DiskFailed) && it.node == node)
+            && !disk.is_some_and(|it| it.is(Code::DiskFailed))
     }
 
     /// The nodes of the other side that `node` has missed while they missed it, which shows that its daemon ran.

@@ -159,6 +159,7 @@ fn draft<'a>(
         | Code::RestartAnnounced
         | Code::LeaseOverrun
         | Code::DiskFailed
+        | Code::DiskRecovered
         | Code::Cleanup
         | Code::TicketChanged => Draft::new(&fact.text, at),
         Code::Commit if !fact.detail.is_empty() => Draft::new(

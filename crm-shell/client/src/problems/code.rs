@@ -74,10 +74,14 @@ codes! {
         "Recovery waits until an administrator confirms that the node is powered off.";
     ConfigurationForked "configuration-forked" Critical Node
         "The node has configuration changes that the cluster does not share, and is excluded.";
+    PrimaryConflict "primary-conflict" Critical Resource
+        "Two partitions have recorded different things about the clone's primary, so its promotion is restricted.";
+    NodeDuplicated "node-duplicated" Critical Node
+        "Two machines use the node's ID, as after a virtual machine was cloned.";
     ResourcesNotManaged "resources-not-managed" Critical Cluster
         "No resource is started, stopped or recovered: the scheduler has failed, or fencing is disabled on the Corosync engine, which also suspends monitoring.";
     ResourceStopped "resource-stopped" Critical Resource
-        "The resource should run, runs nowhere, and cannot be started.";
+        "The resource should run, runs nowhere, and cannot be started, or its recovery has made no progress for 5 minutes.";
     ResourceUnclean "resource-unclean" Critical Resource
         "The resource was last active on a node that has not been fenced yet.";
     ResourceBlocked "resource-blocked" Critical Resource
@@ -133,7 +137,11 @@ codes! {
     ClockSkew "clock-skew" Warning Node
         "The node's clock differs from the other clocks.";
     DiskFailed "disk-failed" Warning Node
-        "The node cannot write the configuration to its disk.";
+        "The disk on which the node stores the configuration is full, read-only or broken, or does not respond.";
+    DiskLow "disk-low" Warning Node
+        "The disk on which the node stores the configuration has little space or few inodes left.";
+    FilesDiffer "files-differ" Warning Node
+        "The node's cluster.conf or key differs from the file in /etc/corosync.";
     Watchdog "watchdog" Warning Cluster
         "Watchdog fencing is configured, but does not protect every node.";
     QuorumDevice "quorum-device" Warning Cluster
@@ -141,7 +149,11 @@ codes! {
     NoCoordinator "no-coordinator" Warning Cluster
         "No coordinator (DC) has been elected.";
     ConfigurationReadOnly "configuration-read-only" Warning Cluster
-        "Commits are refused, because a newer configuration may exist elsewhere.";
+        "Commits are refused, because a newer configuration may exist elsewhere. Holds and repairs of fencing may still be possible.";
+    ConfigurationProvisional "configuration-provisional" Warning Cluster
+        "The latest commits are on too few disks, and are merged when the missing nodes return.";
+    ConfigurationConflict "configuration-conflict" Warning Cluster
+        "Two partitions have changed the same objects, and one version has replaced the other.";
     StateUnavailable "state-unavailable" Warning Cluster
         "The daemon did not report its state, so other problems may be missing from the list.";
     CommandUnfinished "command-unfinished" Warning Cluster

@@ -7,6 +7,7 @@
 pub mod agents;
 mod causes;
 mod code;
+mod conflicts;
 mod daemon;
 mod failover;
 mod fencing;
@@ -15,6 +16,7 @@ mod remote;
 mod reported;
 mod resources;
 mod silences;
+mod stalled;
 mod survey;
 pub mod unfinished;
 pub mod units;
@@ -174,11 +176,15 @@ impl Assessment {
         let mut all = daemon.map(Daemon::problems).unwrap_or_default();
         it.settings(&mut all);
         all.extend(unfinished::check(&it.cib));
+        all.extend(conflicts::check(&it.cib));
         nodes::check(&it, daemon, now, &mut all);
         if !manages_nothing && !it.awaits_configuration(&all) {
             fencing::check(&it, moment, &mut all);
         }
         resources::check(&it, daemon, &mut all);
+        if daemon.is_some() {
+            stalled::escalate(&it.cib, now, &mut all);
+        }
         agents::check(&it, &mut all);
         all.extend(vrrp::check(&it));
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));

@@ -9,7 +9,7 @@ pub(super) const WATCH: &str = "'crm status --watch' shows the progress";
 const LOG: &str = "'crm corosync log' shows the daemon's log";
 const START_OTHERS: &str = "start the offline nodes: 'crm cluster start' on each of them. If they are all powered \
                             off, 'crm cluster continue' continues without them";
-const MAKE_ROOM: &str = "free space on that disk; check it with 'df /var/lib/crm' on that node";
+const MAKE_ROOM: &str = "free space on that disk; check it with 'df /var/lib/crm' and 'df -i /var/lib/crm' on that node";
 const DEFINE_DEVICE: &str =
     "define a fencing device, then 'crm configure property stonith-enabled=true'";
 
@@ -23,6 +23,7 @@ pub(super) fn reported(state: &StateReply, report: &TroubleReport) -> Problem {
     let (code, subject, help) = classify(&trouble, &state.local_node);
     // A node on which Corosync runs must not be confirmed as off, which the second sentence of these suggests.
     if let Trouble::MayHaveCommits { nodes }
+    | Trouble::LimitedChanges { nodes }
     | Trouble::LostCopy { nodes }
     | Trouble::AwaitsStopped { nodes }
     | Trouble::StartedAlone { nodes } = &trouble
@@ -62,9 +63,29 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             (Code::NodeJoining, node, "if it does not come back: 'crm cluster start' there".into())
         }
         T::OwnDisk { node, .. } | T::Disk { node, .. } | T::SilentDisk { node } => {
-            (Code::DiskFailed, node, MAKE_ROOM.into())
+            let help = format!(
+                "check the file system of /var/lib/crm on {node} with 'dmesg' and 'df'; 'crm node standby {node}' moves its resources away, unless they cannot stop there: then power it off"
+            );
+            (Code::DiskFailed, node, help)
         }
-        T::MayHaveCommits { nodes } | T::LostCopy { nodes } => {
+        T::DiskFull { node } => (Code::DiskFailed, node, MAKE_ROOM.into()),
+        T::DiskLow { node, .. } => (Code::DiskLow, node, MAKE_ROOM.into()),
+        T::Provisional { .. } => (
+            Code::ConfigurationProvisional,
+            "",
+            "they become final when the nodes that are offline or have a failed disk store them too".into(),
+        ),
+        T::Twin { node } => {
+            let help =
+                "power the copy off, then check where the resources run: 'crm resource refresh'";
+            (Code::NodeDuplicated, node, help.into())
+        }
+        T::FilesDiffer { node, .. } => (
+            Code::FilesDiffer,
+            node,
+            "make the same change on all nodes, then run 'crm corosync reload'".into(),
+        ),
+        T::MayHaveCommits { nodes } | T::LimitedChanges { nodes } | T::LostCopy { nodes } => {
             let help =
                 format!("run 'crm cluster start' on {}, or {}", nodes.join(", "), confirm(nodes));
             (Code::ConfigurationReadOnly, "", help)

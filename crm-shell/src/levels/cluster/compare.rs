@@ -151,6 +151,7 @@ fn veiled(line: &str, hidden: &[String]) -> String {
 
 /// `corosync reload`: every daemon reads cluster.conf again, provided that all have the same.
 pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
+    let with_new_key = crm_client::reload::prepare(session.access.as_mut())?;
     // The node list first: the daemons write it into the files of all nodes.
     let wanted = on_corosync::wanted_conf(crate::conf_file::read_config()?)?;
     let before = session.access.state(None)?.members;
@@ -165,11 +166,6 @@ pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
     known.extend(
         session.access.state(None)?.members.into_iter().filter(|m| m.online).map(|m| m.name),
     );
-    let online: Vec<String> = before.into_iter().filter(|m| m.online).map(|m| m.name).collect();
-    for problem in crate::lifecycle::key::changed_files(session, &online) {
-        session
-            .warn(format!("{problem}. Reload does not change keys; use 'crm cluster rotate-key'"));
-    }
     let query = FileQuery { digest_only: true, ..FileQuery::default() };
     let copies = session.access.read_file(&query)?;
     let own = session.access.state(None)?.local_node;
@@ -197,6 +193,9 @@ pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
             .into());
     }
     let mut nodes = session.access.reload(&ReloadRequest { sha1: mine.sha1 })?;
+    for node in nodes.iter_mut().filter(|node| with_new_key.contains(&node.node)) {
+        node.taken.push("the new key is in use".into());
+    }
     // On Corosync this is how nodes are added, and they get their cluster.conf afterwards.
     if on_corosync::is_selected() {
         nodes.retain(|node| known.contains(&node.node));

@@ -47,6 +47,13 @@ fn a_failed_batch_reports_what_it_has_changed_and_what_it_has_not() {
 }
 
 #[test]
+fn a_failed_batch_counts_the_commands_that_it_skips() {
+    let (_, said) =
+        with_db().batch(&format!("resource stop dbb{}", "\nnode standby n2".repeat(100)));
+    assert!(said.lines().count() < 15 && said.contains("100 commands were not run"), "{said}");
+}
+
+#[test]
 fn a_value_may_look_like_an_option() {
     let mut shell = with_db();
     shell.good("resource param db set fake --verbose\nnode attribute n1 set flags -x");

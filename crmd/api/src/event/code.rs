@@ -111,6 +111,8 @@ codes! {
     Commit = "commit", "commit", false;
     /// The disk of `node` cannot be written, for `reason`.
     DiskFailed = "disk-failed", "commit", true;
+    /// The disk of `node` can be written again.
+    DiskRecovered = "disk-recovered", "commit", false;
     /// A client has erased the history or failures of `resource` on `node`. Either is empty for all.
     Cleanup = "cleanup", "cleanup", false;
     /// A ticket was granted, revoked or otherwise changed.

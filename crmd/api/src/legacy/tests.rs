@@ -141,8 +141,18 @@ fn the_sentences_of_release_0_2_are_read_and_are_still_sent() {
         assert_eq!(report.trouble().to_string(), report.text);
     }
     let kinds: BTreeSet<&str> = reports.iter().map(|report| &*report.kind).collect();
-    let is_released =
-        |kind: &&str| !["Listening", "AwaitsStopped", "SchedulerFailed"].contains(kind);
+    let later = [
+        "Listening",
+        "AwaitsStopped",
+        "SchedulerFailed",
+        "DiskFull",
+        "DiskLow",
+        "Provisional",
+        "Twin",
+        "LimitedChanges",
+        "FilesDiffer",
+    ];
+    let is_released = |kind: &&str| !later.contains(kind);
     assert_eq!(kinds, SENTENCES.iter().map(|(kind, _)| *kind).filter(is_released).collect());
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crm_api::proto;
+use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, Version};
 use crm_core::model::status::holds::Lease;
 use crm_core::model::status::{self, NodeState, ticket_changes};
@@ -150,6 +151,8 @@ pub enum Input {
     Share(Box<proto::Event>),
     /// The supervisor reports the state of this node's watchdog.
     Watchdog(Watchdog),
+    /// The problems of this machine that the driver has found have changed to these.
+    Troubles(Vec<Trouble>),
     /// How busy this machine is.
     Load {
         /// Of all its cores.
@@ -506,6 +509,8 @@ pub enum Reply {
     },
     /// The version after a commit.
     Committed(Version),
+    /// The version after a provisional commit, and a sentence that says where it is stored.
+    Provisional(Version, String),
     /// Past commits.
     Past(Box<Past>),
     /// Success, without further data.

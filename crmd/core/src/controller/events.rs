@@ -4,13 +4,15 @@
 //! dispatches events in order, each with all that it causes before the next. They never leave the controller; the
 //! event history that users see is [`Effect::Event`](super::Effect::Event).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Patch;
 use crm_core::transition::Action;
 use crm_lrm::operation::Operation;
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::peer::{Commit, Fenced, Hello, Order, Receipt, Result as OpResult, ask};
+use crm_messaging::proto::peer::{
+    Commit, Fenced, Hello, Order, Receipt, Result as OpResult, State, ask,
+};
 
 use super::RequestId;
 use super::cib::calls::Host;
@@ -31,6 +33,10 @@ pub enum Event {
     // Membership.
     /// This member has to send its `Hello`.
     HelloDue,
+    /// This member is the first of the `holders`, and has received the configurations that it has to merge.
+    BranchesComplete { holders: BTreeSet<NodeId>, branches: BTreeMap<NodeId, State> },
+    /// The local disk can be written again.
+    DiskRecovered,
     /// A member that was excluded for its silence has spoken, so all synchronize again.
     Readmitted(NodeId),
     /// All members that are waited for have sent their `Hello`.

@@ -27,6 +27,7 @@ mod fencing;
 mod housekeeping;
 mod leases;
 mod lifecycle;
+mod node_troubles;
 mod operations;
 mod reconfiguration;
 mod remotes;
@@ -101,6 +102,7 @@ pub struct Controller {
     leases: leases::Leases,
     lifecycle: lifecycle::Lifecycle,
     listening: authority::Listening,
+    node_troubles: node_troubles::NodeTroubles,
     notices: report::Notices,
     reconfiguration: reconfiguration::Reconfiguration,
     remotes: remotes::Remotes,
@@ -129,6 +131,7 @@ impl Controller {
             leases: Default::default(),
             lifecycle: Default::default(),
             listening: Default::default(),
+            node_troubles: Default::default(),
             notices: Default::default(),
             reconfiguration: Default::default(),
             remotes: Default::default(),
@@ -254,6 +257,16 @@ impl Controller {
     /// Records the failure timeout of an engine that does not follow cluster.conf.
     pub fn set_external_timeout(&mut self, timeout: Option<Duration>) {
         self.notices.external_timeout = timeout;
+    }
+
+    /// Records, before a view, whether all ring links of this node have lost their carrier.
+    pub fn set_unplugged(&mut self, is_unplugged: bool) {
+        self.notices.is_unplugged = is_unplugged;
+    }
+
+    /// The name of this node.
+    pub fn local_name(&self) -> String {
+        self.context.local_name()
     }
 
     /// The replicated document.

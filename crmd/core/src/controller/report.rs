@@ -14,7 +14,7 @@ use super::Controller;
 use super::context::Context;
 use super::coordinator::Activity;
 
-/// What the driver knows and the controller only reports.
+/// What the driver has told the controller about this node.
 #[derive(Debug, Default)]
 pub struct Notices {
     /// Protections that cluster.conf asks for and this daemon does not provide.
@@ -22,6 +22,8 @@ pub struct Notices {
     pub quorum_device: Option<QuorumDevice>,
     /// The failure timeout of an engine that does not follow cluster.conf.
     pub external_timeout: Option<std::time::Duration>,
+    /// No ring link has a carrier.
+    pub is_unplugged: bool,
 }
 
 impl Controller {
@@ -137,6 +139,8 @@ impl Controller {
         }
         warnings.extend(super::membership::warnings(cx));
         warnings.extend(cx.cib.warnings(&cx.roster));
+        warnings.extend(self.node_troubles.all());
+        warnings.extend(cx.provisional_warning());
         warnings.extend(self.commits.warning(cx).map(Trouble::Other));
         let waiting = self.listening.warning(cx).or_else(|| cx.outdated_warning());
         warnings.extend(waiting.or_else(|| cx.read_only_warning()));

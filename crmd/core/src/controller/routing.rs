@@ -6,6 +6,7 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Answer, Ask, AskState, Commit, Fenced, Stored, ask};
 
 use super::cib::calls::Host;
+use super::cib::reunion;
 use super::continuation;
 use super::coordinator::Round;
 use super::events::{Event, FencedNode};
@@ -63,6 +64,7 @@ impl Controller {
             }
             Input::Found(finding) => out.send(Body::Finding(*finding)),
             Input::Share(event) => out.share(*event),
+            Input::Troubles(troubles) => self.node_troubles.set_own(troubles, out),
             Input::Watchdog(watchdog) => self.watchdogs.on_report(cx, watchdog, out),
             Input::Load { percent, cores } => {
                 self.coordination.publish_load(cx, percent, cores, out)
@@ -85,11 +87,21 @@ impl Controller {
     pub(super) fn advance(&mut self) {
         // First, so that attribute changes precede the messages that later steps send.
         self.step(|c| c.attributes.send_batch(&mut c.out));
-        // The disk records that this daemon has acted before any step below lets it act.
+        // A disk that has timed out changes what the next step records, and which commits can be acknowledged.
+        self.step(|c| {
+            let (cib, env) = c.context.cib_mut();
+            cib.check_disk(env, c.lifecycle.is_exiting(), &mut c.out);
+        });
+        // The runtime directory records that this daemon has acted, or that its disk is behind, before anything relies on that.
         self.step(|c| {
             if c.context.is_in_sync() && !c.lifecycle.has_ended() && c.context.may_act() {
-                let has_failed_disk = c.context.cib.disk_error().is_some();
-                c.context.authority.note_active(has_failed_disk, &mut c.out);
+                c.context.authority.note_active(c.context.cib.is_disk_behind(), &mut c.out);
+            }
+            if c.context.cib.disk_error().is_some() {
+                let waits_for_peer =
+                    c.context.can_alternate() && !c.context.authority.would_resume();
+                let (cib, env) = c.context.cib_mut();
+                cib.report_disk_failure(env, waits_for_peer, &mut c.out);
             }
         });
         // Excluding a silent member can complete the synchronization, on which most later steps depend.
@@ -121,11 +133,6 @@ impl Controller {
             c.suspicions.query_devices(&c.context, is_fencing, &mut c.out);
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
-        // A disk that has timed out changes which commits can be acknowledged, and readers wait for those commits.
-        self.step(|c| {
-            let (cib, env) = c.context.cib_mut();
-            cib.check_disk(env, c.lifecycle.is_exiting(), &mut c.out);
-        });
         self.step(|c| c.commits.advance(&c.context, &c.lifecycle, &mut c.out));
         self.step(|c| {
             let readers_wait = c.commits.readers_wait_until(&c.context);
@@ -227,6 +234,11 @@ impl Controller {
                 self.tickets.on_receipt(cx, cx.local(), &receipt);
             }
             Event::HelloDue => self.send_hello(),
+            Event::BranchesComplete { holders, branches } => {
+                let merged = reunion::merge(cx, &holders, &branches, out);
+                self.context.membership.send_state(&merged, &self.secrets, out);
+            }
+            Event::DiskRecovered => self.secrets.store_all(out),
             Event::Readmitted(node) => self.on_readmitted(node),
             Event::HellosComplete(hellos) => self.on_hellos(hellos),
             Event::ExchangeComplete(exchange) => self.on_exchange(&exchange),
@@ -302,7 +314,7 @@ impl Controller {
             }
             Request::Commit(request) => {
                 match cx
-                    .check_writable()
+                    .check_accepts_changes()
                     .and_then(|()| housekeeping::check_confirmation(cx, &request))
                 {
                     Ok(()) => self.commits.submit(cx, id, request, others, out),
@@ -372,7 +384,10 @@ impl Controller {
                 self.attributes.on_batch(&mut cx.status(), from, &batch.changes, out)
             }
             Body::Ticket(change) => self.tickets.on_change(&mut cx.status(), from, &change, out),
-            Body::Secret(secret) => self.secrets.on_change(cx, from, &secret, out),
+            Body::Secret(secret) => {
+                self.secrets.on_change(cx, from, &secret, out);
+                self.fencing.on_secret_changed(cx, &secret.resource);
+            }
             Body::Order(order) => operations::on_order(&mut cx.status(), from, order, out),
             Body::Result(result) => operations::on_result(&mut cx.status(), from, result, out),
             Body::Remote(change) => {
@@ -432,6 +447,7 @@ impl Controller {
             | Body::Rejoin(_)
             | Body::Part(_)
             | Body::Silent(_)
+            | Body::NodeTroubles(_)
             | Body::Note(_) => {}
         }
         self.dispatch();
@@ -444,6 +460,7 @@ impl Controller {
         let outcome = cib.apply_commit(env, from, &mut commit, &mut self.out);
         if let Ok(version) = outcome {
             self.housekeeping.on_commit(&self.context, version, commit.trial_s);
+            self.fencing.on_commit(&self.context, &self.watchdogs);
         }
         let others = self.pending_beside_commits();
         self.commits.on_delivered(&self.context, from, commit, outcome, others, &mut self.out);
@@ -455,8 +472,9 @@ impl Controller {
         self.context.cib.on_stored(from, stored);
         if stored.trouble.is_empty() {
             self.lifecycle.on_stored(&self.context, from, &stored.away);
-            self.acknowledge_commits();
-        } else if !self.context.cib.has_enough_disks() {
+        }
+        self.acknowledge_commits();
+        if !stored.trouble.is_empty() && !self.context.cib.has_enough_disks() {
             self.commits.abandon_unconfirmed(&self.context, &mut self.out);
         }
     }

@@ -21,6 +21,10 @@ impl Controller {
         self.begin_view_events(view.ring);
         let cx = &mut self.context;
         membership::log_view(cx, &view, self.notices.external_timeout, &mut self.out);
+        if self.notices.is_unplugged && !self.suspicions.has_proof() {
+            self.fencing.yield_to_lost_nodes(cx, &view, &mut self.out);
+        }
+        self.node_troubles.begin_view(&view, &mut self.out);
         let early = self.suspicions.begin_view(cx, &view, &mut self.out);
         cx.membership.note_early_exclusions(&view, early);
         for (node, _) in &view.departed {
@@ -90,6 +94,9 @@ impl Controller {
                 self.out.record_note(note);
             }
             return;
+        }
+        if let Body::NodeTroubles(message) = &body {
+            return self.node_troubles.on_message(&self.context, from, message);
         }
         if !self.context.is_in_sync() {
             self.begin_view_events(self.context.ring());
@@ -171,8 +178,8 @@ impl Controller {
     pub(super) fn on_exchange(&mut self, exchange: &Exchange) {
         let (cx, out) = (&mut self.context, &mut self.out);
         let before = cx.replica().clone();
-        let is_receiver = exchange.resolution.receivers.contains(&cx.local());
-        if let Some(state) = exchange.state.as_ref().filter(|_| is_receiver) {
+        let adopts = exchange.resolution.adopts(cx.local());
+        if let Some(state) = exchange.state.as_ref().filter(|_| adopts) {
             if let Err(error) = cx.cib.adopt(state) {
                 // A holder wrote it, so it was damaged in transit in a way that the ring did not detect.
                 out.warn(format!("the cluster's CIB cannot be read: {error}"));
@@ -180,14 +187,23 @@ impl Controller {
             }
             self.commits.note_replaced(cx, state.cib.len());
         }
-        cib::log_dropped_commits(cx, &before, out);
+        if !exchange.resolution.branches.is_empty() {
+            cib::reunion::log(cx, &before, out);
+        }
+        if exchange.resolution.branches.contains(&cx.local())
+            && cib::reunion::includes(cx.replica(), &before)
+        {
+            self.commits.note_merged(cx, out);
+        } else {
+            cib::log_dropped_commits(cx, &before, out);
+        }
         self.commits.note_dropped(cx, &before);
         let local = cx.local();
         cx.authority.note_synchronized(local, &exchange.hellos, |node| cx.cib.is_listed(node));
         let forgotten = facts::nodes::forgotten(cx, &exchange.hellos);
         let kept = removed::still_active(cx, &exchange.hellos, forgotten);
         cx.roster.keep_without_vote(kept);
-        let agreement = cx.membership.finish_exchange(exchange, is_receiver);
+        let agreement = cx.membership.finish_exchange(exchange, adopts);
         cx.cib.finish_exchange(exchange, &cx.membership);
         self.coordination.hold_for_silent_members(cx, exchange);
         lifecycle::recall_restarts(&mut cx.status(), exchange);

@@ -1,5 +1,5 @@
 //! Explores what the protocol does in small clusters: every order of deliveries, partial deliveries, new views,
-//! writes that reach the disk, losses of power, restarts and fencing, within [`Bounds`]. The members are the real
+//! writes that reach the disk, failed disks, provisional entries, losses of power, restarts and fencing, within [`Bounds`]. The members are the real
 //! [`Member`]s; ring, disks and log are modelled here.
 //!
 //! `CHECK_MORE=2 cargo test --release --workspace --lib replication` allows that much more of everything.
@@ -23,6 +23,12 @@ impl Copy {
         let mut digest = Digest::default();
         digest[..length].copy_from_slice(&self.log[..length]);
         Head { index: Index(0, length as u64), digest }
+    }
+
+    fn add_provisional(&mut self, value: u8, is_in_era: bool) {
+        let before = self.head(self.log.len());
+        self.log.push(value);
+        self.mark = self.mark.with_provisional(before, self.head(self.log.len()), is_in_era);
     }
 
     fn claim(&self, excluded: &BTreeSet<NodeId>) -> Claim {
@@ -55,6 +61,8 @@ struct Ring {
     /// What each member has said of its copy.
     claims: BTreeMap<NodeId, (Copy, BTreeSet<NodeId>)>,
     order: Vec<Entry>,
+    /// The provisional entries that had reached a disk when it formed.
+    stored_provisional: Vec<u8>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -68,6 +76,8 @@ struct Cluster {
     losses: u8,
     /// The longest log that was acknowledged.
     acknowledged: Vec<u8>,
+    /// The entries that were proposed as provisional, each with whether it has reached a disk.
+    provisional: BTreeMap<u8, bool>,
     /// The latest era, and the log that it began with.
     latest: (Era, Vec<u8>),
     /// Copies remember what is acknowledged. That makes many more states, and decides nothing.
@@ -81,6 +91,10 @@ type Set = u32;
 enum Step {
     /// A client of the node adds an entry to what the node has.
     Propose(NodeId),
+    /// The same for a provisional entry. Every partition may make one, as with `no-quorum-policy=ignore`.
+    ProposeProvisional(NodeId),
+    /// The node's disk fails to store what it has, and the node confirms that from memory.
+    WriteFailed(NodeId),
     /// The node takes the next message, or what is said of the copies.
     Deliver(NodeId),
     /// All that the node has is on its disk, and the members of its ring hear of it.
@@ -110,6 +124,8 @@ struct Bounds {
     rings: u64,
     entries: u8,
     losses: u8,
+    failed_disks: bool,
+    provisional: bool,
 }
 
 impl Cluster {
@@ -124,6 +140,7 @@ impl Cluster {
             entries: 0,
             losses: 0,
             acknowledged: Vec::new(),
+            provisional: BTreeMap::new(),
             latest: (NO_ERA, Vec::new()),
             remembers: false,
         };
@@ -139,11 +156,17 @@ impl Cluster {
             if self.entries < bounds.entries && running.member.takes_entries() {
                 steps.push(Step::Propose(node));
             }
+            if self.entries < bounds.entries && bounds.provisional && running.in_step {
+                steps.push(Step::ProposeProvisional(node));
+            }
             if !running.in_step || running.taken < self.rings[&running.ring].order.len() {
                 steps.push(Step::Deliver(node));
             }
             if self.disks[&node] != running.copy {
                 steps.push(Step::Written(node));
+                if bounds.failed_disks && running.member.may_confirm_from_memory() {
+                    steps.push(Step::WriteFailed(node));
+                }
             }
             if self.losses < bounds.losses {
                 steps.push(Step::PowerLoss(node));
@@ -195,6 +218,11 @@ impl Cluster {
                 let entry = Entry { from, base: running.copy.log.clone(), value: self.entries };
                 self.rings.get_mut(&running.ring).unwrap().order.push(entry);
             }
+            Step::ProposeProvisional(from) => {
+                self.take(Step::Propose(from));
+                self.provisional.insert(self.entries, false);
+            }
+            Step::WriteFailed(node) => self.report(node, Member::confirmed_from_memory),
             Step::Deliver(node) => _ = self.deliver(node),
             Step::Written(node) => self.written(node),
             Step::PowerLoss(node) => {
@@ -239,7 +267,12 @@ impl Cluster {
         let id = RingId { seq: self.last_ring, representative: *members.first().unwrap() };
         let claim = |r: &Running| (r.copy.clone(), r.member.excluded().clone());
         let claims = members.iter().map(|n| (*n, claim(&self.running[n]))).collect();
-        self.rings.insert(id, Ring { members: members.clone(), claims, order: Vec::new() });
+        let stored_provisional =
+            self.provisional.iter().filter(|it| *it.1).map(|it| *it.0).collect();
+        self.rings.insert(
+            id,
+            Ring { members: members.clone(), claims, order: Vec::new(), stored_provisional },
+        );
         for &node in &members {
             let joined: BTreeSet<NodeId> =
                 members.iter().copied().filter(|n| old[n] != old[&node]).collect();
@@ -294,20 +327,36 @@ impl Cluster {
 
     fn add(&mut self, node: NodeId, entry: &Entry) {
         let running = self.running.get_mut(&node).unwrap();
-        if running.member.takes_entries() && running.copy.log == entry.base {
-            running.copy.log.push(entry.value);
-            self.acknowledge(node);
+        if running.copy.log != entry.base {
+            return;
         }
+        let is_in_era = running.member.takes_entries();
+        if self.provisional.contains_key(&entry.value)
+            && (is_in_era || running.member.takes_branch_entries())
+        {
+            running.copy.add_provisional(entry.value, is_in_era);
+        } else if is_in_era {
+            running.copy.log.push(entry.value);
+        }
+        self.acknowledge(node);
     }
 
     fn written(&mut self, node: NodeId) {
-        let running = &self.running[&node];
-        let (copy, ring) = (running.copy.clone(), running.ring);
-        let (era, index) = (copy.mark.era, Index(0, copy.log.len() as u64));
+        let copy = self.running[&node].copy.clone();
+        self.provisional
+            .iter_mut()
+            .for_each(|(value, is_stored)| *is_stored |= copy.log.contains(value));
         self.disks.insert(node, copy);
+        self.report(node, Member::stored);
+    }
+
+    /// The members of a node's ring hear what it has.
+    fn report(&mut self, node: NodeId, hear: fn(&mut Member, NodeId, Era, Index)) {
+        let Running { ref copy, ring, .. } = self.running[&node];
+        let (era, index) = (copy.mark.era, Index(0, copy.log.len() as u64));
         for other in self.rings[&ring].members.clone() {
             if let Some(running) = self.running.get_mut(&other).filter(|r| r.ring == ring) {
-                running.member.stored(node, era, index);
+                hear(&mut running.member, node, era, index);
                 self.acknowledge(other);
             }
         }
@@ -324,6 +373,18 @@ impl Cluster {
         }
         running.member.compare(&claims);
         running.copy = copies[&holder].0.clone();
+        for (other, _) in claims.iter().filter(|(_, claim)| claims[&holder].must_merge(claim)) {
+            for value in &copies[other].0.log {
+                if !running.copy.log.contains(value) {
+                    running.copy.add_provisional(*value, false);
+                }
+            }
+        }
+        if copies.len() == self.disks.len() {
+            for value in &self.rings[&running.ring].stored_provisional {
+                assert!(running.copy.log.contains(value), "the provisional entry {value} is lost");
+            }
+        }
         running.in_step = true;
         self.settle(node);
     }
@@ -362,6 +423,7 @@ impl Cluster {
         let running = self.running.get_mut(&node).unwrap();
         let Some(Index(_, length)) = running.member.acknowledged() else { return };
         let length = (length as usize).min(running.copy.log.len());
+        running.copy.mark = running.copy.mark.confirmed_up_to(Index(0, length as u64));
         if self.remembers {
             running.copy.mark.acknowledged = running.copy.head(length);
         }
@@ -433,7 +495,13 @@ fn explore(nodes: u32, bounds: Bounds) -> usize {
 
 /// One long way, chosen by a seed.
 fn wander(nodes: u32, seed: u64, length: usize) {
-    let bounds = Bounds { rings: u64::MAX, entries: 30, losses: u8::MAX };
+    let bounds = Bounds {
+        rings: u64::MAX,
+        entries: 30,
+        losses: u8::MAX,
+        failed_disks: seed % 4 >= 2,
+        provisional: seed % 2 == 1,
+    };
     let mut random = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut cluster = Cluster { remembers: true, ..Cluster::new(nodes) };
     let mut path = Vec::new();
@@ -467,22 +535,60 @@ fn more() -> u8 {
     std::env::var("CHECK_MORE").ok().and_then(|n| n.parse().ok()).unwrap_or(0)
 }
 
-fn check(nodes: u32, rings: u8, entries: u8, losses: u8) {
-    let more = more();
-    let bounds =
-        Bounds { rings: u64::from(rings + more), entries: entries + more, losses: losses + more };
+fn within(rings: u8, entries: u8, losses: u8) -> Bounds {
+    let [rings, entries, losses] = [rings, entries, losses].map(|bound| bound + more());
+    Bounds { rings: rings.into(), entries, losses, failed_disks: false, provisional: false }
+}
+
+fn check(nodes: u32, bounds: Bounds) {
     println!("{nodes} nodes, {bounds:?}: {} states", explore(nodes, bounds));
 }
 
 #[test]
 fn two_nodes_lose_nothing_that_was_acknowledged() {
-    check(2, 3, 1, 2);
+    check(2, within(3, 1, 2));
+}
+
+#[test]
+fn two_nodes_lose_nothing_with_failed_disks() {
+    check(2, Bounds { failed_disks: true, ..within(2, 1, 2) });
+}
+
+#[test]
+fn provisional_entries_survive_and_displace_no_acknowledged_one() {
+    check(2, Bounds { provisional: true, ..within(2, 2, 0) });
+    check(2, Bounds { provisional: true, ..within(2, 1, 1) });
 }
 
 #[test]
 fn three_nodes_lose_nothing_that_was_acknowledged() {
-    check(3, 1, 2, 0);
-    check(3, 1, 1, 1);
+    check(3, within(1, 2, 0));
+    check(3, within(1, 1, 1));
+}
+
+#[test]
+fn one_disk_of_two_suffices_unless_the_other_names_its_node_as_the_last() {
+    let [n1, n2] = [1, 2].map(NodeId);
+    let mut cluster = Cluster::new(2);
+    for step in [Step::Propose(n2), Step::Deliver(n2), Step::Written(n2), Step::Deliver(n1)] {
+        cluster.take(step);
+    }
+    assert!(
+        cluster.acknowledged.is_empty() && cluster.running[&n1].member.may_confirm_from_memory()
+    );
+    cluster.take(Step::WriteFailed(n1));
+    assert_eq!(cluster.acknowledged, [1]);
+    for step in [
+        Step::Written(n1),
+        Step::Form(bit(n1), Rest::Whole, 0),
+        Step::Fence(n1, n2),
+        Step::Written(n1),
+        Step::Start(n2),
+        Step::Form(bit(n1) | bit(n2), Rest::Whole, 0),
+    ] {
+        cluster.take(step);
+    }
+    assert!(!cluster.running[&n1].member.may_confirm_from_memory());
 }
 
 #[test]

@@ -24,6 +24,14 @@
 //! to rely on. Every later majority includes one of them, so they acknowledge an entry once all of them have it. The
 //! other half must be unable to do the same ([`Member::exclude`]): each of its nodes either was absent when the last
 //! era opened, or has that era on its disk, so that it waits after a restart, and has since been fenced or has left.
+//!
+//! **A failed disk in a pair.** Every majority of two nodes includes both disks, so one disk suffices if the other node
+//! cannot continue alone without the entry: it has the entry in memory, and its disk makes it wait after a restart
+//! ([`Member::may_confirm_from_memory`]).
+//!
+//! **Provisional entries** are accepted although they cannot be acknowledged. Outside an era they form a *branch*, which
+//! adds nothing to the length of a copy in rule 2. If another copy wins, they are merged into it ([`Claim::must_merge`]).
+//!
 //! [`check`] explores all of this with the code below.
 
 #[cfg(test)]
@@ -66,11 +74,22 @@ pub struct Mark {
     pub whole: bool,
     /// The newest entry that is known to be acknowledged.
     pub acknowledged: Head,
+    /// The last entry that this copy has from its era, if further ones were added outside an era.
+    pub branch: Option<Head>,
+    /// The newest provisional entry, until it is acknowledged.
+    pub provisional: Option<Head>,
 }
 
 impl Default for Mark {
     fn default() -> Mark {
-        Mark { era: NO_ERA, alone: false, whole: true, acknowledged: Head::default() }
+        Mark {
+            era: NO_ERA,
+            alone: false,
+            whole: true,
+            acknowledged: Head::default(),
+            branch: None,
+            provisional: None,
+        }
     }
 }
 
@@ -79,6 +98,19 @@ impl Mark {
     /// waits for it.
     pub fn is_last(&self) -> bool {
         self.alone && self.whole
+    }
+
+    /// The mark after the provisional entry `added` has followed `before`.
+    #[must_use]
+    pub fn with_provisional(self, before: Head, added: Head, is_in_era: bool) -> Mark {
+        let branch = self.branch.or((!is_in_era).then_some(before));
+        Mark { branch, provisional: Some(added), ..self }
+    }
+
+    /// The mark after all entries up to `index` have been acknowledged.
+    #[must_use]
+    pub fn confirmed_up_to(self, index: Index) -> Mark {
+        Mark { provisional: self.provisional.filter(|it| it.index > index), ..self }
     }
 }
 
@@ -96,8 +128,14 @@ pub struct Claim {
 }
 
 impl Claim {
+    /// The newest entry that is not part of a branch.
     fn head(&self) -> Head {
-        self.log.first().copied().unwrap_or_default()
+        self.mark.branch.or(self.log.first().copied()).unwrap_or_default()
+    }
+
+    /// Whether `other` has provisional entries that may be missing here.
+    pub fn must_merge(&self, other: &Claim) -> bool {
+        other.mark.provisional.is_some_and(|newest| !self.log.contains(&newest))
     }
 
     /// This copy has never had an entry, nor seen an era.
@@ -127,7 +165,9 @@ impl Claim {
 
 /// Whose copy an era begins with.
 pub fn best(claims: &BTreeMap<NodeId, Claim>) -> Option<NodeId> {
-    let rank = |claim: &Claim| (claim.mark.era, claim.head().index, claim.preference);
+    let rank = |claim: &Claim| {
+        (claim.mark.era, claim.head().index, claim.mark.branch.is_some(), claim.preference)
+    };
     // Of equal ones the lowest node's.
     claims.iter().rev().max_by_key(|(_, claim)| rank(claim)).map(|(&node, _)| node)
 }
@@ -190,6 +230,11 @@ pub struct Member {
     open: Option<Open>,
     /// Why the last attempt to open an era failed.
     refusal: Option<Closed>,
+    /// The local disk is known not to say that this node was the last one.
+    waits_after_restart: bool,
+    /// This member's last report was from memory. It then does not mark itself as the last one, so that it can still
+    /// confirm from memory when its peer returns.
+    has_failed_disk: bool,
 }
 
 /// The era that is open.
@@ -197,6 +242,8 @@ pub struct Member {
 struct Open {
     /// How far each member has said that its disk is.
     durable: BTreeMap<NodeId, Index>,
+    /// How far the log is in the memory of a member of a pair whose disk has failed.
+    in_memory: BTreeMap<NodeId, Index>,
     /// The ring's order has a gap: what comes now is not the same everywhere.
     ended: bool,
 }
@@ -217,6 +264,8 @@ impl Member {
             view: None,
             open: None,
             refusal: None,
+            waits_after_restart: false,
+            has_failed_disk: false,
         }
     }
 
@@ -313,17 +362,21 @@ impl Member {
         let view = self.view.clone()?;
         self.refusal = self.obstacle(&view).filter(|_| self.open.is_none());
         if self.open.is_some() || self.refusal.is_some() {
+            // A mark that was adopted from another member is stored as it is.
+            self.waits_after_restart &= !mark.alone;
             return None;
         }
-        self.open = Some(Open { durable: BTreeMap::new(), ended: false });
+        self.open =
+            Some(Open { durable: BTreeMap::new(), in_memory: BTreeMap::new(), ended: false });
         self.evidence = view.members.clone();
         self.excluded = self.votes.keys().filter(|n| !view.members.contains(n)).copied().collect();
         if !self.excluded.is_empty() {
             // The nodes that are excluded now know only an earlier era, and so does a member until it has stored this.
             self.bound.clear();
         }
-        let alone = view.members.len() == 1;
-        Some(Mark { era: view.era, alone, whole: true, acknowledged: mark.acknowledged })
+        let alone = view.members.len() == 1 && !self.has_failed_disk;
+        self.waits_after_restart &= !alone;
+        Some(Mark { era: view.era, alone, whole: true, branch: None, ..*mark })
     }
 
     fn obstacle(&self, view: &Electorate) -> Option<Closed> {
@@ -381,6 +434,11 @@ impl Member {
         self.open.as_ref().is_some_and(|open| !open.ended)
     }
 
+    /// Whether a provisional entry that is delivered now is added to a branch: the members are in sync, without an era.
+    pub fn takes_branch_entries(&self) -> bool {
+        self.view.is_some() && self.open.is_none()
+    }
+
     /// Why no era is open.
     pub fn closed(&self) -> Option<Closed> {
         match (&self.open, &self.view) {
@@ -400,7 +458,47 @@ impl Member {
         *known = index.max(*known);
         if node != self.local {
             self.bound.insert(node);
+        } else {
+            self.has_failed_disk = false;
+            self.waits_after_restart |= view.members.len() > 1;
         }
+    }
+
+    /// Whether the cluster has two nodes with equal votes, and both are in the open era.
+    fn is_complete_pair(&self) -> bool {
+        let is_half = |node: &NodeId| {
+            self.votes
+                .get(node)
+                .is_some_and(|votes| u64::from(*votes) * 2 == u64::from(self.votes()))
+        };
+        let has_both =
+            |view: &Electorate| view.members.len() == 2 && view.members.iter().all(is_half);
+        self.open.is_some()
+            && self.votes.len() == 2
+            && self.next_votes.is_none()
+            && self.view.as_ref().is_some_and(has_both)
+    }
+
+    /// Whether this member may report what it has in memory, instead of what it has on disk.
+    pub fn may_confirm_from_memory(&self) -> bool {
+        self.waits_after_restart && self.is_complete_pair()
+    }
+
+    /// `node` has made such a report.
+    pub fn confirmed_from_memory(&mut self, node: NodeId, era: Era, index: Index) {
+        let counts = self.is_complete_pair() && self.view.as_ref().is_some_and(|it| it.era == era);
+        if let Some(open) = self.open.as_mut().filter(|_| counts) {
+            open.in_memory.insert(node, index);
+            match node == self.local {
+                true => self.has_failed_disk = true,
+                false => _ = self.bound.insert(node),
+            }
+        }
+    }
+
+    /// The reports from memory that count.
+    fn in_memory(&self) -> impl Iterator<Item = (&NodeId, &Index)> {
+        self.open.iter().flat_map(|open| &open.in_memory).filter(|_| self.is_complete_pair())
     }
 
     /// Votes of disks without which nothing is acknowledged.
@@ -410,6 +508,12 @@ impl Member {
 
     /// Whether anything can be acknowledged while the disks of these members take nothing.
     pub fn can_do_without(&self, disks: &BTreeSet<NodeId>) -> bool {
+        self.has_disk_majority(disks)
+            || (disks.len() == 1 && self.in_memory().any(|(node, _)| disks.contains(node)))
+    }
+
+    /// Whether the disks of the other members are enough by themselves.
+    pub fn has_disk_majority(&self, disks: &BTreeSet<NodeId>) -> bool {
         self.view.as_ref().is_none_or(|view| {
             let rest = view.members.difference(disks).copied().collect();
             self.votes_of(&rest) >= self.needed(view)
@@ -420,8 +524,12 @@ impl Member {
     pub fn acknowledged(&self) -> Option<Index> {
         let (open, view) = (self.open.as_ref()?, self.view.as_ref()?);
         let present = kept_by(open, &self.votes, self.needed(view));
+        let on_other_disk = |(node, index): (&NodeId, &Index)| {
+            let (_, stored) = open.durable.iter().find(|(other, _)| *other != node)?;
+            Some(*index.min(stored))
+        };
         match &self.next_votes {
-            None => present,
+            None => present.max(self.in_memory().filter_map(on_other_disk).max()),
             Some(next) => {
                 let here = |n: &&NodeId| view.members.contains(n);
                 let sum = |nodes: &mut dyn Iterator<Item = &NodeId>| {

@@ -28,6 +28,7 @@ mod removals;
 mod restarts;
 mod scenario;
 mod suite;
+mod survival;
 mod tickets;
 mod two_nodes;
 mod watchdogs;

@@ -11,7 +11,7 @@ const N2: NodeId = NodeId(2);
 const LONG: u64 = 45_000;
 
 /// A pair in which `a` runs on this node.
-fn pair(quorum: Quorum, fencing: Fencing, active: NodeId) -> Run {
+pub(super) fn pair(quorum: Quorum, fencing: Fencing, active: NodeId) -> Run {
     let mut run = Run::new(Scenario::new(2, quorum, fencing), u64::from(active.0));
     run.w.change(N1, |configuration| {
         let text = format!("<rsc_location id='home' rsc='a' node='n{active}' score='100'/>");

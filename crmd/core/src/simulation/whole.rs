@@ -57,11 +57,19 @@ impl Run {
         w.fencing_is_recorded_once();
         assert!(w.coordinator().state_reply().idle, "D7");
         let is_lost = |(id, name): &&(u64, String)| {
-            w.acknowledged(*id) && w.who_has(name).len() < w.count_up()
+            // C7 needs a disk that has returned. The cluster cannot merge what only a removed node has.
+            let disks = w.safety.provisional.get(id);
+            let is_promised =
+                disks.is_none_or(|disks| disks.iter().any(|node| w.listed().contains(node)));
+            w.acknowledged(*id) && is_promised && w.who_has(name).len() < w.count_up()
         };
         let lost: Vec<_> =
             self.commits.iter().chain(&w.safety.promotion_records).filter(is_lost).collect();
-        assert!(lost.is_empty(), "C1: acknowledged and lost: {lost:?}");
+        assert!(
+            lost.is_empty(),
+            "C1: acknowledged and lost: {lost:?}; provisional (C7): {:?}",
+            w.safety.provisional
+        );
         // A node accepts a revocation without quorum, and may have been removed without knowing it.
         let may_be_lost = self.ticket_alone_at.is_some_and(|node| !w.listed().contains(&node));
         if let Some((id, false)) = self.ticket.filter(|_| !self.tickets_overlap && !may_be_lost) {

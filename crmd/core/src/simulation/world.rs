@@ -200,7 +200,7 @@ pub struct World {
     pub slow: Option<&'static str>,
     /// It never finds what it is to look up.
     pub mute: Option<NodeId>,
-    replies: Vec<Reply>,
+    pub replies: Vec<Reply>,
     /// Which requests were answered, and whether with success.
     pub answers: BTreeMap<u64, bool>,
     /// Each of two nodes is quorate alone once both were seen (`two_node`, `wait_for_all`).
@@ -569,9 +569,13 @@ impl World {
             }
             Effect::Reply(id, reply) => {
                 let fenced = matches!(&reply, Reply::Fence(reply) if reply.success);
-                let good = fenced || matches!(reply, Reply::Done | Reply::Committed(_));
+                let good = fenced
+                    || matches!(reply, Reply::Done | Reply::Committed(_) | Reply::Provisional(..));
                 self.trace(node, format_args!("request {} succeeds: {good}", id.0));
                 self.check_fence_reply(id, &reply);
+                if let Reply::Provisional(version, _) = reply {
+                    self.note_provisional(node, id, version);
+                }
                 self.answers.insert(id.0, good);
                 self.resume_promotion(node, id, good);
                 self.replies.push(reply);

@@ -15,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::files::{Files, OpenFile};
 use crate::controller::replica::{Chain, LogEntry, Note, head};
-use crate::replication::Mark;
+use crate::replication::{Head, Mark};
 
 /// The file's name.
 pub(super) const FILE: &str = "commits.log";
@@ -69,7 +69,21 @@ struct WireMark {
     era: (u64, u32),
     alone: bool,
     whole: bool,
-    acknowledged: (u64, u64, String),
+    acknowledged: WireHead,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    branch: Option<WireHead>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    provisional: Option<WireHead>,
+}
+
+type WireHead = (u64, u64, String);
+
+fn head_to_wire(head: Head) -> WireHead {
+    (head.index.0, head.index.1, Chain(head.digest).to_string())
+}
+
+fn head_from_wire((admin_epoch, epoch, digest): WireHead) -> Option<Head> {
+    Some(head((version((admin_epoch, epoch)), Chain::parse(&digest)?)))
 }
 
 /// A release that lacks a field ignores it, and a record of an older one goes without.
@@ -131,22 +145,29 @@ impl WireRecord {
                 (&entry.mark, Some(commit))
             }
         };
-        let known = mark.acknowledged;
-        let acknowledged = (known.index.0, known.index.1, Chain(known.digest).to_string());
         let era = (mark.era.seq, mark.era.representative.0);
         WireRecord {
-            mark: WireMark { era, alone: mark.alone, whole: mark.whole, acknowledged },
+            mark: WireMark {
+                era,
+                alone: mark.alone,
+                whole: mark.whole,
+                acknowledged: head_to_wire(mark.acknowledged),
+                branch: mark.branch.map(head_to_wire),
+                provisional: mark.provisional.map(head_to_wire),
+            },
             commit,
         }
     }
 
     fn read(self) -> Option<Record> {
-        let WireMark { era, alone, whole, acknowledged: (admin_epoch, epoch, digest) } = self.mark;
+        let WireMark { era, alone, whole, acknowledged, branch, provisional } = self.mark;
         let mark = Mark {
             era: RingId { seq: era.0, representative: NodeId(era.1) },
             alone,
             whole,
-            acknowledged: head((version((admin_epoch, epoch)), Chain::parse(&digest)?)),
+            acknowledged: head_from_wire(acknowledged)?,
+            branch: branch.and_then(head_from_wire),
+            provisional: provisional.and_then(head_from_wire),
         };
         let Some(commit) = self.commit else { return Some(Record::Mark(mark)) };
         Some(Record::Commit(Box::new(LogEntry {

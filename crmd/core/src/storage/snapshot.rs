@@ -11,7 +11,7 @@ use super::files::Files;
 use super::log::Digest;
 use super::revisions;
 use crate::controller::replica::{Chain, Link, Replica, head, version_at};
-use crate::replication::Mark;
+use crate::replication::{Head, Mark};
 
 /// The newest one.
 pub(super) const FILE: &str = "cib.xml";
@@ -34,17 +34,20 @@ pub(super) fn write(files: &(impl Files + ?Sized), replica: &Replica) -> std::io
     revisions::write(files, replica.revisions())?;
     let mut text = document(replica);
     let mark = replica.mark();
-    let acknowledged = (version_at(mark.acknowledged.index), Chain(mark.acknowledged.digest));
+    let head_text = |head: Head| link_text(&(version_at(head.index), Chain(head.digest)));
     text.push_str(&format!(
         "{MARK} era={}.{} alone={} whole={} acknowledged={} chain={} links=",
         mark.era.seq,
         mark.era.representative,
         mark.alone,
         mark.whole,
-        link_text(&acknowledged),
+        head_text(mark.acknowledged),
         replica.chain()
     ));
     text.push_str(&replica.links().iter().map(link_text).collect::<Vec<_>>().join(","));
+    for (name, head) in [("branch", mark.branch), ("provisional", mark.provisional)] {
+        text.extend(head.map(|head| format!(" {name}={}", head_text(head))));
+    }
     let digest = Chain(Sha256::digest(text.as_bytes()).into());
     text.push_str(&format!(" sha256={digest} -->\n"));
     files.write("cib.xml.new", text.as_bytes())?;
@@ -107,6 +110,8 @@ pub(super) fn read(files: &(impl Files + ?Sized), name: &str) -> Result<Snapshot
         alone: field("alone=") == Some("true"),
         whole: field("whole=") == Some("true"),
         acknowledged: field("acknowledged=").and_then(link).map(head).unwrap_or_default(),
+        branch: field("branch=").and_then(link).map(head),
+        provisional: field("provisional=").and_then(link).map(head),
     });
     Ok(Snapshot { replica, digest: digest.0, old: false })
 }

@@ -9,16 +9,11 @@ use crm_core::model::status::{self, NodeState};
 use super::fault::{Injected, Kind, Plan, Victim};
 use super::outages::Service;
 use crate::chaos::faults::Fault;
-use crate::chaos::upkeep::{await_recovery, repair_all, retry_commit, run_when_writable};
+use crate::chaos::upkeep::{await_recovery, repair_all, run_when_writable};
 use crate::cluster::{COMMAND_LIMIT, Cluster, Progress};
 use crate::node::{self, Role};
 use crate::protocol::{Action, HeldRole};
 use crate::{Result, failures};
-
-/// The property that is committed to a full disk, and the size of its value. An argument can have 128 KiB.
-const BALLAST: &str = "lab-chaos-ballast";
-const BALLAST_BYTES: usize = 100_000;
-const COMMIT_LOG: &str = "var/lib/crm/cib/commits.log";
 
 /// Why this cluster cannot have a kind of fault, if that is so.
 pub fn obstacle(
@@ -132,7 +127,9 @@ pub fn inject(cluster: &Cluster, fault: &Injected, variant: usize) -> Result {
             ];
             run(&choose(&fault.rest, variant / 2)?, choose(&commands, variant)?)
         }
-        Kind::FullDisk => basic(Fault::FillDisk).and_then(|()| outgrow_log(cluster, fault)),
+        Kind::FullDisk => {
+            basic(Fault::FillDisk).and_then(|()| await_disk_probe(cluster, &fault.node, true))
+        }
         Kind::Move => run(host, &["crm", "crm_resource", "--move", "-r", resource]),
         Kind::FailedResource | Kind::FailedStart | Kind::FailedStop => {
             let mut actions = fault.kind.failed_recovery().into_iter().chain([Action::Monitor]);
@@ -143,22 +140,12 @@ pub fn inject(cluster: &Cluster, fault: &Injected, variant: usize) -> Result {
     }
 }
 
-/// Commits more than fits into the space that the node's log has reserved, so that a write must fail.
-fn outgrow_log(cluster: &Cluster, fault: &Injected) -> Result {
-    let lab = &cluster.lab;
-    let reserved =
-        std::fs::metadata(lab.disk_root(&fault.node)?.join(COMMIT_LOG)).map_or(0, |it| it.len());
-    let client = fault.rest.first().unwrap_or(&fault.node);
-    for number in 0..=reserved / BALLAST_BYTES as u64 {
-        let value = format!("{number}{}", "x".repeat(BALLAST_BYTES));
-        // Of two nodes, both must store a commit.
-        if node::run(lab, client, 20, &["crm", "crm_attribute", "-n", BALLAST, "-v", &value])
-            .is_err()
-        {
-            break;
-        }
-    }
-    Ok(())
+/// Waits until the node's probe has found its disk full, or no longer full.
+fn await_disk_probe(cluster: &Cluster, node: &str, is_full: bool) -> Result {
+    let word = if is_full { "until" } else { "while" };
+    let script =
+        format!("{word} crm --json cluster health | grep -q '\"disk-failed\"'; do sleep 1; done");
+    node::run(&cluster.lab, node, COMMAND_LIMIT, &["sh", "-c", &script]).map(drop)
 }
 
 /// Undoes the fault as an administrator would, and waits until everything in `baseline` runs again.
@@ -172,15 +159,12 @@ pub fn repair(
     repair_all(cluster, say)?;
     let resource = fault.resource.as_deref().unwrap_or_default();
     let command: &[&str] = match fault.kind {
-        Kind::FullDisk => &["crm", "crm_attribute", "-D", "-n", BALLAST],
         Kind::Move => &["crm", "crm_resource", "--clear", "-r", resource],
         kind if kind.is_failure() => &["crm", "crm_resource", "--cleanup", "-r", resource],
         _ => &[],
     };
     if fault.kind == Kind::FullDisk {
-        // The others may commit without this node, which must have recovered before the next fault.
-        let commit = || node::run(&cluster.lab, &fault.node, COMMAND_LIMIT, command).map(drop);
-        retry_commit(cluster, say, commit)?;
+        await_disk_probe(cluster, &fault.node, false)?;
     } else if !command.is_empty() {
         run_when_writable(cluster, command, say)?;
     }

@@ -73,6 +73,7 @@ pub(super) fn is_simultaneous(event: &Event) -> bool {
                 | Code::FencingNeeded
                 | Code::FencingRequested
                 | Code::DiskFailed
+                | Code::DiskRecovered
                 | Code::Output
         )
     )

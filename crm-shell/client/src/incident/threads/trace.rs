@@ -139,6 +139,7 @@ impl<'a> Tracer<'_, 'a> {
                 self.disks.insert(fact.subject(), (thread, fact.time));
                 thread
             }
+            Code::DiskRecovered => self.disks.remove(fact.subject())?.0,
             Code::FencingRequested | Code::ConfirmedOff | Code::FencingOrdered | Code::Fenced => {
                 let is_request = matches!(code, Code::FencingRequested | Code::ConfirmedOff);
                 match inherited.or_else(|| self.contacts.of_absent(fact.subject())) {

@@ -120,7 +120,7 @@ impl Plan {
                 ),
                 false if configuration.properties().ignores_quorum() => self.add(
                     Level::Difference,
-                    "stonith-enabled is false: a node that has lost its quorum or its only peer accepts no commits",
+                    "stonith-enabled is false: changes on both sides of a partition are merged, and a conflict is a problem",
                 ),
                 false => self.add(
                     Level::Difference,

@@ -6,6 +6,7 @@
 //! - With `two_node` or a quorum device, a node that starts alone can get quorum although the other node has committed
 //!   changes without it. It is *outdated* until it meets that node: it neither fences nor starts anything.
 
+mod commits;
 mod listening;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,10 +24,10 @@ use crm_messaging::quorum::QuorumConfig;
 use super::cib::{Cib, configuration};
 use super::context::Context;
 use super::events::FencedNode;
-use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{Effect, LastRun, Settings};
 use crate::replication::Closed;
+pub use commits::{Acceptance, Edit};
 pub use listening::Listening;
 
 /// What this daemon knows about how current it is.
@@ -64,7 +65,12 @@ impl Authority {
         self.recorded == LastRun::Left
     }
 
-    /// The members to which that applies.
+    /// Whether the next daemon would take its disk for current without meeting a peer.
+    pub fn would_resume(&self) -> bool {
+        self.recorded == LastRun::Active
+    }
+
+    /// The members that are [newcomers](Authority::is_newcomer).
     pub fn newcomers(&self) -> &BTreeSet<NodeId> {
         &self.newcomers
     }
@@ -166,36 +172,6 @@ impl Context {
         self.has_quorum() && !self.is_outdated()
     }
 
-    /// Whether this partition may change the configuration.
-    pub fn may_commit(&self) -> bool {
-        self.has_quorum() && self.closed_era().is_none()
-    }
-
-    /// Why no era is open, if the members use eras.
-    fn closed_era(&self) -> Option<Closed> {
-        self.all_support(Capability::Eras).then(|| self.cib.closed())?
-    }
-
-    /// Whether this node accepts a change from a client now, or why not.
-    pub fn check_writable(&self) -> Result<(), String> {
-        if let Some(error) = self.cib.disk_error() {
-            return Err(format!("the disk of this node cannot be written: {error}"));
-        }
-        if !self.is_in_sync() {
-            return Err("this node has not joined the cluster yet".into());
-        }
-        if !self.may_commit() {
-            return Err(self.why_read_only());
-        }
-        if self.all_support(Capability::Eras) && !self.cib.has_enough_disks() {
-            return Err(
-                "too few nodes can write to their disks; 'crm status' shows which cannot, and why"
-                    .into(),
-            );
-        }
-        Ok(())
-    }
-
     /// Whether each of two nodes can have quorum alone.
     pub fn is_two_node(&self) -> bool {
         self.roster.is_two_node(self.view())
@@ -207,16 +183,18 @@ impl Context {
     /// however, it may come to count only a node that has never synchronized.
     /// `wait_for_all: 0` and `no-quorum-policy=ignore` are the administrator's decision to take the risk.
     pub fn is_outdated(&self) -> bool {
-        let conf = &self.settings().conf;
-        let can_alternate = self.is_two_node()
-            || conf.quorum_options.device.is_some()
-            || conf.quorum_options.last_man_standing.is_some();
         let may_be_behind =
             !self.authority.is_current && matches!(self.closed_era(), Some(Closed::Unsure(_)));
         (may_be_behind || self.authority.is_forked)
-            && can_alternate
-            && !conf.starts_alone
+            && self.can_alternate()
+            && !self.settings().conf.starts_alone
             && !self.ignores_quorum()
+    }
+
+    /// Whether partitions without a common member can have quorum one after the other.
+    pub fn can_alternate(&self) -> bool {
+        let options = &self.settings().conf.quorum_options;
+        self.is_two_node() || options.device.is_some() || options.last_man_standing.is_some()
     }
 
     pub fn ignores_quorum(&self) -> bool {
@@ -329,28 +307,6 @@ impl Context {
         Some(match have_stopped && !self.is_outdated() {
             true => Trouble::AwaitsStopped { nodes },
             false => Trouble::StartedAlone { nodes },
-        })
-    }
-
-    /// The warning while this partition has quorum and still may not commit.
-    pub fn read_only_warning(&self) -> Option<Trouble> {
-        if !self.has_quorum() || !self.is_in_sync() {
-            return None;
-        }
-        Some(match self.closed_era()? {
-            Closed::NoView => return None,
-            Closed::Unsure(nodes) => Trouble::MayHaveCommits { nodes: self.roster.names(&nodes) },
-            Closed::Unknown(nodes) if nodes.is_empty() => Trouble::LostCopies,
-            Closed::Unknown(nodes) => Trouble::LostCopy { nodes: self.roster.names(&nodes) },
-        })
-    }
-
-    /// The reason that a client gets when this partition may not commit.
-    pub fn why_read_only(&self) -> String {
-        self.read_only_warning().map(|why| why.to_string()).unwrap_or_else(|| {
-            "this partition has no quorum, so nothing can be committed here: bring nodes back, or connect to \
-             the other side"
-                .into()
         })
     }
 }

@@ -7,15 +7,18 @@ use std::time::Duration;
 
 use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
+use crm_core::cib::Version;
 use crm_core::model::status::holds::Lease;
 use crm_messaging::proto::peer::Stored;
 use crm_messaging::proto::peer::envelope::Body;
 
 use super::Env;
 use super::replica::Replica;
+use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::wire::ring_to_wire;
 use crate::controller::{Durable, Effect};
+use crate::replication::Era;
 
 /// The interval at which a failed disk is tried again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -27,6 +30,10 @@ const MARK_DELAY: Duration = Duration::from_millis(250);
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     error: Option<String>,
+    /// What the members were last told about the failure.
+    reported: Option<Stored>,
+    /// The newest state that was confirmed from memory, until the disk has it.
+    unstored: Option<(Era, Version)>,
     retry_at: Option<Duration>,
     /// Since when a write has been outstanding.
     busy_since: Option<Duration>,
@@ -43,6 +50,10 @@ pub(super) fn mark_of(replica: &Replica) -> Effect {
 impl Disk {
     pub(super) fn error(&self) -> Option<&str> {
         self.error.as_deref()
+    }
+
+    pub(super) fn is_behind(&self) -> bool {
+        self.error.is_some() || self.unstored.is_some()
     }
 
     pub(super) fn ticket_stamp(&self) -> u64 {
@@ -94,28 +105,67 @@ impl Disk {
         self.busy_since = is_behind.then_some(env.now);
         self.retry_at = None;
         (self.ticket_stamp, self.leases) = (durable.ticket_stamp, durable.leases);
-        if self.error.take().is_some() && is_behind {
-            self.write(env.now, Effect::Snapshot, out);
+        self.unstored.take_if(|newest| *newest <= (durable.era, durable.version));
+        if self.error.take().is_some() {
+            self.reported = None;
+            let node = env.roster.name_of(env.roster.local());
+            out.share(Entry::new(
+                Code::DiskRecovered,
+                &node,
+                format!("the disk of {node} can be written again"),
+            ));
+            out.raise(Event::DiskRecovered);
+            if is_behind {
+                self.write(env.now, Effect::Snapshot, out);
+            }
         }
         out.send(Body::Stored(Stored {
             admin_epoch: durable.version.admin_epoch,
             epoch: durable.version.epoch,
             era: Some(ring_to_wire(durable.era)),
-            trouble: String::new(),
             away: durable.away.iter().map(|node| node.0).collect(),
+            ..Stored::default()
         }));
     }
 
     fn fail(&mut self, env: Env<'_>, error: String, out: &mut Outbox) {
+        if self.error.replace(error.clone()).is_some() {
+            return;
+        }
         let node = env.roster.name_of(env.roster.local());
         let entry = Entry::new(
             Code::DiskFailed,
             &node,
             format!("the disk of {node} cannot be written: {error}"),
         );
-        out.share(Entry { reason: error.clone(), ..entry });
-        self.error = Some(error.clone());
-        out.send(Body::Stored(Stored { trouble: error, ..Stored::default() }));
+        out.share(Entry { reason: error, ..entry });
+    }
+
+    /// Sends the error, if there is one, whenever it or the state of the replica to be `confirmed` has changed.
+    pub(super) fn report_failure(&mut self, confirmed: Option<&Replica>, out: &mut Outbox) {
+        let Some(trouble) = self.error.clone() else { return };
+        let mut report = Stored { trouble, ..Stored::default() };
+        if let Some(replica) = confirmed {
+            let (era, version) = (replica.mark().era, replica.version().configuration());
+            self.unstored = Some((era, version));
+            let Version { admin_epoch, epoch, .. } = version;
+            report = Stored {
+                admin_epoch,
+                epoch,
+                era: Some(ring_to_wire(era)),
+                in_memory: true,
+                ..report
+            };
+        }
+        if self.reported.as_ref() != Some(&report) {
+            self.reported = Some(report.clone());
+            out.send(Body::Stored(report));
+        }
+    }
+
+    /// The members of a new view know of no earlier report.
+    pub(super) fn repeat_report(&mut self) {
+        self.reported = None;
     }
 
     /// Writes a mark that is due, detects a disk that does not respond, and retries one that has failed.

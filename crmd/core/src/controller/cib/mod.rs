@@ -8,6 +8,7 @@ pub mod configuration;
 mod disk;
 mod dropped;
 pub mod replica;
+pub mod reunion;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
@@ -67,7 +68,7 @@ pub struct Cib {
     replica: Replica,
     protocol: Member,
     disk: Disk,
-    /// The newest configuration that each member has on disk, for the rule without eras.
+    /// The newest configuration that each member has on disk, for provisional commits and for the rule without eras.
     stored: BTreeMap<NodeId, Version>,
     /// Members that cannot write to their disks, with the error if they have reported it in this view.
     failed_disks: BTreeMap<NodeId, Option<String>>,
@@ -132,6 +133,16 @@ impl Cib {
         self.disk.error()
     }
 
+    /// Whether the local disk may lack acknowledged commits, so that the next daemon has to meet a peer first.
+    pub fn is_disk_behind(&self) -> bool {
+        self.disk.is_behind()
+    }
+
+    /// Whether a member has reported this version as stored.
+    pub fn has_stored(&self, node: NodeId, version: Version) -> bool {
+        self.stored.get(&node).is_some_and(|stored| *stored >= version)
+    }
+
     /// The stamp of the newest ticket change on the local disk.
     pub fn stored_ticket_stamp(&self) -> u64 {
         self.disk.ticket_stamp()
@@ -152,12 +163,18 @@ impl Cib {
         self.protocol.can_do_without(&self.failed_disks.keys().copied().collect())
     }
 
+    /// The same without confirmations from memory, which do not count while the node list changes.
+    pub fn has_disk_majority(&self) -> bool {
+        self.protocol.has_disk_majority(&self.failed_disks.keys().copied().collect())
+    }
+
     pub fn wake_at(&self) -> Option<Duration> {
         self.disk.wake_at()
     }
 
     pub fn warnings(&self, roster: &Roster) -> Vec<Trouble> {
-        let own = self.disk_error().map(|error| Trouble::OwnDisk {
+        // Every member words it alike, or the status would show it twice.
+        let own = self.disk_error().map(|error| Trouble::Disk {
             node: roster.name_of(roster.local()),
             error: error.into(),
         });
@@ -199,6 +216,7 @@ impl Cib {
     /// A view begins, or a member is readmitted to it. `joined` do not come from the previous era with this node.
     pub fn end_era(&mut self, members: &BTreeSet<NodeId>, joined: &BTreeSet<NodeId>) {
         self.protocol.enter(members, joined);
+        self.disk.repeat_report();
     }
 
     /// A node has departed from the view.
@@ -240,6 +258,8 @@ impl Cib {
                 && !membership.is_unreached(node)
             {
                 self.stored.insert(node, version);
+            } else {
+                self.stored.remove(&node);
             }
         }
     }
@@ -266,7 +286,7 @@ impl Cib {
             }
         } else if view.quorate && before.era != NO_ERA {
             // This copy continues under the old rule, and is newer than those that do not.
-            self.replica.set_mark(Mark { era: view.ring, alone: false, ..before });
+            self.replica.set_mark(Mark { era: view.ring, alone: false, branch: None, ..before });
         }
         if is_adopted {
             self.disk.write(env.now, Effect::Snapshot, out);
@@ -337,7 +357,17 @@ impl Cib {
         let origin = env.roster.name_of(from);
         // It may have been sent in an earlier view, with other members.
         commit.merge &= env.all_support(Capability::MergedCommits);
-        let entry = self.append(env, commit, &origin)?;
+        commit.provisional &= env.all_support(Capability::Release04);
+        let before = self.replica.head();
+        let mut entry = self.append(env, commit, &origin)?;
+        if commit.provisional {
+            entry.mark = entry.mark.with_provisional(
+                before,
+                self.replica.head(),
+                self.protocol.takes_entries(),
+            );
+            self.replica.set_mark(entry.mark);
+        }
         let version = entry.version;
         let (revision, command) = (crate::revisions::name(version), &entry.note.command);
         let mut text = format!("configuration revision {revision} by {}: {command}", commit.author);
@@ -368,7 +398,9 @@ impl Cib {
             if !env.membership.has_quorum() {
                 return Err(Rejection::ReadOnly);
             }
-        } else if !self.protocol.takes_entries() {
+        } else if !(self.protocol.takes_entries()
+            || commit.provisional && self.protocol.takes_branch_entries())
+        {
             let is_over = self.protocol.closed().is_none() || !env.membership.is_in_sync();
             return Err(if is_over { Rejection::TooLate } else { Rejection::ReadOnly });
         } else if !commit.merge
@@ -386,15 +418,17 @@ impl Cib {
 
     /// A member reports what its disk has, or that it has failed.
     pub fn on_stored(&mut self, from: NodeId, stored: &Stored) {
-        if !stored.trouble.is_empty() {
-            self.failed_disks.insert(from, Some(stored.trouble.clone()));
-            return;
+        let (era, index) =
+            (ring_from_wire(stored.era.as_ref()), Index(stored.admin_epoch, stored.epoch));
+        if stored.trouble.is_empty() {
+            self.failed_disks.remove(&from);
+            self.stored.insert(from, version_at(index));
+            return self.protocol.stored(from, era, index);
         }
-        self.failed_disks.remove(&from);
-        let index = Index(stored.admin_epoch, stored.epoch);
-        let known = self.stored.entry(from).or_default();
-        *known = version_at(index).max(*known);
-        self.protocol.stored(from, ring_from_wire(stored.era.as_ref()), index);
+        self.failed_disks.insert(from, Some(stored.trouble.clone()));
+        if stored.in_memory {
+            self.protocol.confirmed_from_memory(from, era, index);
+        }
     }
 
     /// Returns the newest version that is on enough disks, and records it in the mark.
@@ -403,7 +437,8 @@ impl Cib {
             return self.durable_without_eras(env);
         }
         let durable = self.acknowledged()?;
-        let mut mark = self.replica.mark();
+        let mut mark =
+            self.replica.mark().confirmed_up_to(Index(durable.admin_epoch, durable.epoch));
         // Nothing is lost with the commit of a cold start, so it is no reason to exclude a node as forked.
         let is_empty = |version: Version| {
             let mut revisions = self.replica.revisions().iter();
@@ -416,8 +451,10 @@ impl Cib {
         };
         if let Some(&link) =
             self.replica.links().iter().find(|link| link.0 <= durable && !is_empty(link.0))
-            && std::mem::replace(&mut mark.acknowledged, head(link)) != head(link)
         {
+            mark.acknowledged = head(link);
+        }
+        if mark != self.replica.mark() {
             self.disk.note_acknowledged(env.now);
             self.replica.set_mark(mark);
         }
@@ -441,6 +478,17 @@ impl Cib {
     /// A write has completed or failed.
     pub fn on_written(&mut self, env: Env<'_>, result: Result<Durable, String>, out: &mut Outbox) {
         self.disk.on_written(env, &self.replica, result, out);
+    }
+
+    /// Tells the members that the disk has failed. If this node `waits_for_peer` whenever it starts alone, it also confirms
+    /// commits from memory.
+    pub fn report_disk_failure(&mut self, env: Env<'_>, waits_for_peer: bool, out: &mut Outbox) {
+        if env.membership.is_in_sync() {
+            let confirms = waits_for_peer
+                && env.all_support(Capability::Release04)
+                && self.protocol.may_confirm_from_memory();
+            self.disk.report_failure(confirms.then_some(&self.replica), out);
+        }
     }
 
     /// Runs the disk's timers. `is_exiting`: the daemon is about to exit, so nothing may be postponed.

@@ -55,7 +55,7 @@ impl Chain {
         Some(Chain(out))
     }
 
-    fn from_bytes(bytes: &[u8]) -> Chain {
+    pub(super) fn from_bytes(bytes: &[u8]) -> Chain {
         bytes.try_into().map(Chain).unwrap_or_default()
     }
 }
@@ -252,6 +252,11 @@ impl Replica {
         self.chain
     }
 
+    /// The newest commit.
+    pub fn head(&self) -> Head {
+        head((self.version().configuration(), self.chain))
+    }
+
     /// The newest links of the chain, newest first.
     pub fn links_to_wire(&self) -> Vec<peer::Link> {
         self.links
@@ -341,6 +346,29 @@ impl Replica {
         Ok(entry)
     }
 
+    /// Commits a document that takes account of `other`, the replica of another partition. The commit is provisional, and
+    /// its version exceeds those of both. It cannot be replayed from the log, so the replica has to be stored whole.
+    pub(super) fn commit_merged(
+        &mut self,
+        new: &Element,
+        other: &Replica,
+        note: peer::Commit,
+        origin: &str,
+    ) -> Result<(), CommitError> {
+        let (before, base) = (self.head(), self.version().max(other.version()).configuration());
+        let patch = Patch::between(&self.cib, new).to_xml(base, base.next_epoch());
+        let mut merged = self.clone();
+        base.write(&mut merged.cib);
+        merged.commit(
+            &peer::Commit { admin_epoch: base.admin_epoch, epoch: base.epoch, patch, ..note },
+            origin,
+        )?;
+        merged.revisions.note_merged(other.chain);
+        merged.mark = self.mark.with_provisional(before, merged.head(), false);
+        *self = merged;
+        Ok(())
+    }
+
     /// The document with a commit's change, and the inverse patch.
     fn changed(&self, commit: &peer::Commit) -> Result<(Element, Patch), CommitError> {
         let diff = parse(&commit.patch)
@@ -375,6 +403,7 @@ impl Replica {
             node: entry.note.node.clone(),
             commit: Some(entry.note.with(back)),
             objects,
+            ..peer::Revision::default()
         });
         self.cib = new;
         self.chain = entry.chain;
@@ -448,26 +477,31 @@ pub fn version_at(Index(admin_epoch, epoch): Index) -> Version {
 
 /// A mark as a field of a message.
 pub fn mark_to_wire(mark: &Mark) -> peer::Copy {
+    let link = |Head { index: Index(admin_epoch, epoch), digest }| peer::Link {
+        admin_epoch,
+        epoch,
+        chain: digest.to_vec().into(),
+    };
     peer::Copy {
         era: Some(ring_to_wire(mark.era)),
         alone: mark.alone,
         damaged: !mark.whole,
-        acknowledged: Some(peer::Link {
-            admin_epoch: mark.acknowledged.index.0,
-            epoch: mark.acknowledged.index.1,
-            chain: mark.acknowledged.digest.to_vec().into(),
-        }),
+        acknowledged: Some(link(mark.acknowledged)),
+        branch: mark.branch.map(link),
+        provisional: mark.provisional.map(link),
     }
 }
 
 /// The mark of another member's copy.
 pub fn mark_from_wire(copy: &peer::Copy) -> Mark {
-    let acknowledged = links_from_wire(copy.acknowledged.as_slice()).next();
+    let read = |link: &Option<peer::Link>| links_from_wire(link.as_slice()).next().map(head);
     Mark {
         era: ring_from_wire(copy.era.as_ref()),
         alone: copy.alone,
         whole: !copy.damaged,
-        acknowledged: acknowledged.map(head).unwrap_or_default(),
+        acknowledged: read(&copy.acknowledged).unwrap_or_default(),
+        branch: read(&copy.branch),
+        provisional: read(&copy.provisional),
     }
 }
 

@@ -39,7 +39,9 @@ fn a_disk_that_does_not_respond_counts_as_failed() {
     commit(&mut cx).unwrap();
     pass(&mut cx, 5_000);
     let (cib, env) = cx.cib_mut();
-    let sent = output(|out| cib.check_disk(env, false, out)).sent();
+    output(|out| cib.check_disk(env, false, out));
+    let sent = output(|out| cib.report_disk_failure(env, false, out)).sent();
+    assert!(output(|out| cib.report_disk_failure(env, false, out)).is_empty());
     assert!(matches!(&sent[..], [Body::Stored(stored)] if !stored.trouble.is_empty()));
     assert!(output(|out| cib.write_mark(env.now, out)).is_empty());
 }

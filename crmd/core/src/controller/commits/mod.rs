@@ -4,6 +4,7 @@
 
 mod dropped;
 mod pipeline;
+mod provisional;
 mod remote_nodes;
 mod size;
 
@@ -14,10 +15,12 @@ use crm_api::proto::{AttributeUpdate, CommitRequest, commit_request};
 use crm_core::cib::schema::Schema;
 use crm_core::cib::{Element, Patch, Version, parse, remote};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
+use crm_core::model::ownership::Purpose;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{self, Commit};
 
+use super::authority::{Acceptance, Edit};
 use super::cib::Rejection;
 use super::cib::{CLUSTER_USER, configuration};
 use super::context::Context;
@@ -71,6 +74,7 @@ struct Attempt {
 struct Pending {
     client: RequestId,
     deadline: Duration,
+    edit: Edit,
     stage: Stage,
 }
 
@@ -79,7 +83,7 @@ enum Stage {
     /// The commit is on its way through the ring.
     Sent { intent: Intent, tries: u32 },
     /// It has been applied, and is not on enough disks yet.
-    Applied { link: Link, is_attribute: bool },
+    Applied { link: Link, is_attribute: bool, is_provisional: bool },
 }
 
 /// The commits that this node has sent.
@@ -129,7 +133,7 @@ impl Commits {
                 "permanent utilization is changed by a commit",
             );
         }
-        match cx.check_writable() {
+        match cx.check_accepts_changes() {
             Ok(()) => {
                 self.try_attribute(cx, Attempt { client, tries: 0, other_requests }, update, out)
             }
@@ -193,9 +197,15 @@ impl Commits {
             ..Commit::default()
         };
         let even_if_empty = request.always;
+        let mut edit = match (request.by_agent, even_if_empty && request.change.is_none()) {
+            (true, _) => Edit::with_purpose(Purpose::Record),
+            (false, true) => Edit::with_purpose(Purpose::Other),
+            (false, false) => Edit::between(base.cib(), &new),
+        };
+        edit.involves_confirmation = request.trial_s > 0 || request.settles.is_some();
         let intent =
             if request.base.is_some() { Intent::Pinned } else { Intent::Configuration(request) };
-        self.propose(cx, attempt, Proposal { new, note, even_if_empty, intent }, out);
+        self.propose(cx, attempt, Proposal { new, edit, note, even_if_empty, intent }, out);
     }
 
     fn try_attribute(
@@ -227,12 +237,16 @@ impl Commits {
             command => command.to_string(),
         };
         let note = Commit { author: author.to_string(), command, ..Commit::default() };
+        let edit = match update.by_agent {
+            true => Edit::with_purpose(Purpose::Record),
+            false => Edit::between(self.pipeline.tip(cx).cib(), &new),
+        };
         let intent = Intent::Attribute(update);
-        self.propose(cx, attempt, Proposal { new, note, even_if_empty: false, intent }, out);
+        self.propose(cx, attempt, Proposal { new, edit, note, even_if_empty: false, intent }, out);
     }
 
     fn propose(&mut self, cx: &Context, attempt: Attempt, proposal: Proposal, out: &mut Outbox) {
-        let Proposal { new, note, even_if_empty, intent } = proposal;
+        let Proposal { new, edit, note, even_if_empty, intent } = proposal;
         let (client, deadline) = (attempt.client, cx.now.mono + COMMIT_TIMEOUT);
         if let Some(node) = entry_beside_connection(&new).filter(|_| !cx.supports_remote_nodes()) {
             let why = format!(
@@ -241,15 +255,22 @@ impl Commits {
             );
             return out.refuse(client, Refusal::Invalid, why);
         }
+        let is_provisional = match cx.accept(&edit) {
+            Ok(acceptance) => acceptance == Acceptance::Provisional,
+            Err(why) => return out.refuse(client, Refusal::NotNow, why),
+        };
         let is_pinned = matches!(intent, Intent::Pinned);
         let base = if is_pinned { cx.replica() } else { self.pipeline.tip(cx) };
         let patch = Patch::between(base.cib(), &new);
         if patch.is_empty() && !even_if_empty {
             // An earlier request made the same change, which may still be in flight or on too few disks.
             let link = (base.version().configuration(), base.chain());
-            let stage =
-                Stage::Applied { link, is_attribute: matches!(intent, Intent::Attribute(_)) };
-            self.pending.insert(out.next_request(), Pending { client, deadline, stage });
+            let stage = Stage::Applied {
+                link,
+                is_attribute: matches!(intent, Intent::Attribute(_)),
+                is_provisional,
+            };
+            self.pending.insert(out.next_request(), Pending { client, deadline, edit, stage });
             return out.raise(Event::DurabilityAwaited);
         }
         let mut commit = build(cx, base, &patch, note);
@@ -257,7 +278,7 @@ impl Commits {
         if let Err(why) = self.size.admit_commit(cx, is_quiet, &new, &patch, commit.patch.len()) {
             return out.refuse(client, Refusal::Invalid, why);
         }
-        commit.request = out.next_request();
+        (commit.request, commit.provisional) = (out.next_request(), is_provisional);
         // An absolute value is right whatever others commit. A patch with several changes replaces more than that value.
         let sets_value = matches!(&intent, Intent::Attribute(update) if update.delta.is_none());
         commit.merge =
@@ -268,7 +289,7 @@ impl Commits {
             self.pipeline.push(cx, &commit);
         }
         let stage = Stage::Sent { intent, tries: attempt.tries };
-        self.pending.insert(commit.request, Pending { client, deadline, stage });
+        self.pending.insert(commit.request, Pending { client, deadline, edit, stage });
         out.send(Body::Commit(commit));
     }
 
@@ -295,7 +316,16 @@ impl Commits {
         if matches!(outcome, Err(Rejection::TooLate)) {
             return out.send(Body::Commit(commit));
         }
-        let Some(Pending { client, deadline, stage: Stage::Sent { intent, tries } }) =
+        // It was sent before this partition lost its era.
+        let is_accepted =
+            |pending: &Pending| cx.accept(&pending.edit) == Ok(Acceptance::Provisional);
+        if matches!(outcome, Err(Rejection::ReadOnly))
+            && !commit.provisional
+            && self.pending.get(&commit.request).is_some_and(is_accepted)
+        {
+            return out.send(Body::Commit(Commit { provisional: true, ..commit }));
+        }
+        let Some(Pending { client, deadline, edit, stage: Stage::Sent { intent, tries } }) =
             self.pending.remove(&commit.request)
         else {
             return;
@@ -305,8 +335,9 @@ impl Commits {
                 let stage = Stage::Applied {
                     link: (version, chain),
                     is_attribute: matches!(intent, Intent::Attribute(_)),
+                    is_provisional: commit.provisional,
                 };
-                self.pending.insert(commit.request, Pending { client, deadline, stage });
+                self.pending.insert(commit.request, Pending { client, deadline, edit, stage });
                 out.raise(Event::DurabilityAwaited);
             }
             Err(Rejection::Refused(stale @ CommitError::Stale { .. })) => {
@@ -333,12 +364,12 @@ impl Commits {
     /// Answers the clients whose commits are on enough disks now, or were replaced by others that are.
     pub fn on_durable(&mut self, cx: &Context, durable: Version, out: &mut Outbox) {
         self.pending.retain(|_, pending| {
-            let Stage::Applied { link, is_attribute } = pending.stage else { return true };
+            let Stage::Applied { link, is_attribute, .. } = pending.stage else { return true };
             if link.0 > durable {
                 return true;
             }
             if cx.replica().has(link) {
-                out.reply(pending.client, if is_attribute { Reply::Done } else { Reply::Committed(link.0) });
+                out.reply(pending.client, success(link.0, is_attribute));
             } else {
                 let text = "the change was not kept: this node was cut off before it was replicated. Repeat the \
                         change";
@@ -350,17 +381,22 @@ impl Commits {
 
     /// Too few disks work, so no applied commit will be acknowledged.
     pub fn abandon_unconfirmed(&mut self, cx: &Context, out: &mut Outbox) {
-        self.give_up(cx, true, out);
+        self.give_up(cx, |pending| cx.accept(&pending.edit).is_err(), out);
     }
 
-    /// Reports an unknown outcome to the clients whose timeout has expired, and with `all_applied` to all whose
-    /// commits wait for disks.
-    fn give_up(&mut self, cx: &Context, all_applied: bool, out: &mut Outbox) {
+    /// The applied commits were merged into another replica, where they may have lost a conflict.
+    pub fn note_merged(&mut self, cx: &Context, out: &mut Outbox) {
+        self.give_up(cx, |_| true, out);
+    }
+
+    /// Reports an unknown outcome to the clients whose timeout has expired, and to those whose applied commit
+    /// `is_abandoned`.
+    fn give_up(&mut self, cx: &Context, is_abandoned: impl Fn(&Pending) -> bool, out: &mut Outbox) {
         self.pending.retain(|_, pending| {
             let is_late = pending.deadline <= cx.now.mono;
             let text = match pending.stage {
                 Stage::Sent { .. } if is_late => "the cluster has not accepted the change in time; it may still do so",
-                Stage::Applied { .. } if is_late || all_applied => {
+                Stage::Applied { .. } if is_late || is_abandoned(pending) => {
                     "the change was made here, but too few disks have confirmed it: it is not known whether it will be \
                      kept"
                 }
@@ -374,7 +410,8 @@ impl Commits {
     /// Runs the timers, and sends the next empty commit if a dropped version has to be skipped.
     pub fn advance(&mut self, cx: &Context, lifecycle: &Lifecycle, out: &mut Outbox) {
         self.size.recheck(cx);
-        self.give_up(cx, false, out);
+        self.answer_provisional(cx, out);
+        self.give_up(cx, |_| false, out);
         self.dropped.take_if(|dropped| dropped.is_passed(cx));
         let can_commit = cx.is_in_sync() && cx.may_commit() && !lifecycle.has_left();
         if can_commit && self.dropped.as_mut().is_some_and(|dropped| dropped.take_turn(cx)) {
@@ -439,10 +476,15 @@ impl Commits {
 /// A document that is to be committed.
 struct Proposal {
     new: Element,
+    edit: Edit,
     /// The commit without its change.
     note: Commit,
     even_if_empty: bool,
     intent: Intent,
+}
+
+fn success(version: Version, is_attribute: bool) -> Reply {
+    if is_attribute { Reply::Done } else { Reply::Committed(version) }
 }
 
 /// The commit that applies `patch` to `base`.

@@ -1,5 +1,5 @@
 //! Results that never arrive, because their daemon or their message was lost. The resource's state is then unknown, and
-//! it is probed again.
+//! it is probed again. A stop on a member has failed instead, because that node cannot be relied on to probe either (R8).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,11 +7,14 @@ use std::time::Duration;
 use crm_core::cib::Element;
 use crm_core::model::status::history;
 use crm_core::scalar::milliseconds;
+use crm_messaging::proto::peer::Failure;
+use crm_messaging::proto::peer::envelope::Body;
 
 use super::input::pending;
 use crate::controller::cib::calls::Host;
 use crate::controller::cib::configuration::DEFAULT_TIMEOUT_MS;
 use crate::controller::context::Context;
+use crate::controller::membership::Capability;
 use crate::controller::operations;
 use crate::controller::outbox::Outbox;
 
@@ -67,14 +70,27 @@ impl Overdue {
 
 /// Abandons the pending operation of a resource, whose result has not arrived.
 pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbox) {
-    let Some((_, op)) = history::pending(cx.document(), node).find(|(id, _)| *id == resource)
-    else {
+    let pending = history::pending(cx.document(), node).filter(|(id, _)| *id == resource);
+    let Some((_, op)) = pending.min_by_key(|(_, op)| op.name() != "stop") else {
         return;
     };
     let (name, operation) = (cx.name_of_host(node), op.name());
     let reason =
         format!("{name} did not report the result of the {operation} of {resource} in time");
-    operations::abandon(cx, node, resource, reason, out);
+    let has_failed = operation == "stop"
+        && matches!(node, Host::Member(_))
+        && cx.all_support(Capability::Release04);
+    match op.transition_key().filter(|_| has_failed) {
+        Some(key) => out.send(Body::Failure(Failure {
+            resource: resource.into(),
+            node: name,
+            reason,
+            time_s: cx.now.wall_ms / 1000,
+            stop_key: key.into(),
+            ..Failure::default()
+        })),
+        None => operations::abandon(cx, node, resource, reason, out),
+    }
 }
 
 /// The longest timeout of any configured operation. That of an order from another coordinator is not recorded.

@@ -367,6 +367,17 @@ fn delay(params: &Params, target: &str, is_first: bool) -> Duration {
     Duration::from_millis(delay)
 }
 
+/// The longest time that either side of a partition may wait before it runs a device.
+pub fn longest_delay(cx: &Context) -> Duration {
+    let devices = Devices::new(cx.document(), cx.moment());
+    let longest = |device: devices::Device<'_>| {
+        let params = device.params(None);
+        cx.nodes().values().map(|target| delay(&params, target, false)).max()
+    };
+    devices.iter().filter_map(longest).max().unwrap_or_default()
+        + cx.properties().priority_fencing_delay()
+}
+
 /// One time, or `node:time` pairs, and beside these perhaps a time for all others.
 fn base_delay(text: &str, target: &str) -> Option<u64> {
     let words = || text.split([';', ' ', '\t', ',']).filter(|word| !word.is_empty());

@@ -87,6 +87,8 @@ pub(super) struct Job {
     pub(super) state: State,
     /// Consecutive rounds in which all attempts have failed.
     failures: u32,
+    /// A round has failed, so a wait is a backoff.
+    has_failed: bool,
     errors: Vec<String>,
 }
 
@@ -117,6 +119,7 @@ impl Job {
             has_progress: false,
             state: State::Due,
             failures: 0,
+            has_failed: false,
             errors: Vec::new(),
         }
     }
@@ -147,6 +150,25 @@ impl Job {
         if matches!(self.state, State::Waiting(_)) {
             self.state = State::Due;
         }
+    }
+
+    /// Starts the backoff afresh if the cause of the failures may have been repaired.
+    pub(super) fn retry_soon_if(&mut self, now: Duration, is_repaired: impl FnOnce(&Job) -> bool) {
+        if self.has_failed && is_repaired(self) {
+            self.failures = 0;
+            if let State::Waiting(at) = &mut self.state {
+                *at = (now + BACKOFF).min(*at);
+            }
+        }
+    }
+
+    /// Whether the configured devices differ from those of the last round.
+    pub(super) fn has_other_devices(&self, cx: &Context, watchdogs: &Watchdogs) -> bool {
+        !use_same_devices(&self.attempts, &self.current_attempts(cx, watchdogs))
+    }
+
+    pub(super) fn uses_device(&self, id: &str) -> bool {
+        self.attempts.iter().flatten().any(|step| step.device.id == id)
     }
 
     pub(super) fn has_started(&self) -> bool {
@@ -350,6 +372,7 @@ impl Job {
         };
         let mut wait = BACKOFF.saturating_mul(1 << self.failures.min(6)).min(MAX_BACKOFF);
         self.failures += 1;
+        self.has_failed = true;
         if self.failures >= limit {
             (self.failures, wait) = (0, LONG_PAUSE);
             let minutes = LONG_PAUSE.as_secs() / 60;
@@ -536,7 +559,7 @@ impl Runner<'_> {
             return self.abandon(id, format!("{error}; this partition has lost quorum"));
         }
         // The devices may have been repaired or replaced since the round began.
-        if !use_same_devices(&job.attempts, &job.current_attempts(self.cx, self.watchdogs)) {
+        if job.has_other_devices(self.cx, self.watchdogs) {
             let text = format!("{error}; the devices have changed, so all are tried again");
             self.out.log("fencing", &job.target, "", text);
             return self.start_over(id);

@@ -16,7 +16,7 @@ use crm_api::trouble::Trouble;
 use crm_core::model::status::{self, NodeState, remote_state};
 use crm_core::scalar::milliseconds;
 use crm_core::transition::Action;
-use crm_messaging::group::{NodeId, Silence, View};
+use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay};
 
@@ -42,6 +42,8 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 const GRACE: Duration = Duration::from_secs(2);
 /// How long a node that has been paused past the failure timeout waits for the others to admit it again, before it fences them.
 const READMISSION: Duration = Duration::from_secs(5);
+/// The head start of a node with a working link over one without a carrier.
+const HEAD_START: Duration = Duration::from_secs(5);
 /// How many answered requests are remembered. They matter only for a moment.
 const MAX_ANSWERED: usize = 64;
 /// The longest name of a host that is not a node, as in the DNS.
@@ -81,7 +83,7 @@ pub struct Fencing {
     answered: Answered,
     /// Nodes that were already absent when this partition gained quorum, and until when they may return unfenced.
     grace: Option<(Duration, BTreeSet<NodeId>)>,
-    /// Until then, a loss of contact may be the result of this node's own pause.
+    /// Until then, a loss of contact may be the result of this node's own pause or dead link.
     readmission_until: Duration,
 }
 
@@ -182,7 +184,36 @@ impl Fencing {
     pub fn on_silence(&mut self, cx: &Context, silence: Silence) {
         // The peers count from its last packet, which was sent some time before the pause.
         if matches!(silence, Silence::Paused { length, timeout } if length >= timeout * 3 / 4) {
-            self.readmission_until = cx.now.mono + READMISSION;
+            self.readmission_until = self.readmission_until.max(cx.now.mono + READMISSION);
+        }
+    }
+
+    /// This node has no carrier, so it probably cannot serve clients either, and lets the other side fence first. If both
+    /// sides do that, their order stays the same.
+    pub fn yield_to_lost_nodes(&mut self, cx: &Context, view: &View, out: &mut Outbox) {
+        let has_lost_node = view.departed.iter().any(|(_, how)| *how == Departure::Lost);
+        if has_lost_node && cx.is_fencing_enabled() && (cx.is_two_node() || cx.ignores_quorum()) {
+            let (node, wait) = (cx.local_name(), devices::longest_delay(cx) + HEAD_START);
+            self.readmission_until = cx.now.mono + wait;
+            let text = format!(
+                "no cluster link of {node} has a carrier, so it waits {} s longer before it fences",
+                wait.as_secs()
+            );
+            out.log("membership", &node, "", text);
+        }
+    }
+
+    /// The configuration has changed, which may have repaired a device.
+    pub fn on_commit(&mut self, cx: &Context, watchdogs: &Watchdogs) {
+        for job in &mut self.jobs {
+            job.retry_soon_if(cx.now.mono, |job| job.has_other_devices(cx, watchdogs));
+        }
+    }
+
+    /// The same for a secret of this resource.
+    pub fn on_secret_changed(&mut self, cx: &Context, resource: &str) {
+        for job in &mut self.jobs {
+            job.retry_soon_if(cx.now.mono, |job| job.uses_device(resource));
         }
     }
 

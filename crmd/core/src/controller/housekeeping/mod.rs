@@ -70,7 +70,10 @@ impl Housekeeping {
     }
 
     pub fn wake_at(&self, cx: &Context, is_idle: impl FnOnce() -> bool) -> Option<Duration> {
-        if !cx.is_coordinator() || !cx.is_in_sync() || !cx.may_commit() {
+        if !cx.is_coordinator()
+            || !cx.is_in_sync()
+            || !(cx.may_commit() || cx.may_commit_provisionally())
+        {
             return None;
         }
         let revert = self.unconfirmed.iter().map(|(_, deadline)| *deadline).min();
@@ -128,17 +131,17 @@ impl Housekeeping {
             return;
         }
         self.not_before = now + RETRY_INTERVAL;
-        if cx.check_writable().is_err() {
-            return;
-        }
+        // Only the end of a restart cannot wait until commits are acknowledged again.
+        let provisional = cx.check_writable().is_err();
         let (new, note) = match overdue {
-            Some(version) => confirmation::settle(cx, version),
-            None if has_expired => remove_expired(cx),
-            None => finish_restarts(cx, &stopped),
+            Some(version) if !provisional => confirmation::settle(cx, version),
+            None if has_expired && !provisional => remove_expired(cx),
+            _ if stopped.is_empty() || cx.check_accepts_changes().is_err() => return,
+            _ => finish_restarts(cx, &stopped),
         };
         out.raise(Event::ClusterCommit {
             patch: Patch::between(cx.document(), &new),
-            note: Box::new(note),
+            note: Box::new(Commit { provisional, ..note }),
         });
     }
 }

@@ -10,10 +10,11 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
 /// The feature level that this release announces in its `Hello`.
-pub(super) const LEVEL: u32 = RELEASE_03;
+pub(super) const LEVEL: u32 = RELEASE_04;
 const RELEASE_02: u32 = 1;
 const REMOTE_NODES: u32 = 2;
 const RELEASE_03: u32 = 3;
+const RELEASE_04: u32 = 4;
 
 /// Replicated behavior that some release lacks. Those from before feature levels are recognized by a field of `Hello`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,11 +31,18 @@ pub enum Capability {
     RemoteNodes,
     /// Feature level 3: what came after release 0.2.
     Release03,
+    /// Feature level 4: what came after release 0.3.
+    Release04,
 }
 
 /// Whether a member supports [`Capability::Release03`], for decisions that precede the comparison of the `Hello`s.
 pub(super) fn is_release_03(hello: &Hello) -> bool {
     hello.feature_level >= RELEASE_03
+}
+
+/// The same for [`Capability::Release04`].
+pub(super) fn is_release_04(hello: &Hello) -> bool {
+    hello.feature_level >= RELEASE_04
 }
 
 /// What one member has announced.
@@ -69,7 +77,13 @@ impl Capabilities {
             Capability::Release02 => self.lowest_level() >= Some(RELEASE_02),
             Capability::RemoteNodes => self.lowest_level() >= Some(REMOTE_NODES),
             Capability::Release03 => self.lowest_level() >= Some(RELEASE_03),
+            Capability::Release04 => self.lowest_level() >= Some(RELEASE_04),
         }
+    }
+
+    /// Whether a node, even one that has departed, ran release 0.3 or older when the members last synchronized.
+    pub fn predates_release_04(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.level < RELEASE_04)
     }
 
     fn lowest_level(&self) -> Option<u32> {

@@ -12,7 +12,7 @@ use crm_messaging::proto::peer::{Hello, Position};
 
 use super::capabilities;
 use crate::controller::cib::replica::{Chain, head, links_from_wire, mark_from_wire};
-use crate::replication::{Claim as Copy, Head, NO_ERA, best};
+use crate::replication::{Claim as Copy, Head, Mark, NO_ERA, best};
 
 /// What the members of a view conclude from each other's [`Hello`]s.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,12 +21,21 @@ pub struct Resolution {
     pub holders: BTreeSet<NodeId>,
     /// Members that adopt the holders' replica.
     pub receivers: BTreeSet<NodeId>,
+    /// Receivers whose provisional commits the first holder merges into its replica.
+    pub branches: BTreeSet<NodeId>,
     /// Members whose configuration has forked, or that cannot receive the state.
     pub excluded: BTreeSet<NodeId>,
     /// The coordinator of this view, if any member can be.
     pub coordinator: Option<NodeId>,
     /// No member has had quorum since it started.
     pub is_cold_start: bool,
+}
+
+impl Resolution {
+    /// Whether a member replaces its replica by the one that the first holder sends. After a merge, all do.
+    pub fn adopts(&self, node: NodeId) -> bool {
+        self.receivers.contains(&node) || !self.branches.is_empty()
+    }
 }
 
 /// How replicas are ranked without eras: by the latest quorum, then by the newest configuration.
@@ -39,9 +48,11 @@ fn claim(hello: &Hello) -> Claim {
 
 /// What the members that support eras report about their copies.
 pub fn claims(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Copy> {
+    let all_merge = hellos.values().all(capabilities::is_release_04);
     let copy = |hello: &Hello| {
+        let mark = mark_from_wire(hello.copy.as_ref()?);
         Some(Copy {
-            mark: mark_from_wire(hello.copy.as_ref()?),
+            mark: if all_merge { mark } else { Mark { branch: None, provisional: None, ..mark } },
             log: links_from_wire(&hello.links).map(head).collect(),
             preference: hello.last_quorate,
             excluded: hello.excluded.iter().map(|&node| NodeId(node)).collect(),
@@ -91,7 +102,7 @@ fn active_rival(copies: &BTreeMap<NodeId, Copy>, newest: NodeId) -> Option<NodeI
     copies[&newest].excludes(&copies[&rival]).then_some(rival)
 }
 
-/// Decides whose replica wins. Nothing is merged: a member with an acknowledged commit that is not in the winner's
+/// Decides whose replica wins. Only provisional commits are merged: a member with an acknowledged commit that is not in the winner's
 /// history is excluded.
 pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
     let copies = Some(claims(hellos)).filter(|copies| copies.len() == hellos.len());
@@ -100,6 +111,7 @@ pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
         return Resolution {
             holders: BTreeSet::new(),
             receivers: BTreeSet::new(),
+            branches: BTreeSet::new(),
             excluded: BTreeSet::new(),
             coordinator: None,
             is_cold_start: true,
@@ -108,6 +120,7 @@ pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
     let mut resolution = Resolution {
         holders: BTreeSet::from([first]),
         receivers: BTreeSet::new(),
+        branches: BTreeSet::new(),
         excluded: BTreeSet::new(),
         coordinator: None,
         is_cold_start: hellos.values().all(|h| h.last_quorate == 0),
@@ -122,6 +135,9 @@ pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
             resolution.excluded.insert(node);
         } else {
             resolution.receivers.insert(node);
+            if copies.as_ref().is_some_and(|copies| copies[&first].must_merge(&copies[&node])) {
+                resolution.branches.insert(node);
+            }
         }
     }
     let able = |n: &NodeId| hellos.get(n).is_some_and(|h| h.storage_ok && !h.leaving);

@@ -13,6 +13,7 @@ use super::transfer::Sending;
 use super::{Agreement, Capability, Env, Held, Membership, Phase};
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
+use crate::controller::replica::Replica;
 use crate::controller::secrets::Secrets;
 use crate::controller::wire::ring_from_wire;
 
@@ -32,6 +33,8 @@ pub struct Exchange {
     pub(super) node_states: BTreeMap<NodeId, Option<Element>>,
     /// The secrets that the receivers have sent.
     secrets: Vec<Secret>,
+    /// On the first holder: the configurations that it has to merge.
+    branches: BTreeMap<NodeId, State>,
 }
 
 impl Exchange {
@@ -45,13 +48,21 @@ impl Exchange {
         self.state.iter().flat_map(|state| &state.secrets).chain(&self.secrets)
     }
 
+    fn has_all_branches(&self) -> bool {
+        self.resolution.branches.iter().all(|node| self.node_states.contains_key(node))
+    }
+
     /// Members that have not sent what the others need.
     pub(super) fn missing(&self) -> BTreeSet<NodeId> {
         let receivers = &self.resolution.receivers;
         if receivers.is_empty() {
             return BTreeSet::new();
         }
-        let holder = self.resolution.holders.first().filter(|_| self.state.is_none());
+        let holder = self
+            .resolution
+            .holders
+            .first()
+            .filter(|_| self.state.is_none() && self.has_all_branches());
         let rejoining = receivers.iter().filter(|node| !self.node_states.contains_key(node));
         holder.into_iter().chain(rejoining).copied().collect()
     }
@@ -118,12 +129,20 @@ impl Membership {
                 let state = parse(&rejoin.node_state).ok();
                 e.node_states.insert(from, state);
                 e.secrets.extend(rejoin.secrets);
+                let Resolution { holders, branches, .. } = &e.resolution;
+                if holders.first() == Some(&local) && branches.contains(&from) {
+                    e.branches.extend(rejoin.branch.map(|branch| (from, branch)));
+                    if e.has_all_branches() {
+                        out.raise(Event::BranchesComplete {
+                            holders: holders.clone(),
+                            branches: e.branches.clone(),
+                        });
+                    }
+                }
                 self.check_exchange(local, out);
             }
             (Body::Part(part), Phase::Exchange(e)) => {
-                let receivers = &e.resolution.receivers;
-                // A holder does not need the state.
-                if receivers.contains(&from) || receivers.contains(&local) {
+                if e.resolution.receivers.contains(&from) || e.resolution.adopts(local) {
                     self.transfer.receive(from, &part);
                 }
                 if from == local {
@@ -181,13 +200,22 @@ impl Membership {
         out: &mut Outbox,
     ) {
         let (local, replica) = (env.roster.local(), env.cib.replica());
-        let sending = Sending { ring: self.ring(), single_message: self.needs_single_message() };
-        if resolution.holders.first() == Some(&local) && !resolution.receivers.is_empty() {
-            self.transfer.send_state(sending, replica, secrets.to_wire(), out);
+        if resolution.holders.first() == Some(&local)
+            && !resolution.receivers.is_empty()
+            && resolution.branches.is_empty()
+        {
+            self.send_state(replica, secrets, out);
         }
         if resolution.receivers.contains(&local) {
             let own = status::node_state(replica.cib(), local).filter(|_| self.position.is_some());
-            self.transfer.send_rejoin(sending, own.map(NodeState::xml), secrets.to_wire(), out);
+            let branch = resolution.branches.contains(&local).then_some(replica);
+            self.transfer.send_rejoin(
+                self.sending(),
+                own.map(NodeState::xml),
+                branch,
+                secrets.to_wire(),
+                out,
+            );
         }
         let exchange = Exchange {
             hellos,
@@ -196,9 +224,19 @@ impl Membership {
             parts_bytes: 0,
             node_states: BTreeMap::new(),
             secrets: Vec::new(),
+            branches: BTreeMap::new(),
         };
         self.enter_phase(env, Phase::Exchange(Box::new(exchange)));
         self.check_exchange(local, out);
+    }
+
+    /// On the first holder: sends the replica that the members adopt.
+    pub fn send_state(&mut self, replica: &Replica, secrets: &Secrets, out: &mut Outbox) {
+        self.transfer.send_state(self.sending(), replica, secrets.to_wire(), out);
+    }
+
+    fn sending(&self) -> Sending {
+        Sending { ring: self.ring(), single_message: self.needs_single_message() }
     }
 
     fn check_exchange(&mut self, local: NodeId, out: &mut Outbox) {

@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crm_core::cib::Element;
+use crm_core::model::status;
 use crm_messaging::engine::MAX_MESSAGE;
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
@@ -160,16 +161,7 @@ impl Transfer {
             false => usize::MAX,
         };
         let ring = Some(ring_to_wire(sending.ring));
-        let state = State {
-            ring,
-            revisions: replica.revisions().to_wire(room),
-            cib,
-            chain: replica.chain().0.to_vec().into(),
-            links: replica.links_to_wire(),
-            secrets,
-            copy: Some(mark_to_wire(&replica.mark())),
-            parts_bytes: 0,
-        };
+        let state = State { ring, secrets, ..state_of(replica, cib, room) };
         let bytes = state.encoded_len();
         if bytes <= self.largest_single(sending) {
             return out.send(Body::State(state));
@@ -178,17 +170,23 @@ impl Transfer {
         self.send_in_parts(sending.ring, &state, Body::State(trailer), out);
     }
 
-    /// Sends what only this member knows: its operation history, its transient attributes and its secrets.
+    /// Sends what only this member knows: its operation history, its transient attributes, its secrets, and a `branch` to be merged.
     pub(super) fn send_rejoin(
         &mut self,
         sending: Sending,
         node_state: Option<&Element>,
+        branch: Option<&Replica>,
         secrets: Vec<Secret>,
         out: &mut Outbox,
     ) {
         let ring = Some(ring_to_wire(sending.ring));
         let node_state = node_state.map(ToString::to_string).unwrap_or_default();
-        let rejoin = Rejoin { ring, node_state, secrets, parts_bytes: 0 };
+        let branch = branch.map(|replica| {
+            let mut cib = replica.cib().clone();
+            status::remove_section(&mut cib);
+            state_of(replica, cib.to_string(), usize::MAX)
+        });
+        let rejoin = Rejoin { ring, node_state, secrets, branch, parts_bytes: 0 };
         let bytes = rejoin.encoded_len();
         if bytes <= self.largest_single(sending) {
             return out.send(Body::Rejoin(rejoin));
@@ -229,6 +227,18 @@ impl Transfer {
         if let Some(finished) = self.outgoing.take_if(|outgoing| outgoing.rest.is_empty()) {
             out.send(finished.trailer);
         }
+    }
+}
+
+/// A replica with the text `cib`, and with as many revisions as fit into `room` bytes.
+fn state_of(replica: &Replica, cib: String, room: usize) -> State {
+    State {
+        revisions: replica.revisions().to_wire(room),
+        cib,
+        chain: replica.chain().0.to_vec().into(),
+        links: replica.links_to_wire(),
+        copy: Some(mark_to_wire(&replica.mark())),
+        ..State::default()
     }
 }
 

@@ -312,12 +312,15 @@ fn cleanable_nodes(cx: &Context) -> BTreeMap<NodeId, String> {
         .collect()
 }
 
-/// Records a reported failure as Pacemaker does: as a failed `asyncmon` operation that nobody ordered.
+/// Records a reported failure as Pacemaker does: as a failed `asyncmon` operation that nobody ordered. That of an
+/// overdue stop is recorded as its timeout.
 pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, out: &mut Outbox) {
     let resource = &failure.resource;
+    let is_stop = !failure.stop_key.is_empty() && cx.all_support(Capability::Release04);
+    let as_result = if is_stop { stop_timeout } else { async_failure };
     let found = cx
         .host_named(&failure.node)
-        .and_then(|node| async_failure(cx.document(), &node, failure).map(|result| (node, result)));
+        .and_then(|node| as_result(cx.document(), &node, failure).map(|result| (node, result)));
     if let Some((node, result)) = &found {
         let name = cx.name_of_host(node);
         let is_release_03 = cx.all_support(Capability::Release03);
@@ -334,6 +337,20 @@ pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, ou
             .ok_or_else(|| format!("'{resource}' has no operation history on '{}'", failure.node));
         out.raise(Event::FailureRecorded { request: failure.request, outcome });
     }
+}
+
+/// The result of an overdue stop; none if the real one has arrived meanwhile.
+fn stop_timeout(cib: &Element, node: &Host, failure: &Failure) -> Option<OpResult> {
+    let (_, stop) = history::pending(cib, node)
+        .find(|(_, op)| op.transition_key() == Some(&failure.stop_key))?;
+    Some(OpResult {
+        key: failure.stop_key.clone(),
+        operation: "stop".into(),
+        status: ExecutionStatus::Timeout as i32,
+        digest: stop.digest().unwrap_or_default().into(),
+        count: "INFINITY".into(),
+        ..async_failure(cib, node, failure)?
+    })
 }
 
 /// The result that stands for a reported failure; none if the resource has no history on the node.

@@ -91,7 +91,11 @@ impl Reconfiguration {
 
     fn check(&self, cx: &Context, wanted: &Listing) -> Result<(), String> {
         let (nodes, newest) = (&wanted.nodes, cx.roster.newest());
+        cx.check_own_disk()?;
         cx.check_writable()?;
+        if !cx.cib.has_disk_majority() {
+            return Err(TOO_FEW_DISKS.into());
+        }
         if !cx.all_support(Capability::Eras) {
             return Err(OLDER.into());
         }

@@ -155,7 +155,14 @@ impl Requests {
         let (request, time_s) = (out.next_request(), cx.now.wall_ms / 1000);
         self.failures.insert(request, client);
         let FailRequest { resource, node, reason, .. } = failure;
-        out.send(Body::Failure(Failure { request, resource, node, reason, time_s }));
+        out.send(Body::Failure(Failure {
+            request,
+            resource,
+            node,
+            reason,
+            time_s,
+            ..Failure::default()
+        }));
     }
 
     pub fn on_failure_recorded(

@@ -39,6 +39,11 @@ impl Secrets {
         self.vault.0.values().map(|secret| message(secret.clone(), 0)).collect()
     }
 
+    /// Stores all secrets again, because the disk may have missed changes.
+    pub fn store_all(&self, out: &mut Outbox) {
+        self.vault.0.values().for_each(|secret| out.push(Effect::KeepSecret(secret.clone())));
+    }
+
     /// A local client sets or deletes a secret.
     pub fn update(
         &mut self,
@@ -74,7 +79,7 @@ impl Secrets {
         if let Err(why) = secret.check() {
             return out.refuse(client, Refusal::Invalid, why);
         }
-        if let Err(why) = cx.check_writable() {
+        if let Err(why) = cx.check_own_disk().and_then(|()| cx.check_accepts_changes()) {
             return out.refuse(client, Refusal::NotNow, why);
         }
         let request = out.next_request();

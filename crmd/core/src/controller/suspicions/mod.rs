@@ -38,7 +38,9 @@ enum Search {
     Running(Round),
     /// It has no device to ask, unless another member that would ask falls silent too.
     Idle,
-    /// There is proof, or none can be used.
+    /// Devices have reported the node as off.
+    Proven,
+    /// No proof can be used.
     Over,
 }
 
@@ -66,9 +68,14 @@ impl Suspicions {
     pub fn wake_at(&self) -> Option<Duration> {
         let due = |suspect: &Suspect| match suspect.search {
             Search::Due(at) => Some(at),
-            Search::Running(_) | Search::Idle | Search::Over => None,
+            Search::Running(_) | Search::Idle | Search::Proven | Search::Over => None,
         };
         self.suspects.values().filter_map(due).min()
+    }
+
+    /// Whether a suspected node has been reported as off.
+    pub fn has_proof(&self) -> bool {
+        self.suspects.values().any(|suspect| matches!(suspect.search, Search::Proven))
     }
 
     /// The ring reports a silence.
@@ -237,7 +244,7 @@ impl Suspicions {
                 out.record(entry(Code::PowerOff, text));
                 out.push(Effect::CancelPowerQueries(id));
                 out.push(Effect::PresumeDead(node));
-                suspect.search = Search::Over;
+                suspect.search = Search::Proven;
             } else if round.is_unsupported() {
                 suspect.search = Search::Over;
             } else if round.is_complete() {

@@ -47,6 +47,7 @@ impl World {
             change: Some(proto::commit_request::Change::Patch(patch)),
             author: "root".into(),
             command: "crm_attribute".into(),
+            by_agent: true,
             ..proto::CommitRequest::default()
         };
         self.feed(node, Input::Client { id, request: Request::Commit(Box::new(request)) });

@@ -23,6 +23,8 @@ pub struct Safety {
     pub checks_stack: bool,
     pub has_disk: bool,
     pub promoted: BTreeSet<NodeId>,
+    /// The requests that were answered as provisional, each with the nodes whose disks had it then.
+    pub provisional: BTreeMap<u64, Vec<NodeId>>,
     /// The requests by which agents have recorded promotions, and the names of their properties.
     pub promotion_records: Vec<(u64, String)>,
     /// Since when each daemon's configuration has maintenance mode, for the cluster or for its node.
@@ -266,7 +268,11 @@ impl World {
     /// The newest acknowledged commit, if a node lacks it although its partition has formed since.
     pub(super) fn missed_commit(&self, node: NodeId) -> Option<Version> {
         let ((ring, version), n) = (self.safety.acknowledged?, &self.nodes[&node]);
-        let has = n.controller.replica().version().configuration();
+        let replica = n.controller.replica();
+        // Provisional commits raise the version, but are no substitute.
+        let has = crate::controller::replica::version_at(
+            replica.mark().branch.unwrap_or(replica.head()).index,
+        );
         (n.inspect().ring().seq > ring.seq && has < version).then_some(version)
     }
 
@@ -279,6 +285,20 @@ impl World {
         let acts = self.nodes[&node].inspect().has_quorum() && !self.isolated.contains(&node);
         let has = self.controller_of(node).replica().version().configuration();
         assert!(accepts || !acts, "C1: {node} {what} at {has}; {version} was acknowledged");
+    }
+
+    /// C7: a provisional commit is on a disk when its client is answered, unless that of its node has failed.
+    pub(super) fn note_provisional(&mut self, node: NodeId, id: RequestId, version: Version) {
+        let Some(n) = self.nodes.get(&node) else { return };
+        let link = n.controller.replica().links().iter().find(|link| link.0 == version);
+        let has_it = |other: &NodeId| {
+            self.stored(*other).zip(link).is_some_and(|(copy, link)| copy.links().contains(link))
+        };
+        let disks: Vec<NodeId> = self.disks.keys().copied().filter(has_it).collect();
+        let is_stored = disks.contains(&node) || n.inspect().knows_failed_disk();
+        assert!(is_stored || self.bug.is_some(), "C7: {version} is not on the disk of {node}");
+        self.safety.provisional.insert(id.0, disks);
+        self.seen.note("provisional commit");
     }
 
     /// R3: a client is told that a node is fenced only if it was.

@@ -153,6 +153,7 @@ fn others(nodes: &[Node<'_>]) -> String {
 /// `-R`: every daemon reads the file again, if all have the same one. Its node list becomes that of the running cluster.
 fn reload(run: &mut Run<'_>) -> Done {
     run.say("Reloading corosync.conf...");
+    crm_client::reload::prepare(&mut *run.access)?;
     same_everywhere(run, Duration::ZERO)?;
     let conf = files::read_text(&paths::cluster_conf().display().to_string())
         .map_err(|text| Failure::new(Exit::ERROR, text))?;

@@ -1,0 +1,200 @@
+//! Which changes of the configuration this partition accepts.
+//!
+//! It accepts all that can be acknowledged. Otherwise, a partition that may run resources accepts provisionally what it
+//! needs for that: holds, repairs of fencing, and records. Under `no-quorum-policy=ignore` it accepts other changes too.
+
+use std::sync::OnceLock;
+
+use crm_api::trouble::Trouble;
+use crm_core::cib::{Element, Version};
+use crm_core::model::ownership::Purpose;
+use crm_core::model::status::{self, Standing};
+use crm_messaging::group::NodeId;
+
+use crate::controller::context::Context;
+use crate::controller::membership::Capability;
+use crate::replication::Closed;
+
+/// What the client of a change is promised.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Acceptance {
+    /// No later partition acts without it (C1).
+    Acknowledged,
+    /// It is on the working disks of this partition, and is merged when the others return (C7).
+    Provisional,
+}
+
+/// A client's change, as far as its acceptance depends on it.
+#[derive(Debug)]
+pub struct Edit {
+    /// The configuration before and after it; none if it is not limited to that section.
+    sections: Option<[Element; 2]>,
+    /// Determining it takes time, and is rarely necessary.
+    purpose: OnceLock<Purpose>,
+    /// It has a confirmation timeout or ends one, which two partitions could decide differently.
+    pub involves_confirmation: bool,
+}
+
+impl Edit {
+    /// The change from one document to another.
+    pub fn between(before: &Element, after: &Element) -> Edit {
+        let sections =
+            before.child("configuration").cloned().zip(after.child("configuration").cloned());
+        let keeps_root =
+            ["validate-with", "admin_epoch"].iter().all(|it| before.attr(it) == after.attr(it));
+        Edit {
+            sections: sections.filter(|_| keeps_root).map(Into::into),
+            purpose: OnceLock::new(),
+            involves_confirmation: false,
+        }
+    }
+
+    /// A change whose purpose does not depend on its content.
+    pub fn with_purpose(purpose: Purpose) -> Edit {
+        Edit { sections: None, purpose: purpose.into(), involves_confirmation: false }
+    }
+
+    fn purpose(&self) -> Purpose {
+        let compare = |[before, after]: &[Element; 2]| Purpose::of(before, after);
+        *self.purpose.get_or_init(|| self.sections.as_ref().map_or(Purpose::Other, compare))
+    }
+}
+
+impl Context {
+    /// Whether this partition has an open era, or quorum where the members use no eras.
+    pub fn may_commit(&self) -> bool {
+        self.has_quorum() && self.closed_era().is_none()
+    }
+
+    /// Why no era is open, if the members use eras.
+    pub(super) fn closed_era(&self) -> Option<Closed> {
+        self.all_support(Capability::Eras).then(|| self.cib.closed())?
+    }
+
+    /// Whether a commit can be acknowledged now, or why not.
+    pub fn check_writable(&self) -> Result<(), String> {
+        if !self.all_support(Capability::Release04) {
+            self.check_own_disk()?;
+        }
+        if !self.is_in_sync() {
+            return Err("this node has not joined the cluster yet".into());
+        }
+        if !self.may_commit() {
+            return Err(self.why_read_only());
+        }
+        if self.all_support(Capability::Eras) && !self.cib.has_enough_disks() {
+            self.check_own_disk()?;
+            return Err(
+                "too few nodes can write to their disks; 'crm status' shows which cannot, and why"
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+
+    /// For changes that this node has to store itself.
+    pub fn check_own_disk(&self) -> Result<(), String> {
+        let failed = |error| Err(format!("the disk of this node cannot be written: {error}"));
+        self.cib.disk_error().map_or(Ok(()), failed)
+    }
+
+    /// Whether this partition may make provisional commits. A node of an older release would not merge them.
+    pub fn may_commit_provisionally(&self) -> bool {
+        let is_older = |node: &NodeId| self.membership.capabilities().predates_release_04(*node);
+        self.is_in_sync()
+            && self.all_support(Capability::Release04)
+            && !self.nodes().keys().any(is_older)
+            && (self.may_act() || self.ignores_quorum())
+    }
+
+    /// Whether any change can be accepted now, or why not.
+    pub fn check_accepts_changes(&self) -> Result<(), String> {
+        self.accept(&Edit::with_purpose(Purpose::Recovery)).map(drop)
+    }
+
+    /// On which terms a change is accepted now, or why it is not.
+    pub fn accept(&self, edit: &Edit) -> Result<Acceptance, String> {
+        let Err(why) = self.check_writable() else { return Ok(Acceptance::Acknowledged) };
+        let is_accepted = self.may_commit_provisionally()
+            && !edit.involves_confirmation
+            && match edit.purpose() {
+                Purpose::Recovery => true,
+                Purpose::Record => !self.is_in_fence_race(),
+                Purpose::Other => self.ignores_quorum(),
+            };
+        if is_accepted { Ok(Acceptance::Provisional) } else { Err(why) }
+    }
+
+    /// Whether a node that has to be fenced could still fence this partition instead. Nothing is promoted meanwhile. A
+    /// primary that recorded its replica as outdated would continue without it, and that replica would never learn of it.
+    fn is_in_fence_race(&self) -> bool {
+        let is_unclean = |node: &NodeId| match self.standing(*node) {
+            None => self.fences_unknown_nodes(),
+            Some(standing) => {
+                standing == Standing::Lost && status::is_expected(self.document(), *node)
+            }
+        };
+        !self.may_commit()
+            && self.is_fencing_enabled()
+            && self.cib.absent_nodes().iter().any(is_unclean)
+    }
+
+    fn members_with_disks(&self) -> impl Iterator<Item = NodeId> {
+        self.membership.active_members().filter(|node| !self.cib.has_failed_disk(*node))
+    }
+
+    /// Whether a version is on every disk of this partition that works.
+    pub fn is_stored_provisionally(&self, version: Version) -> bool {
+        self.members_with_disks().all(|node| self.cib.has_stored(node, version))
+    }
+
+    /// The warning while there are provisional commits that cannot be acknowledged.
+    pub fn provisional_warning(&self) -> Option<Trouble> {
+        self.replica()
+            .mark()
+            .provisional
+            .filter(|_| self.is_in_sync() && self.check_writable().is_err())?;
+        let nodes: Vec<String> = self.members_with_disks().map(|node| self.name_of(node)).collect();
+        let place = match &nodes[..] {
+            [] => "only in memory, because no disk can be written".to_string(),
+            [node] => format!("on one disk only, that of {node}"),
+            _ => format!("only on the disks of {}", nodes.join(", ")),
+        };
+        Some(Trouble::Provisional { place })
+    }
+
+    /// The warning while this partition has quorum and still refuses changes.
+    pub fn read_only_warning(&self) -> Option<Trouble> {
+        let lacks_disks =
+            || self.may_commit_provisionally() && self.may_commit() && !self.cib.has_enough_disks();
+        let text = "too few disks work: except for fence devices and for holds such as standby, the configuration cannot be changed";
+        let warning =
+            self.obstacle().or_else(|| lacks_disks().then(|| Trouble::Other(text.into())));
+        warning.filter(|_| !(self.ignores_quorum() && self.may_commit_provisionally()))
+    }
+
+    /// Why a partition with quorum has no era.
+    fn obstacle(&self) -> Option<Trouble> {
+        if !self.has_quorum() || !self.is_in_sync() {
+            return None;
+        }
+        Some(match self.closed_era()? {
+            Closed::NoView => return None,
+            Closed::Unsure(nodes) if self.may_commit_provisionally() && !self.ignores_quorum() => {
+                Trouble::LimitedChanges { nodes: self.roster.names(&nodes) }
+            }
+            Closed::Unsure(nodes) => Trouble::MayHaveCommits { nodes: self.roster.names(&nodes) },
+            Closed::Unknown(nodes) if nodes.is_empty() => Trouble::LostCopies,
+            Closed::Unknown(nodes) => Trouble::LostCopy { nodes: self.roster.names(&nodes) },
+        })
+    }
+
+    /// The reason that a client gets when this partition may not commit.
+    pub fn why_read_only(&self) -> String {
+        self.obstacle().map(|why| why.to_string()).unwrap_or_else(|| {
+            "this partition has no quorum, so nothing can be committed here: bring nodes back, or connect to \
+             the other side"
+                .into()
+        })
+    }
+}

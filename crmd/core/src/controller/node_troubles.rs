@@ -1,0 +1,73 @@
+//! Problems that a daemon finds on its own machine. It sends them to all members, so that every status shows them.
+
+use std::collections::BTreeMap;
+
+use crm_api::event::Code;
+use crm_api::proto::{Event as Entry, TroubleReport};
+use crm_api::trouble::Trouble;
+use crm_messaging::group::{NodeId, View};
+use crm_messaging::proto::peer::{self, envelope::Body};
+use prost::Message as _;
+
+use super::context::Context;
+use super::outbox::Outbox;
+
+/// How many problems of one member are kept.
+const MAX_PER_NODE: usize = 128;
+
+#[derive(Debug, Default)]
+pub struct NodeTroubles {
+    own: Vec<Trouble>,
+    others: BTreeMap<NodeId, Vec<Trouble>>,
+}
+
+impl NodeTroubles {
+    pub fn all(&self) -> impl Iterator<Item = Trouble> {
+        self.own.iter().chain(self.others.values().flatten()).cloned()
+    }
+
+    /// These are the problems of this machine now.
+    pub fn set_own(&mut self, troubles: Vec<Trouble>, out: &mut Outbox) {
+        for new in troubles.iter().filter(|it| !self.own.contains(it)) {
+            match new {
+                Trouble::DiskFull { node } => {
+                    let entry = Entry::new(Code::DiskFailed, node, new.to_string());
+                    out.share(Entry { reason: "it is full".into(), ..entry });
+                }
+                _ => out.warn(new.to_string()),
+            }
+        }
+        for ended in self.own.iter().filter(|it| !troubles.contains(it)) {
+            if let Trouble::DiskFull { node } = ended {
+                out.share(Entry::new(
+                    Code::DiskRecovered,
+                    node,
+                    format!("the disk of {node} is no longer full"),
+                ));
+            }
+        }
+        self.own = troubles;
+        self.send(out);
+    }
+
+    pub fn on_message(&mut self, cx: &Context, from: NodeId, message: &peer::NodeTroubles) {
+        if from != cx.local() {
+            let reports =
+                message.reports.iter().filter_map(|data| TroubleReport::decode(&data[..]).ok());
+            self.others
+                .insert(from, reports.take(MAX_PER_NODE).map(|report| report.trouble()).collect());
+        }
+    }
+
+    pub fn begin_view(&mut self, view: &View, out: &mut Outbox) {
+        view.departed.iter().for_each(|(node, _)| _ = self.others.remove(node));
+        if !self.own.is_empty() && !view.joined.is_empty() {
+            self.send(out);
+        }
+    }
+
+    fn send(&self, out: &mut Outbox) {
+        let reports = self.own.iter().map(|it| TroubleReport::from(it).encode_to_vec().into());
+        out.send(Body::NodeTroubles(peer::NodeTroubles { reports: reports.collect() }));
+    }
+}

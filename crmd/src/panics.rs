@@ -20,6 +20,10 @@ pub(crate) fn make_fatal() {
         report(info);
         if !IS_HANDLED.get() {
             logging::finish();
+            #[expect(
+                clippy::exit,
+                reason = "the other threads must not continue without this one"
+            )]
             std::process::exit(EXIT_PANIC);
         }
     }));

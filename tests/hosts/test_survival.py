@@ -119,7 +119,7 @@ class ClonedMachine(LabTest):
 
     def test_a_copy_with_the_same_address_is_a_critical_problem(self) -> None:
         original, peer, copy = self.hosts
-        original.run("tar -cf /storage/copy.tar --exclude reserve --exclude history /etc/crm /var/lib/crm || [ $? = 1 ]")
+        original.run("tar -cf /storage/copy.tar --exclude .reserve --exclude history /etc/crm /var/lib/crm || [ $? = 1 ]")
         copy.run(f"tar -xf /storage/copy.tar -C /; hostname {original}; ip address add {original.address}/24 dev eth0; systemctl start crm")
         await_problem(peer, "two machines claim to be node1")
         self.assertFalse(peer.succeeds("crm cluster health --fail-on critical"))

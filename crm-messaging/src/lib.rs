@@ -5,6 +5,7 @@ pub mod address;
 pub mod config;
 pub mod engine;
 pub mod group;
+pub mod invariant;
 pub mod join;
 pub mod link;
 pub mod proto;

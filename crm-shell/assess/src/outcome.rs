@@ -52,7 +52,8 @@ impl Baseline {
         hazards.iter().for_each(|hazard| self.threaten(&mut impacts, hazard));
         impacts.retain(|(impact, _)| wanted(impact));
         let plan = LazyCell::new(|| {
-            let view = sides.first().map(|side| self.rules.view(&side.cib, &side.partition))?;
+            let side = sides.first()?;
+            let view = self.rules.situation(&side.cib, &side.partition).scheduler_input();
             let input = Input { record: true, ..self.rules.input(&view, &self.recorded) };
             Some(scheduler::schedule(&input).plan)
         });

@@ -6,8 +6,7 @@ use crm_core::cib::Element;
 use crm_core::model::status::simulated::{Missing, StatusEditor};
 use crm_core::model::status::{StatusMut, planning};
 use crm_core::scheduler::{self, Input, Plan, Recorded, Schedule};
-use crm_core::transition::{Action, ActionIx, ActionKind, Executor, Graph, Presence, simulate};
-use crmd_core::controller::rules::probe_before_promoting;
+use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Presence, simulate};
 
 use crate::rules::{Partition, Rules};
 use crate::services::{Change, Event};
@@ -66,10 +65,13 @@ impl Rules {
         let (mut recovery, mut previous) = (Recovery { timeline, ..Recovery::default() }, None);
         let record = until == Until::Explained;
         for _ in 0..TRANSITIONS {
-            let view = self.view(cib, partition);
-            let Schedule { plan, graph, .. } =
+            let situation = self.situation(cib, partition);
+            let view = situation.scheduler_input();
+            let Schedule { plan, mut graph, .. } =
                 scheduler::schedule(&Input { record, ..self.input(&view, recorded) });
-            let mut executor = Executor::new(probe_before_promoting(graph), self.limits);
+            situation.revise(&mut graph);
+            let (mut executor, _) = situation.executor(graph, self.limits);
+            drop(situation);
             let (timeline, is_likely) = (&mut recovery.timeline, !recovery.assumed.is_empty());
             let first = timeline.events.len();
             let done = timeline.execute(self, &plan, &mut executor, partition);

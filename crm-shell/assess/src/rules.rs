@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
-use crm_core::model::status::{self, Standing, planning};
+use crm_core::model::status::{self, Standing};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, NodeKind, QuorumPolicy};
 use crm_core::scheduler::{Input, Recorded};
 use crm_core::transition::Limits;
 use crm_messaging::config::ClusterConf;
 use crm_messaging::group::NodeId;
-use crmd_core::controller::rules as daemon;
+use crmd_core::controller::rules::{self as daemon, Situation};
 
 use crate::agents::Agents;
 use crate::durations::Durations;
@@ -118,15 +118,9 @@ impl Rules {
         }
     }
 
-    /// The document that the coordinator of a partition would give to the scheduler.
-    pub fn view(&self, cib: &Element, partition: &Partition<'_>) -> Element {
-        let mut view = daemon::planning_view(cib, partition.has_quorum, &self.nodes);
-        planning::remove_abandoned_restarts(&mut view);
-        planning::keep_awaited_stopped(&mut view);
-        if partition.is_frozen {
-            daemon::freeze(&mut view);
-        }
-        view
+    /// What the coordinator of a partition applies its rules to. Running operations are assumed to have ended.
+    pub fn situation<'a>(&'a self, cib: &'a Element, partition: &Partition<'_>) -> Situation<'a> {
+        Situation::new(cib, &self.nodes, self.now, partition.has_quorum, partition.is_frozen)
     }
 
     pub fn input<'a>(&self, cib: &'a Element, recorded: &'a Recorded) -> Input<'a> {

@@ -6,8 +6,8 @@ use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_messaging::group::NodeId;
 
-pub use super::coordinator::graph::{limits, probe_before_promoting};
-pub use super::coordinator::input::{freeze, planning_view};
+pub use super::coordinator::limits::limits;
+pub use super::coordinator::plan_rules::{Busy, Rule, Situation, Verdict};
 pub use super::fencing::devices::Device;
 use super::fencing::devices::{Step, TargetKind, Unfencing, Wanted, attempts};
 pub use super::leases::MARGIN as LEASE_MARGIN;

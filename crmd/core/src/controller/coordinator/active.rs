@@ -8,24 +8,20 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_core::cib::Patch;
-use crm_core::model::status::{self, StatusMut, history};
+use crm_core::model::status;
 use crm_core::scheduler::{Input, schedule};
-use crm_core::transition::{Action, ActionKind, Ending, Executor, Graph};
+use crm_core::transition::{Action, Ending, Graph};
 use crm_messaging::group::ListId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Result as OpResult, Step};
 
 use super::describe::{describe, multiply_active};
-use super::graph::{limits, probe_before_leaving, probe_before_promoting, probe_before_restarting};
 use super::hold::Hold;
-use super::input::{self, has_lost_node, is_left_alone, misses_a_member, pending};
-use super::maintenance;
-use super::migrations;
-use super::minority;
+use super::input::{self, has_lost_node, misses_a_member, pending};
+use super::limits::limits;
 use super::overdue::{self, Overdue};
+use super::plan_rules::{Busy, Live, Situation, Verdict};
 use super::planner::{Planner, Urgency};
-use super::related::Related;
-use super::remote;
 use super::rule_clock::RuleClock;
 use super::transitions::Transitions;
 use super::{Activity, Lineage};
@@ -225,7 +221,7 @@ impl Coordinator {
                 let ending = if success { Ending::Done } else { Ending::Failed };
                 if !self.transitions.finish_fencing(&target, &action, ending) || !success {
                     self.replan(cx, "a node has been fenced, or could not be");
-                } else if action != "on" && maintenance::is_configured_for(cx, &target) {
+                } else if action != "on" && input::configures_maintenance(cx, &target) {
                     // The plan that ordered the fencing has left the node's resources unmanaged.
                     let reason = "a node in maintenance has been fenced";
                     self.planner.request(cx, reason, Urgency::Later);
@@ -344,7 +340,8 @@ impl Coordinator {
         if !is_large || !delay.is_zero() || !has_lost_node(cx) || misses_a_member(cx) {
             return;
         }
-        let Some(document) = input::without_services(input::scheduler_input(cx)) else { return };
+        let whole = Situation::of(Live::new(cx)).scheduler_input();
+        let Some(document) = input::without_services(whole) else { return };
         let graph = schedule(&Input::new(&document, cx.moment())).graph;
         // A device may have powered off an ordered target already, with the record still on its way.
         let members = cx.members().iter().map(|&member| cx.name_of(member));
@@ -426,10 +423,7 @@ impl Coordinator {
         if self.planner.start(cx, is_blocked, must_stop, lineage.plan + 1) {
             lineage.plan += 1;
             lineage.causes.start_plan();
-            let mut cib = input::scheduler_input(cx);
-            for node in to_evacuate {
-                StatusMut::new(&mut cib).set_transient(node, "standby", Some("true"));
-            }
+            let cib = Situation::of(Live { to_evacuate, ..Live::new(cx) }).scheduler_input();
             out.push(Effect::Plan { generation: lineage.plan, cib, now_s: cx.now.wall_ms / 1000 });
         }
     }
@@ -489,24 +483,19 @@ impl Coordinator {
             }
             return;
         }
-        minority::stop_before_fencing(cx, &mut graph);
-        minority::fence_together(cx, &mut graph);
-        let has_waived = maintenance::waive(cx, &mut graph);
+        let (newcomers, until) = &self.newcomers;
+        let unprobed = Some(newcomers).filter(|_| cx.now.mono < *until);
+        let situation = Situation::of(Live { unprobed, ..Live::new(cx) }).with_busy(self.busy(cx));
+        let revised = situation.revise(&mut graph);
         let summary =
             format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });
         let (described, duplicates) = (describe(&graph), multiply_active(cx.document(), &graph));
-        let graph =
-            probe_before_promoting(probe_before_leaving(remote::add_announcements(cx, graph)));
-        let mut executor = Executor::new(probe_before_restarting(graph), limits(cx.document()));
-        let is_reduced = has_waived
-            | self.withhold_busy(cx, &mut executor)
-            | withhold_absent(cx, &mut executor)
-            | withhold_outdated_fencing(cx, &mut executor)
-            | maintenance::withhold(cx, &mut executor)
-            | minority::withhold(cx, &mut executor)
-            | remote::unsupported(cx).map(|is_remote| executor.withhold(is_remote)).is_some()
-            | self.withhold_for_migrations(cx, &mut executor)
-            | self.withhold_stops(cx, &mut executor);
+        let (executor, selected) = situation.executor(graph, limits(cx.document()));
+        let verdict = revised.max(selected);
+        if verdict == Verdict::AwaitsProbes {
+            self.planner.await_probes(cx);
+        }
+        let is_reduced = verdict != Verdict::Complete;
         // If nothing is left, the outstanding results lead to the next plan.
         if !is_reduced || executor.has_work() {
             // Without a number, a step is neither the beginning nor the end of a transition.
@@ -528,104 +517,18 @@ impl Coordinator {
         }
     }
 
-    /// Omits what is related to a running operation, or to something that has changed since the plan's input was taken.
-    /// Returns whether there is any such thing.
-    fn withhold_busy(&self, cx: &Context, executor: &mut Executor) -> bool {
+    /// What is running, or has changed since the input of the newest plan was taken.
+    fn busy(&self, cx: &Context) -> Busy {
         let stale = self.planner.stale();
-        let mut busy: BTreeSet<String> = stale.resources.clone();
-        let mut busy_nodes = BTreeSet::new();
-        for (node, resource, _) in pending(cx) {
-            busy.insert(history::base(resource).to_string());
-            busy_nodes.insert(cx.name_of_host(&node));
-        }
-        busy.extend(self.transitions.tail_resources());
-        if busy.is_empty() && stale.fenced.is_empty() {
-            return false;
-        }
-        let related = Related::new(cx.document(), &busy);
-        executor.withhold(|action: &Action| {
-            let node = action.node.as_ref().map(|node| &node.name);
-            match action.operation.as_str() {
-                "stonith" => node.is_some_and(|node| stale.fenced.contains(node)),
-                // The node would leave with an operation whose outcome is unknown.
-                "do_shutdown" => node.is_some_and(|node| busy_nodes.contains(node)),
-                _ if remote::must_wait(cx, action, &busy, &busy_nodes) => true,
-                _ => action.resource.as_ref().is_some_and(|r| related.has(history::base(&r.id))),
-            }
-        });
-        true
-    }
-
-    /// Omits what has to wait until a migrating resource is located. Returns whether there is any such thing.
-    fn withhold_for_migrations(&mut self, cx: &Context, executor: &mut Executor) -> bool {
-        let is_reduced = migrations::withhold(cx, executor);
-        if is_reduced {
-            self.planner.await_probes(cx);
-        }
-        is_reduced
-    }
-
-    /// Omits stops while members that have just joined are probed. Their daemons may only have restarted, and a plan
-    /// that takes them for empty would move resources to them. Returns whether it omits any.
-    fn withhold_stops(&mut self, cx: &Context, executor: &mut Executor) -> bool {
-        let (newcomers, until) = &self.newcomers;
-        if cx.now.mono >= *until || !cx.has_quorum() {
-            return false;
-        }
-        let is_planned = executor.graph().included().any(|(_, action)| {
-            let node = || action.node.as_ref().and_then(|node| cx.host_named(&node.name));
-            action.is_probe() && node().is_some_and(|node| newcomers.contains(&node))
-        });
-        let is_running =
-            pending(cx).any(|(node, _, op)| newcomers.contains(&node) && op.name() == "monitor");
-        if !(is_planned || is_running) {
-            return false;
-        }
-        let is_stop = |action: &Action| {
-            matches!(action.operation.as_str(), "stop" | "demote" | "migrate_to")
-                && action.kind == ActionKind::RscOp
-                // The probes may be waiting for a connection to move.
-                && !remote::is_on_connection(action)
+        let resources = stale.resources.iter().cloned().chain(self.transitions.tail_resources());
+        let mut busy = Busy {
+            resources: resources.collect(),
+            fenced: stale.fenced.clone(),
+            ..Busy::default()
         };
-        if !executor.graph().included().any(|(_, action)| is_stop(action)) {
-            return false;
-        }
-        executor.withhold(is_stop);
-        self.planner.await_probes(cx);
-        true
+        pending(cx).for_each(|(node, resource, _)| busy.add(resource, &cx.name_of_host(&node)));
+        busy
     }
-}
-
-/// Omits operations on nodes that cannot take orders. They are planned again when the node returns or its lease expires.
-/// Returns whether there is such a node.
-fn withhold_absent(cx: &Context, executor: &mut Executor) -> bool {
-    let absent = cx.nodes().iter().filter(|(node, _)| is_left_alone(cx.document(), **node));
-    let absent: BTreeSet<&str> = absent.map(|(_, name)| name.as_str()).collect();
-    if absent.is_empty() {
-        return false;
-    }
-    executor.withhold(|action| {
-        action.kind == ActionKind::RscOp
-            && remote::executor_of(action).is_some_and(|node| absent.contains(node))
-    });
-    true
-}
-
-/// Omits fencing in an outdated partition. The scheduler sees no quorum there, but would still fence a member on which a
-/// stop has failed. Returns whether it omits any.
-fn withhold_outdated_fencing(cx: &Context, executor: &mut Executor) -> bool {
-    let is_fencing = |action: &Action| {
-        action.operation == "stonith"
-            && action.kind != ActionKind::Pseudo
-            && action.meta("stonith_action") != Some("on")
-    };
-    let is_reduced = cx.has_quorum()
-        && cx.is_outdated()
-        && executor.graph().included().any(|(_, action)| is_fencing(action));
-    if is_reduced {
-        executor.withhold(is_fencing);
-    }
-    is_reduced
 }
 
 /// The target and the action of each fencing action in a graph.

@@ -1,21 +1,16 @@
-//! What the coordinator reads from the CIB, what it adds to the configuration, and the scheduler's input.
-
-use std::collections::BTreeMap;
+//! What the coordinator reads from the CIB, and what it adds to the configuration.
 
 use crm_core::cib::Element;
-use crm_core::model::properties::{Properties, clock, name, override_value, written};
+use crm_core::cib::attributes::value_of;
+use crm_core::model::properties::{name, written};
 use crm_core::model::status::history::{self, Operation, ResourceHistory};
-use crm_core::model::status::{self, Standing, StatusMut, planning, remote_state};
-use crm_core::scheduler::model::QuorumPolicy;
+use crm_core::model::status::{self, Standing, StatusMut, remote_state};
 use crm_messaging::group::NodeId;
 
-use super::{minority, remote};
 use crate::controller::Settings;
 use crate::controller::cib::calls::Host;
-use crate::controller::cib::configuration;
+use crate::controller::cib::configuration::{self, node_entries};
 use crate::controller::context::Context;
-use crate::controller::leases::holds;
-use crate::controller::roster::removed;
 
 /// The non-recurring operations whose result a member has yet to report: the node, the resource and the entry.
 pub(super) fn pending(cx: &Context) -> impl Iterator<Item = (Host, &str, Operation<'_>)> {
@@ -49,73 +44,10 @@ pub(super) fn misses_a_member(cx: &Context) -> bool {
     cx.may_commit() && listed.any(|node| !configuration::has_entry(cx.document(), *node))
 }
 
-/// The document that the scheduler gets.
-pub(super) fn scheduler_input(cx: &Context) -> Element {
-    let mut input = planning_view(cx.document(), cx.has_quorum(), cx.nodes());
-    planning::remove_abandoned_restarts(&mut input);
-    remote::adjust_input(cx, &mut input, |member| {
-        cx.node_named(member).is_some_and(|node| is_left_alone(cx.document(), node))
-    });
-    removed::restore_entries(cx, &mut input);
-    removed::mark_unlisted(cx, &mut input);
-    minority::keep_newcomers_idle(cx, &mut input);
-    if cx.is_outdated() || cx.awaits_confirmation() {
-        freeze(&mut input);
-    }
-    if cx.lacks_required_fencing() {
-        override_value(&mut input, name::MAINTENANCE, "true");
-    }
-    input
-}
-
-/// Makes the scheduler keep what runs, and do nothing else.
-pub fn freeze(input: &mut Element) {
-    StatusMut::new(input).set_quorum(false);
-    override_value(input, name::QUORUM_POLICY, "freeze");
-}
-
-/// The document with the adjustments for leases, restarts and holds.
-///
-/// Without fencing, a partition without quorum stops its resources under every policy but `ignore`. On the other side,
-/// a lost node is shown as in maintenance until its lease has expired, so that its resources are left alone. So is a
-/// node whose daemon restarts, and an offline node on which resources are held. Their monitors cannot be cancelled.
-/// With fencing, a partition that has to stop its resources does not see those of other nodes.
-pub fn planning_view(cib: &Element, quorate: bool, nodes: &BTreeMap<NodeId, String>) -> Element {
-    let mut view = status::published(cib);
-    clock::pin(cib, &mut view);
-    planning::forget_devices_of_stopped_nodes(&mut view);
-    let properties = Properties::in_force(cib);
-    let policy = properties.quorum_policy();
-    let only_stops = !quorate && matches!(policy, QuorumPolicy::Stop | QuorumPolicy::Suicide);
-    for (&node, name) in nodes {
-        let held = holds::in_force(cib, node);
-        if !held.is_empty() {
-            holds::show(&mut view, node, name, &held);
-        } else if only_stops && is_left_alone(cib, node) {
-            // Stops would wait for probes that the node cannot run.
-            holds::forbid_probes(&mut view, node, name);
-        }
-        if is_left_alone(cib, node) {
-            let mut status = StatusMut::new(&mut view);
-            status.forget_all_recurring(node);
-            status.set_standing(node, name, Standing::Member);
-            status.set_transient(name, "maintenance", Some("true"));
-        }
-    }
-    let keeps_running = matches!(policy, QuorumPolicy::Ignore | QuorumPolicy::Freeze);
-    if !quorate && properties.is_fencing_enabled() && !keeps_running {
-        minority::hide_unreachable_resources(cib, &mut view);
-    }
-    if !quorate && properties.relies_on_leases() && policy != QuorumPolicy::Stop {
-        override_value(&mut view, name::QUORUM_POLICY, "stop");
-    }
-    view
-}
-
-/// Whether the scheduler is shown a node as a member in maintenance although the node cannot take orders.
-pub(super) fn is_left_alone(cib: &Element, node: NodeId) -> bool {
-    matches!(status::standing(cib, node), Some(Standing::Leased | Standing::Away))
-        || !holds::in_force(cib, node).is_empty()
+/// Whether the configuration has the attribute `maintenance` for a node, with any value.
+pub(super) fn configures_maintenance(cx: &Context, node: &str) -> bool {
+    node_entries(cx.document())
+        .any(|entry| entry.attr("uname") == Some(node) && value_of(entry, "maintenance").is_some())
 }
 
 /// Adds the node entries, and the properties that the cluster maintains, where Pacemaker keeps them.

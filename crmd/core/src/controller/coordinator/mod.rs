@@ -7,20 +7,16 @@
 mod active;
 mod causes;
 mod describe;
-pub(super) mod graph;
 mod hold;
-pub(super) mod input;
+mod input;
+pub(super) mod limits;
 mod load;
-mod maintenance;
-mod migrations;
-mod minority;
 mod overdue;
+pub(super) mod plan_rules;
 mod planner;
-mod related;
 mod remote;
 mod rule_clock;
 mod transitions;
-mod unseen;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

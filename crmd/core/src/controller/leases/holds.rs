@@ -6,15 +6,12 @@ use std::time::Duration;
 use crm_core::cib::Element;
 use crm_core::lease::{self, StopOrder, step};
 use crm_core::model::properties::Properties;
-use crm_core::model::status::history::{Activity, Call, Outcome, TransitionKey, base};
+use crm_core::model::status::history::{Activity, base};
 use crm_core::model::status::holds::{self, Hold, Lease};
 use crm_core::model::status::{self, Standing, StatusMut, history};
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_messaging::group::NodeId;
-
-/// The exit code of a monitor that finds a promoted instance.
-const RC_PROMOTED: i32 = 8;
 
 fn lease_in(entry: &Lease) -> Duration {
     entry.duration().unwrap_or(lease::DEFAULT).min(lease::MAX)
@@ -49,40 +46,6 @@ pub(in crate::controller) fn in_force(cib: &Element, node: NodeId) -> Vec<Hold<'
     };
     let all: Vec<Hold<'_>> = holds::on_member(cib, node).collect();
     if all.is_empty() || is_held() { all } else { Vec::new() }
-}
-
-/// Makes the scheduler see the held resources, and nothing else, running on a node that it must not probe.
-pub(in crate::controller) fn show(
-    view: &mut Element,
-    node: NodeId,
-    name: &str,
-    holds: &[Hold<'_>],
-) {
-    let mut status = StatusMut::new(view);
-    // The history of a node that left cleanly is still valid, and has its shutdown locks.
-    if status::standing(status.document(), node) != Some(Standing::Left) {
-        status.node(node, name).erase_history();
-    }
-    for &Hold { resource, agent, is_promoted, .. } in holds {
-        let rc = if is_promoted { RC_PROMOTED } else { 0 };
-        let transition_key = &TransitionKey::unordered(rc).to_string();
-        let probe =
-            Call { resource, agent, operation: "monitor", transition_key, ..Call::default() };
-        status.forget_resource(node, resource);
-        status.record_result(node, name, &probe, &Outcome { call_id: 1, rc, ..Outcome::default() });
-    }
-    forbid_probes(view, node, name);
-}
-
-/// Keeps the scheduler from probing a node.
-pub(in crate::controller) fn forbid_probes(view: &mut Element, node: NodeId, name: &str) {
-    let no_probes = Element::new("rsc_location")
-        .with("id", format!("lease-no-probes-{node}"))
-        .with("rsc-pattern", ".*")
-        .with("node", name)
-        .with("score", "0")
-        .with("resource-discovery", "never");
-    view.child_or_insert("configuration").child_or_insert("constraints").push(no_probes);
 }
 
 /// The lease of a node has expired. A resource whose stop failed there is not assumed to have stopped, nor are the

@@ -111,11 +111,7 @@ impl Roster {
 
     /// The node with this name or number.
     pub fn node_named(&self, name: &str) -> Option<NodeId> {
-        let by_name = self.settings.nodes.iter().find(|(_, n)| *n == name).map(|(&id, _)| id);
-        by_name.or_else(|| {
-            let id = NodeId(name.parse().ok()?);
-            self.settings.nodes.contains_key(&id).then_some(id)
-        })
+        find(&self.settings.nodes, name)
     }
 
     /// The sum of the votes of some nodes.
@@ -233,6 +229,15 @@ impl Roster {
         self.settings.votes.extend(nodes.keys().map(|node| (*node, 0)));
         self.settings.nodes.extend(nodes);
     }
+}
+
+/// The node with this name or number.
+pub fn find(nodes: &BTreeMap<NodeId, String>, name: &str) -> Option<NodeId> {
+    let by_name = nodes.iter().find(|(_, n)| *n == name).map(|(&id, _)| id);
+    by_name.or_else(|| {
+        let id = NodeId(name.parse().ok()?);
+        nodes.contains_key(&id).then_some(id)
+    })
 }
 
 #[cfg(test)]

@@ -1,29 +1,17 @@
-//! The limits and the extra ordering that the coordinator adds to the scheduler's graph.
+//! What has to wait for probes. Until a probe has reported, the scheduler takes its resource for stopped on that node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_core::cib::Element;
-use crm_core::model::properties::Properties;
 use crm_core::model::status::history;
-use crm_core::transition::{Action, ActionIx, Graph, Limits, Presence};
+use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Presence};
 
-/// The default of `batch-limit`: how many actions may be in flight.
-const BATCH_LIMIT: usize = 256;
-
-/// How many actions may be in flight, by the cluster properties. Without `node-action-limit`, the executors apply their
-/// own limits.
-pub fn limits(cib: &Element) -> Limits {
-    let limits = Properties::in_force(cib).action_limits();
-    Limits {
-        all: limits.cluster.unwrap_or(BATCH_LIMIT),
-        node: limits.node.unwrap_or(usize::MAX),
-        migrations: limits.migrations.unwrap_or(usize::MAX),
-    }
-}
+use super::{Live, Selection, Verdict};
+use crate::controller::coordinator::input::pending;
+use crate::controller::coordinator::remote::is_on_connection;
 
 /// A resource is promoted only when all its probes are done. The scheduler orders just starts after probes, as Pacemaker's
 /// does, so it would promote a running instance beside a promoted one on a node whose daemon has only restarted.
-pub fn probe_before_promoting(mut graph: Graph) -> Graph {
+pub(super) fn before_promoting(graph: &mut Graph) {
     let mut probes: BTreeMap<&str, Vec<ActionIx>> = BTreeMap::new();
     let mut promotions = Vec::new();
     for (ix, action) in graph.included() {
@@ -43,18 +31,17 @@ pub fn probe_before_promoting(mut graph: Graph) -> Graph {
     for (probe, promotion) in edges {
         graph.order(probe, promotion, Presence::Trigger);
     }
-    graph
 }
 
 /// A resource that is restarted in place stops only after the probes that its start waits for. Until those have reported, the
 /// plan takes their resources for stopped. If one is found running, as after a cleanup, the restart is never carried out.
-pub(super) fn probe_before_restarting(mut graph: Graph) -> Graph {
+pub(super) fn before_restarting(graph: &mut Graph) {
     // A probe without inputs cannot be waiting for the stop.
     let is_probe =
         |(ix, action): &(ActionIx, &Action)| action.is_probe() && graph.inputs(*ix).is_empty();
     let probes: BTreeSet<ActionIx> = graph.included().filter(is_probe).map(|(ix, _)| ix).collect();
     if probes.is_empty() {
-        return graph;
+        return;
     }
     let mut actions = BTreeMap::new();
     for (ix, action) in graph.included() {
@@ -77,12 +64,11 @@ pub(super) fn probe_before_restarting(mut graph: Graph) -> Graph {
         edges.extend(awaited.intersection(&probes).map(|probe| (*probe, end)));
     }
     edges.into_iter().for_each(|(probe, end)| graph.order(probe, end, Presence::Trigger));
-    graph
 }
 
 /// A node leaves only when its probes are done (D6), because a daemon that is stopped right after its restart may have
 /// resources that are not known yet. If a probe finds one, the next plan stops it.
-pub(super) fn probe_before_leaving(mut graph: Graph) -> Graph {
+pub(super) fn before_leaving(graph: &mut Graph) {
     let on = |a: &Action| a.node.as_ref().map(|n| n.name.clone());
     let leaving: Vec<_> = graph
         .included()
@@ -97,5 +83,26 @@ pub(super) fn probe_before_leaving(mut graph: Graph) -> Graph {
             .collect();
         probes.into_iter().for_each(|p| graph.order(p, shutdown, Presence::Trigger));
     }
-    graph
+}
+
+/// The daemons of nodes that have just joined may only have restarted. A plan that takes those nodes for empty would move
+/// resources to them.
+pub(super) fn omit_stops(cx: &Live<'_>, selection: &mut Selection) -> Verdict {
+    let Some(unprobed) = cx.unprobed.filter(|_| cx.has_quorum()) else { return Verdict::Complete };
+    let is_planned = selection.graph.included().any(|(_, action)| {
+        let node = || action.node.as_ref().and_then(|node| cx.host_named(&node.name));
+        action.is_probe() && node().is_some_and(|node| unprobed.contains(&node))
+    });
+    let is_running =
+        pending(cx).any(|(node, _, op)| unprobed.contains(&node) && op.name() == "monitor");
+    if !(is_planned || is_running) {
+        return Verdict::Complete;
+    }
+    let verdict = selection.omit(|action| {
+        matches!(action.operation.as_str(), "stop" | "demote" | "migrate_to")
+            && action.kind == ActionKind::RscOp
+            // The probes may be waiting for a connection to move.
+            && !is_on_connection(action)
+    });
+    verdict.until_probed()
 }

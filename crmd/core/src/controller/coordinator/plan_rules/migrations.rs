@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 
 use crm_core::cib::remote;
 use crm_core::model::status::{Host, Standing, history};
-use crm_core::transition::{Action, ActionKind, Executor};
+use crm_core::transition::{Action, ActionKind, Graph};
 
-use super::input::pending;
-use super::remote::{ANNOUNCE, is_on_connection};
+use super::{Live, Selection, Verdict};
 use crate::controller::context::Context;
+use crate::controller::coordinator::input::pending;
+use crate::controller::coordinator::remote::{ANNOUNCE, is_on_connection};
 use crate::controller::facts::{self, Migration};
 
 /// Omits the departure of the target, where the resource would run unnoticed. While a guest's virtual machine is being
-/// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either. Returns whether it omits
-/// any action.
-pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
-    let mut is_reduced = withhold_restarts(cx, executor);
+/// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either.
+pub(super) fn omit_until_located(cx: &Live<'_>, selection: &mut Selection) -> Verdict {
+    let mut verdict = Verdict::Complete;
     for migration in facts::migrations::all(cx.document()) {
-        let operations = operations(cx, executor, &migration);
+        let operations = operations(cx, &selection.graph, &migration);
         let is_guest_unknown =
             operations.iter().any(|name| name == "monitor") && runs_guest(cx, &migration.resource);
         let target = cx.name_of_host(&migration.target);
@@ -34,12 +34,9 @@ pub(super) fn withhold(cx: &Context, executor: &mut Executor) -> bool {
             ANNOUNCE => is_guest_unknown && action.maintenance.is_empty(),
             _ => false,
         };
-        if executor.graph().included().any(|(_, action)| must_wait(action)) {
-            executor.withhold(must_wait);
-            is_reduced = true;
-        }
+        verdict = verdict.max(selection.omit(must_wait));
     }
-    is_reduced
+    verdict.until_probed()
 }
 
 /// Whether the source is absent, and may still be sending the resource or have sent it.
@@ -52,11 +49,10 @@ fn may_continue_unseen(cx: &Context, migration: &Migration) -> bool {
     }
 }
 
-/// A partition that cannot fence a lost target does not restart the resource, which may have arrived there. Returns whether
-/// it omits any action.
-fn withhold_restarts(cx: &Context, executor: &mut Executor) -> bool {
+/// A partition that cannot fence a lost target does not restart the resource, which may have arrived there.
+pub(super) fn omit_restarts(cx: &Live<'_>, selection: &mut Selection) -> Verdict {
     if cx.may_act() || cx.ignores_quorum() {
-        return false;
+        return Verdict::Complete;
     }
     let cib = cx.document();
     let mut arrived: BTreeSet<String> = facts::migrations::all(cib)
@@ -72,13 +68,11 @@ fn withhold_restarts(cx: &Context, executor: &mut Executor) -> bool {
         action.operation == "start"
             && action.resource.as_ref().is_some_and(|it| arrived.contains(&it.id))
     };
-    let is_reduced = executor.graph().included().any(|(_, action)| is_restart(action));
-    executor.withhold(is_restart);
-    is_reduced
+    selection.omit(is_restart).until_probed()
 }
 
 /// The operations that will show where the resource is: those that are pending, and planned probes and stops.
-fn operations(cx: &Context, executor: &Executor, migration: &Migration) -> Vec<String> {
+fn operations(cx: &Context, graph: &Graph, migration: &Migration) -> Vec<String> {
     let ends = [&migration.source, &migration.target];
     let pending = pending(cx)
         .filter(|(node, resource, _)| ends.contains(&node) && *resource == migration.resource)
@@ -90,7 +84,7 @@ fn operations(cx: &Context, executor: &Executor, migration: &Migration) -> Vec<S
             && action.resource.as_ref().is_some_and(|resource| resource.id == migration.resource)
             && node().is_some_and(|node| ends.contains(&&node))
     };
-    let planned = executor.graph().included().map(|(_, action)| action).filter(is_planned);
+    let planned = graph.included().map(|(_, action)| action).filter(is_planned);
     let planned = planned.map(|action| action.operation.clone());
     pending.map(str::to_string).chain(planned).collect()
 }

@@ -9,7 +9,8 @@ use crm_core::model::status::remote_state::{self, Phase};
 use crm_core::scheduler::model::{Node, NodeKind, Role};
 use crm_core::scheduler::{self, Input};
 
-use crate::controller::context::Context;
+use super::Live;
+use super::remote::are_hidden;
 
 /// The meta attributes that keep a connection from starting, with the values that allow it.
 const ENABLED: [(&str, &str); 3] =
@@ -17,13 +18,13 @@ const ENABLED: [(&str, &str); 3] =
 
 /// While nothing can start anywhere, the question of what such a node runs is put off. Otherwise a connection that is
 /// disabled or unmanaged is started once, so that the node is probed. It is fenced only if that fails.
-pub(super) fn spare_remote_nodes(cx: &Context, input: &mut Element) {
+pub(super) fn spare_remote_nodes(cx: &Live<'_>, input: &mut Element) {
     let Some(configuration) = cx.document().child("configuration") else { return };
     let mut unseen = remote::nodes(configuration);
     unseen.retain(|node| {
         node.kind == remote::Kind::Remote && remote_state::phase(input, &node.name) == Phase::Unseen
     });
-    if unseen.is_empty() || !cx.fences_unknown_nodes() {
+    if unseen.is_empty() || are_hidden(cx) || !cx.fences_unknown_nodes() {
         return;
     }
     let cluster = scheduler::status(&Input::new(input, cx.moment()));

@@ -1,0 +1,93 @@
+//! Nodes that cannot take orders, and whose resources must not be recovered yet: a node whose lease runs, one whose daemon
+//! restarts, and an offline node on which resources are held.
+
+use std::collections::BTreeSet;
+
+use crm_core::cib::Element;
+use crm_core::model::status::history::{Call, Outcome, TransitionKey};
+use crm_core::model::status::holds::Hold;
+use crm_core::model::status::{self, Standing, StatusMut};
+use crm_core::scheduler::model::QuorumPolicy;
+use crm_core::transition::ActionKind;
+use crm_messaging::group::NodeId;
+
+use super::{Selection, Situation, Verdict};
+use crate::controller::coordinator::remote::executor_of;
+use crate::controller::leases::holds;
+
+/// The exit code of a monitor that finds a promoted instance.
+const RC_PROMOTED: i32 = 8;
+
+/// Whether a node is one of these.
+pub(super) fn is_left_alone(cib: &Element, node: NodeId) -> bool {
+    matches!(status::standing(cib, node), Some(Standing::Leased | Standing::Away))
+        || !holds::in_force(cib, node).is_empty()
+}
+
+fn all<'a>(situation: &Situation<'a>) -> impl Iterator<Item = (NodeId, &'a str)> + use<'a> {
+    let cib = situation.cib;
+    let nodes = situation.nodes.iter().map(|(node, name)| (*node, name.as_str()));
+    nodes.filter(move |(node, _)| is_left_alone(cib, *node))
+}
+
+/// Shows the held resources, and nothing else, as running on their nodes.
+pub(super) fn show_holds(situation: &Situation<'_>, input: &mut Element) {
+    let mut status = StatusMut::new(input);
+    for (&node, name) in situation.nodes {
+        let held = holds::in_force(situation.cib, node);
+        // The history of a node that left cleanly is still valid, and has its shutdown locks.
+        if !held.is_empty() && status::standing(situation.cib, node) != Some(Standing::Left) {
+            status.node(node, name).erase_history();
+        }
+        for Hold { resource, agent, is_promoted, .. } in held {
+            let rc = if is_promoted { RC_PROMOTED } else { 0 };
+            let transition_key = &TransitionKey::unordered(rc).to_string();
+            let probe =
+                Call { resource, agent, operation: "monitor", transition_key, ..Call::default() };
+            let outcome = Outcome { call_id: 1, rc, ..Outcome::default() };
+            status.forget_resource(node, resource);
+            status.record_result(node, name, &probe, &outcome);
+        }
+    }
+}
+
+/// A node with holds runs nothing else. The stops of a partition without quorum must not wait for any of these nodes.
+pub(super) fn forbid_probes(situation: &Situation<'_>, input: &mut Element) {
+    let policy = situation.properties().quorum_policy();
+    let only_stops =
+        !situation.has_quorum && matches!(policy, QuorumPolicy::Stop | QuorumPolicy::Suicide);
+    for (node, name) in all(situation) {
+        if only_stops || !holds::in_force(situation.cib, node).is_empty() {
+            let ban = Element::new("rsc_location")
+                .with("id", format!("lease-no-probes-{node}"))
+                .with("rsc-pattern", ".*")
+                .with("node", name)
+                .with("score", "0")
+                .with("resource-discovery", "never");
+            input.child_or_insert("configuration").child_or_insert("constraints").push(ban);
+        }
+    }
+}
+
+/// Shows the nodes as members in maintenance, without their monitors, which cannot be cancelled.
+pub(super) fn show_in_maintenance(situation: &Situation<'_>, input: &mut Element) {
+    let mut status = StatusMut::new(input);
+    for (node, name) in all(situation) {
+        status.forget_all_recurring(node);
+        status.set_standing(node, name, Standing::Member);
+        status.set_transient(name, "maintenance", Some("true"));
+    }
+}
+
+/// The operations on these nodes are planned again when the node returns or its lease expires.
+pub(super) fn omit_operations(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
+    let absent: BTreeSet<&str> = all(situation).map(|(_, name)| name).collect();
+    if absent.is_empty() {
+        return Verdict::Complete;
+    }
+    selection.omit(|action| {
+        action.kind == ActionKind::RscOp
+            && executor_of(action).is_some_and(|node| absent.contains(node))
+    });
+    Verdict::Reduced
+}

@@ -1,0 +1,59 @@
+//! What a plan has to omit because of operations that are still running, or that have ended since its input was taken.
+
+use std::collections::BTreeSet;
+
+use crm_core::model::status::history::base;
+use crm_core::transition::{Action, ActionKind};
+
+use super::related::Related;
+use super::{Selection, Situation, Verdict};
+use crate::controller::coordinator::remote::{is_on_connection, node_among};
+
+/// What a plan cannot be sure of.
+#[derive(Debug, Default)]
+pub struct Busy {
+    /// The resources with a running operation or a newer result, without instance numbers.
+    pub resources: BTreeSet<String>,
+    /// The nodes with a running operation.
+    pub nodes: BTreeSet<String>,
+    /// The nodes that have been fenced since the plan's input was taken.
+    pub fenced: BTreeSet<String>,
+}
+
+impl Busy {
+    /// Adds a running operation.
+    pub fn add(&mut self, resource: &str, node: &str) {
+        self.resources.insert(base(resource).into());
+        self.nodes.insert(node.into());
+    }
+}
+
+pub(super) fn omit_related(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
+    let busy = &situation.busy;
+    if busy.resources.is_empty() && busy.fenced.is_empty() {
+        return Verdict::Complete;
+    }
+    let related = Related::new(situation.cib, &busy.resources);
+    selection.omit(|action| {
+        let node = action.node.as_ref().map(|node| &node.name);
+        match action.operation.as_str() {
+            "stonith" => node.is_some_and(|node| busy.fenced.contains(node)),
+            // The node would leave with an operation whose outcome is unknown.
+            "do_shutdown" => node.is_some_and(|node| busy.nodes.contains(node)),
+            _ if shares_connection(situation, action) => true,
+            _ => action.resource.as_ref().is_some_and(|it| related.has(base(&it.id))),
+        }
+    });
+    Verdict::Reduced
+}
+
+/// Whether an action would go through a connection that is busy, or would end the connection of a busy node.
+fn shares_connection(situation: &Situation<'_>, action: &Action) -> bool {
+    let busy = &situation.busy;
+    let ends_link = matches!(action.operation.as_str(), "stop" | "migrate_to")
+        && is_on_connection(action)
+        && action.resource.as_ref().is_some_and(|resource| busy.nodes.contains(&resource.id));
+    let node = node_among(situation.nodes, action);
+    action.kind == ActionKind::RscOp
+        && (ends_link || node.is_some_and(|node| busy.resources.contains(node)))
+}

@@ -1,0 +1,214 @@
+//! The rules, in the order in which they apply. A later rewrite of the input overrides an earlier one.
+
+use crm_core::model::properties::{clock, name, override_value};
+use crm_core::model::status::{StatusMut, planning};
+
+use super::Code::{Daemon, Shared};
+use super::Stage::{self, Input, Omit, Order, Revise};
+use super::{Rule, absent, busy, maintenance, migrations, probes, quorum, remote, unseen};
+use crate::controller::roster::removed;
+
+const fn rule(name: &'static str, summary: &'static str, stage: Stage) -> Rule {
+    Rule { name, summary, stage }
+}
+
+pub(super) static RULES: &[Rule] = &[
+    rule(
+        "pinned-properties",
+        "properties with date rules have the values that are in force in the cluster",
+        Input(Shared(|it, input| clock::pin(it.cib, input))),
+    ),
+    rule(
+        "stopped-devices",
+        "fence devices end with the daemon of their node",
+        Input(Shared(|_, input| planning::forget_devices_of_stopped_nodes(input))),
+    ),
+    rule(
+        "held-resources",
+        "what was left running on an offline node still counts as running",
+        Input(Shared(absent::show_holds)),
+    ),
+    rule(
+        "no-probes-while-absent",
+        "no plan waits for probes on a node that holds resources or delays the stops of a minority",
+        Input(Shared(absent::forbid_probes)),
+    ),
+    rule(
+        "absent-in-maintenance",
+        "resources stay on a node whose daemon restarts, whose lease runs, or that has left them running",
+        Input(Shared(absent::show_in_maintenance)),
+    ),
+    rule(
+        "unreachable-resources",
+        "a minority stops its resources without waiting for those on unreachable nodes",
+        Input(Shared(quorum::hide_unreachable_resources)),
+    ),
+    rule(
+        "lease-policy",
+        "a partition that relies on leases stops its resources when it has no quorum",
+        Input(Shared(quorum::stop_within_lease)),
+    ),
+    rule(
+        "abandoned-restarts",
+        "restart requests that the cluster has abandoned have no effect",
+        Input(Shared(|_, input| planning::remove_abandoned_restarts(input))),
+    ),
+    rule(
+        "hidden-remote-nodes",
+        "remote nodes are not used before all members support them",
+        Input(Daemon(remote::hide)),
+    ),
+    rule(
+        "migrating-connections",
+        "the connection of a guest migrates with its virtual machine",
+        Input(Daemon(remote::migrate_connections)),
+    ),
+    rule(
+        "unconnected-remote-nodes",
+        "the resources of a remote node without a connection count as active",
+        Input(Daemon(remote::show_unconnected)),
+    ),
+    rule(
+        "held-remote-resources",
+        "what was left running on a remote node still counts as running",
+        Input(Daemon(remote::show_holds)),
+    ),
+    rule(
+        "unseen-guests",
+        "a running guest that has never been reached may run anything",
+        Input(Daemon(remote::add_unseen_guests)),
+    ),
+    rule(
+        "unseen-remote-nodes",
+        "a remote node that has never been reached is probed instead of fenced",
+        Input(Daemon(unseen::spare_remote_nodes)),
+    ),
+    rule(
+        "awaited-remote-nodes",
+        "an unreachable remote node is connected only when it answers",
+        Input(Shared(|_, input| _ = planning::keep_awaited_stopped(input))),
+    ),
+    rule(
+        "removed-nodes",
+        "a node that may run resources counts even if its entry was deleted",
+        Input(Daemon(|cx, input| removed::restore_entries(cx, input))),
+    ),
+    rule(
+        "unlisted-nodes",
+        "an entry for a machine outside the cluster counts as offline",
+        Input(Daemon(|cx, input| removed::mark_unlisted(cx, input))),
+    ),
+    rule(
+        "idle-newcomers",
+        "a frozen minority places nothing on a node that has not had quorum since it started",
+        Input(Daemon(quorum::keep_newcomers_idle)),
+    ),
+    rule(
+        "frozen-partition",
+        "nothing new starts while an absent node may have a newer configuration or a quorum of its own",
+        Input(Shared(quorum::freeze)),
+    ),
+    rule(
+        "required-fencing",
+        "on the Corosync engine, nothing is managed without fencing",
+        Input(Daemon(|cx, input| {
+            if cx.lacks_required_fencing() {
+                override_value(input, name::MAINTENANCE, "true");
+            }
+        })),
+    ),
+    rule(
+        "rejoined-targets",
+        "nothing runs on a node that has rejoined while it is being fenced",
+        Input(Daemon(|live, input| {
+            for node in live.to_evacuate {
+                StatusMut::new(input).set_transient(node, "standby", Some("true"));
+            }
+        })),
+    ),
+    rule(
+        "stop-before-fencing",
+        "the clones of a minority stop without waiting for fencing",
+        Revise(Shared(quorum::stop_before_fencing)),
+    ),
+    rule(
+        "fence-together",
+        "a partition that has never had quorum fences all absent nodes at once",
+        Revise(Daemon(quorum::fence_together)),
+    ),
+    rule(
+        "postponed-source-stop",
+        "the stop that concludes a migration is postponed while its source is in maintenance",
+        Revise(Shared(maintenance::waive_on_sources)),
+    ),
+    rule(
+        "announcements",
+        "the fencing of a guest and the maintenance of a remote node are recorded before the next action",
+        Order(Daemon(remote::add_announcements)),
+    ),
+    rule(
+        "probe-before-leaving",
+        "a node leaves only after its probes",
+        Order(Shared(|_, graph| probes::before_leaving(graph))),
+    ),
+    rule(
+        "probe-before-promoting",
+        "a resource is promoted only after all its probes",
+        Order(Shared(|_, graph| probes::before_promoting(graph))),
+    ),
+    rule(
+        "probe-before-restarting",
+        "a restart begins only after the probes that its start waits for",
+        Order(Shared(|_, graph| probes::before_restarting(graph))),
+    ),
+    rule(
+        "related-operation",
+        "a resource waits for the running operations of those that a group, clone or constraint ties to it",
+        Omit(Shared(busy::omit_related)),
+    ),
+    rule(
+        "absent-executor",
+        "an operation on a node that cannot take orders waits until that node is back or given up",
+        Omit(Shared(absent::omit_operations)),
+    ),
+    rule(
+        "outdated-fencing",
+        "a partition whose configuration may be outdated fences no node",
+        Omit(Shared(quorum::omit_fencing)),
+    ),
+    rule(
+        "migration-in-maintenance",
+        "a migrating resource is not stopped on a node in maintenance",
+        Omit(Shared(maintenance::omit_migration_stops)),
+    ),
+    rule(
+        "duplicate-in-maintenance",
+        "what has to stop after a resource waits while that is also active on a node in maintenance",
+        Omit(Shared(maintenance::omit_for_duplicates)),
+    ),
+    rule(
+        "no-start-on-newcomers",
+        "a frozen minority starts nothing on a node that has not had quorum since it started",
+        Omit(Daemon(quorum::omit_on_newcomers)),
+    ),
+    rule(
+        "unsupported-remote-nodes",
+        "remote nodes stay as they are while a member does not support them",
+        Omit(Daemon(remote::omit_unsupported)),
+    ),
+    rule(
+        "lost-migration-target",
+        "a minority does not restart a resource that may have migrated to a lost node",
+        Omit(Daemon(migrations::omit_restarts)),
+    ),
+    rule(
+        "unlocated-migration",
+        "the target of a migration stays, and nothing starts beside a migrating guest, until the resource is located",
+        Omit(Daemon(migrations::omit_until_located)),
+    ),
+    rule(
+        "probe-before-stopping",
+        "nothing stops while nodes that have just joined are probed",
+        Omit(Daemon(probes::omit_stops)),
+    ),
+];

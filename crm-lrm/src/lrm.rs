@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::agents::{Agent, AgentPaths, BuiltIn, Catalog, Interface};
 use crate::calls::{self, Surroundings};
-use crate::fencing::{Lists, Question, Silent, Turns};
+use crate::fencing::{Lists, Purpose, Question, Sessions, Silent};
 use crate::leftover::{self, Leftover, Note};
 use crate::metadata::{self, Metadata, MetadataError};
 use crate::operation::{
@@ -103,7 +103,7 @@ pub(crate) struct Shared {
     state: Mutex<State>,
     failures: Mutex<inherited::Failures>,
     runtime: tokio::runtime::Handle,
-    turns: Turns,
+    sessions: Sessions,
     lists: Lists,
     silent: Silent,
     /// Something was put into the schedule.
@@ -162,7 +162,7 @@ impl Lrm {
             }),
             failures: Mutex::default(),
             runtime: runtime.handle().clone(),
-            turns: Turns::default(),
+            sessions: Sessions::default(),
             lists: Lists::default(),
             silent: Silent::default(),
             work: Notify::new(),
@@ -325,8 +325,8 @@ impl Shared {
     }
 
     /// Who uses which fencing device.
-    pub(crate) fn turns(&self) -> &Turns {
-        &self.turns
+    pub(crate) fn sessions(&self) -> &Sessions {
+        &self.sessions
     }
 
     /// The metadata of an agent; it is requested once per version of the agent's file.
@@ -575,9 +575,10 @@ async fn ask_device(
         action: "monitor",
         program,
         timeout: calls::effective_timeout(operation),
+        purpose: Purpose::Check,
     };
-    let finished = question.put(shared.turns(), |left| shared.limits(left), abort).await;
-    calls::outcome(interface, operation, finished)
+    let answer = question.put(shared.sessions(), |left| shared.limits(left), abort).await;
+    calls::outcome(interface, operation, answer.finished)
 }
 
 /// One operation on a unit, within the time and until it is taken back.

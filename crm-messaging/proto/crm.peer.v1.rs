@@ -817,6 +817,12 @@ pub struct FenceOutcome {
     /// The failure came before the device was asked to act.
     #[prost(bool, tag = "90")]
     pub unusable: bool,
+    /// The failure took long, and the agent was not retried: other devices should be tried first.
+    #[prost(bool, tag = "110")]
+    pub slow: bool,
+    /// After a slow failure: the device's retries and timeout allow another try.
+    #[prost(bool, tag = "111")]
+    pub may_repeat: bool,
 }
 /// A node is off, or has been, for sure.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -335,8 +335,8 @@ impl Driver {
             Effect::Remote { node, command } => parts.remotes.perform(node, command),
             Effect::Fence(task) => parts.fencer.start(task),
             Effect::CancelFence(job) => parts.fencer.cancel(job),
+            Effect::EndFenceDelay(job) => parts.fencer.end_delay(job),
             Effect::QueryPower(query) => parts.fencer.query(*query),
-            Effect::CancelPowerQueries(round) => parts.fencer.cancel_queries(round),
 
             Effect::Plan { generation, cib, now_s } => parts.planner.start(generation, cib, now_s),
             Effect::KeepInput { generation, series, number } => {

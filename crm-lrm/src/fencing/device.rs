@@ -27,6 +27,8 @@ pub struct FenceResult {
     pub reason: String,
     /// From the call to the answer.
     pub elapsed: Duration,
+    /// The agent has failed slowly. Its retry is left to the caller, which may have another device to try first.
+    pub is_retry_deferred: bool,
 }
 
 impl FenceResult {

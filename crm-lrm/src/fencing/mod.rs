@@ -31,10 +31,11 @@ use crate::stonith::{self, FenceAction, HostCheck, Request};
 pub use device::{FenceDevice, FenceResult};
 pub(crate) use lists::Lists;
 pub use power::PowerStatus;
-pub(crate) use question::Question;
+use question::Answer;
+pub(crate) use question::{Purpose, Question};
 pub(crate) use silent::Silent;
 pub use survey::{Survey, Surveys};
-pub(crate) use turns::Turns;
+pub(crate) use turns::Sessions;
 
 /// Parameters by which agents are told where a program of another project is, and our command that
 /// does the same: corosync's for the cluster's name and the numbers of its nodes, and sbd's.
@@ -65,6 +66,19 @@ impl Lrm {
         target: &str,
         timeout: Duration,
     ) -> FenceResult {
+        self.fence_unless(device, action, target, timeout, watch::channel(Abort::No).1).await
+    }
+
+    /// The same, but the agent is neither started nor retried once `canceled` is set. One that is running is left to finish.
+    /// The status is [`ExecutionStatus::Cancelled`] only if it was never started.
+    pub async fn fence_unless(
+        &self,
+        device: &FenceDevice,
+        action: FenceAction,
+        target: &str,
+        timeout: Duration,
+        canceled: watch::Receiver<Abort>,
+    ) -> FenceResult {
         let agent = self.described(device).await;
         let action = match action {
             FenceAction::Reboot if !knows(agent.as_deref(), action) => FenceAction::Off,
@@ -72,8 +86,11 @@ impl Lrm {
         };
         let request = Request::Act(action, target);
         let timeout = stonith::timeout(&device.params, action.as_str()).unwrap_or(timeout);
-        match self.ask(device, agent.as_deref(), request, timeout).await {
-            Ok(finished) => judge(device, finished, timeout),
+        let agent = agent.as_deref();
+        match self.ask_for(Purpose::Fencing, device, agent, request, timeout, canceled).await {
+            Ok(Answer { finished, is_retry_deferred }) => {
+                FenceResult { is_retry_deferred, ..judge(device, finished, timeout) }
+            }
             Err(error) => refused(&error),
         }
     }
@@ -240,18 +257,19 @@ impl Lrm {
         request: Request<'_>,
         timeout: Duration,
     ) -> Result<Finished, Refusal> {
-        let (_nobody_aborts, abort) = watch::channel(Abort::No);
-        self.ask_until(device, described, request, timeout, abort).await
+        let abort = watch::channel(Abort::No).1;
+        Ok(self.ask_for(Purpose::Check, device, described, request, timeout, abort).await?.finished)
     }
 
-    async fn ask_until(
+    async fn ask_for(
         &self,
+        purpose: Purpose,
         device: &FenceDevice,
         described: Option<&Metadata>,
         request: Request<'_>,
         timeout: Duration,
         abort: watch::Receiver<Abort>,
-    ) -> Result<Finished, Refusal> {
+    ) -> Result<Answer, Refusal> {
         let shared = self.shared();
         let agent = self.catalog().resolve(&device.agent)?;
         let mut params = shared.secrets_of(&device.id, &device.params)?;
@@ -263,9 +281,10 @@ impl Lrm {
             action: request.action(),
             program: &(&command).into(),
             timeout,
+            purpose,
         };
         let limits = |left| shared.limits(left);
-        Ok(question.put(shared.turns(), limits, abort).await)
+        Ok(question.put(shared.sessions(), limits, abort).await)
     }
 }
 
@@ -338,7 +357,7 @@ fn judge(device: &FenceDevice, finished: Finished, timeout: Duration) -> FenceRe
             (ExecutionStatus::Error, ExitCode::ERROR, reason)
         }
     };
-    FenceResult { status, exit, reason, elapsed }
+    FenceResult { status, exit, reason, elapsed, is_retry_deferred: false }
 }
 
 fn refused(error: &Refusal) -> FenceResult {
@@ -351,5 +370,6 @@ fn refused(error: &Refusal) -> FenceResult {
         exit: ExitCode::NOT_INSTALLED,
         reason: error.to_string(),
         elapsed: Duration::ZERO,
+        is_retry_deferred: false,
     }
 }

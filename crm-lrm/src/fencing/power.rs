@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::{FenceDevice, judge};
+use super::{FenceDevice, Purpose, judge};
 use crate::Lrm;
 use crate::metadata::Metadata;
 use crate::process::{Abort, Ending, Finished};
@@ -22,37 +22,37 @@ pub enum PowerStatus {
     Unsupported,
     /// The device gave no valid answer, for this reason.
     Failed(String),
+    /// The same, and the agent was killed at its timeout, so it may have left a session open.
+    TimedOut(String),
 }
 
 impl Lrm {
-    /// Runs the `status` action of a device for one host, without retries. `abort` kills the agent, which frees the device
-    /// for fencing.
+    /// Runs the `status` action of a device for one host, without retries, and only if no other agent is using the device.
     pub async fn power_status(
         &self,
         device: &FenceDevice,
         target: &str,
         timeout: Duration,
-        abort: watch::Receiver<Abort>,
     ) -> PowerStatus {
         // A plug-in of cluster-glue has no such metadata. Its `status` is about the device, not about a host.
         let Some(agent) = self.described(device).await.filter(|agent| agent.has("status")) else {
             return PowerStatus::Unsupported;
         };
-        let query = Query { lrm: self, device, agent: &agent, timeout, abort };
-        query.status_of(target).await.unwrap_or_else(PowerStatus::Failed)
+        let query = Query { lrm: self, device, agent: &agent, timeout };
+        query.status_of(target).await.unwrap_or_else(|failure| failure)
     }
 }
 
+/// The errors of its methods are the failures among [`PowerStatus`].
 struct Query<'a> {
     lrm: &'a Lrm,
     device: &'a FenceDevice,
     agent: &'a Metadata,
     timeout: Duration,
-    abort: watch::Receiver<Abort>,
 }
 
 impl Query<'_> {
-    async fn status_of(&self, target: &str) -> Result<PowerStatus, String> {
+    async fn status_of(&self, target: &str) -> Result<PowerStatus, PowerStatus> {
         if !self.covers(target).await? {
             return Ok(PowerStatus::Unsupported);
         }
@@ -60,12 +60,12 @@ impl Query<'_> {
         match finished.ending {
             Ending::Exited(0) => Ok(PowerStatus::On),
             Ending::Exited(2) => Ok(PowerStatus::Off),
-            _ => Err(judge(self.device, finished, self.timeout).reason),
+            _ => Err(PowerStatus::Failed(judge(self.device, finished, self.timeout).reason)),
         }
     }
 
     /// Some agents report a host that they do not know as off, so the device must cover the host as it must for fencing.
-    async fn covers(&self, target: &str) -> Result<bool, String> {
+    async fn covers(&self, target: &str) -> Result<bool, PowerStatus> {
         let params = &self.device.params;
         Ok(match stonith::host_check(params, Some(self.agent)) {
             HostCheck::None | HostCheck::Status => true,
@@ -77,25 +77,32 @@ impl Query<'_> {
         })
     }
 
-    async fn hosts(&self) -> Result<Vec<String>, String> {
+    async fn hosts(&self) -> Result<Vec<String>, PowerStatus> {
         let lists = self.lrm.shared().lists();
         if let Some((hosts, true)) = lists.find(self.device, Instant::now()) {
             return Ok(hosts);
         }
-        let hosts = super::listed(self.device, self.ask(Request::Hosts).await?, self.timeout)?;
+        let finished = self.ask(Request::Hosts).await?;
+        let hosts =
+            super::listed(self.device, finished, self.timeout).map_err(PowerStatus::Failed)?;
         lists.keep(self.device, hosts.clone(), Instant::now());
         Ok(hosts)
     }
 
-    async fn ask(&self, request: Request<'_>) -> Result<Finished, String> {
-        if *self.abort.borrow() != Abort::No {
-            return Err("the query was canceled".into());
+    async fn ask(&self, request: Request<'_>) -> Result<Finished, PowerStatus> {
+        let Query { lrm, device, agent, timeout } = *self;
+        let never = watch::channel(Abort::No).1;
+        let answer =
+            lrm.ask_for(Purpose::Query, device, Some(agent), request, timeout, never).await;
+        let finished = answer.map_err(|error| PowerStatus::Failed(error.to_string()))?.finished;
+        match finished.ending {
+            Ending::Aborted => Err(PowerStatus::Failed(format!("{} is in use", device.id))),
+            Ending::TimedOut => {
+                let timeout = stonith::timeout(&device.params, request.action()).unwrap_or(timeout);
+                Err(PowerStatus::TimedOut(judge(device, finished, timeout).reason))
+            }
+            _ => Ok(finished),
         }
-        let mut device = self.device.clone();
-        device.params.insert(format!("pcmk_{}_retries", request.action()), "1".into());
-        let (agent, abort) = (Some(self.agent), self.abort.clone());
-        let asked = self.lrm.ask_until(&device, agent, request, self.timeout, abort).await;
-        asked.map_err(|error| error.to_string())
     }
 }
 

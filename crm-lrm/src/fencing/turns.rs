@@ -5,6 +5,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+/// The agents that run on this node. Status queries are counted apart, so that nothing has to wait for one.
+#[derive(Debug, Default)]
+pub struct Sessions {
+    /// Up to `pcmk_action_limit` for each device.
+    pub actions: Turns,
+    /// One for each device.
+    pub queries: Turns,
+}
+
 /// The devices at work, each with the number of agents that may run at a time.
 #[derive(Debug, Default)]
 pub struct Turns {
@@ -15,19 +24,25 @@ impl Turns {
     /// Waits until fewer than `limit` agents of this device run. What is returned is the turn; dropping
     /// it ends it.
     pub async fn take(&self, device: &str, limit: usize) -> Option<OwnedSemaphorePermit> {
-        let limit = limit.min(Semaphore::MAX_PERMITS);
-        let turns = {
-            let mut devices = self.devices.lock().unwrap_or_else(PoisonError::into_inner);
-            // A changed limit holds from now on; who has a turn by the old one keeps it.
-            devices.retain(|id, (known, turns)| {
-                let used = Arc::strong_count(turns) > 1;
-                used && (id != device || *known == limit)
-            });
-            let new = || (limit, Arc::new(Semaphore::new(limit)));
-            Arc::clone(&devices.entry(device.to_owned()).or_insert_with(new).1)
-        };
         // It is never closed.
-        turns.acquire_owned().await.ok()
+        self.of(device, limit).acquire_owned().await.ok()
+    }
+
+    /// The same, unless that would mean waiting.
+    pub fn try_take(&self, device: &str, limit: usize) -> Option<OwnedSemaphorePermit> {
+        self.of(device, limit).try_acquire_owned().ok()
+    }
+
+    fn of(&self, device: &str, limit: usize) -> Arc<Semaphore> {
+        let limit = limit.min(Semaphore::MAX_PERMITS);
+        let mut devices = self.devices.lock().unwrap_or_else(PoisonError::into_inner);
+        // A changed limit applies to new turns. Running agents keep theirs.
+        devices.retain(|id, (known, turns)| {
+            let used = Arc::strong_count(turns) > 1;
+            used && (id != device || *known == limit)
+        });
+        let new = || (limit, Arc::new(Semaphore::new(limit)));
+        Arc::clone(&devices.entry(device.to_owned()).or_insert_with(new).1)
     }
 }
 

@@ -37,6 +37,11 @@ pub fn tries(params: &Params, action: &str) -> u32 {
         .map_or(TRIES, |tries| u32::try_from(tries.max(1)).unwrap_or(u32::MAX))
 }
 
+/// Whether `pcmk_ACTION_retries` is set.
+pub fn has_configured_tries(params: &Params, action: &str) -> bool {
+    params.contains_key(&format!("pcmk_{action}_retries"))
+}
+
 /// `pcmk_action_limit`: how many agents of this device may run at a time on a node. Many devices take
 /// one session only, so the default is 1; none: there is no limit.
 pub fn action_limit(params: &Params) -> Option<usize> {

@@ -193,6 +193,8 @@ troubles! {
          is powered off, confirm that: {node:clearstate}";
     /// A fence device is running.
     BeingFenced { node: String, action: String } = "{node} is being fenced ({action})";
+    /// A fence device has failed after a long wait, and the same or another one is running.
+    FencingContinues { node: String, error: String } = "{node} is still being fenced, after this failure: {error}";
     /// A fence device is powering a fenced node on.
     SwitchedOn { node: String } = "{node} has been fenced and is being powered on again";
     /// The node that has detected the problem could not reset itself.

@@ -2,34 +2,39 @@
 
 use crm_lrm::operation::{AgentName, ExecutionStatus};
 use crm_lrm::process::Abort;
-use crm_lrm::{FenceAction, FenceDevice, Lrm};
+use crm_lrm::{FenceAction, FenceDevice, FenceResult, Lrm};
 use crmd_core::controller::{FenceTask, FenceVerdict, Input, PowerQuery, watchdog_wait};
 use tokio::sync::{oneshot, watch};
 
 use super::background::Background;
 
+/// What the controller can still change about a task.
+struct Handle {
+    job: u64,
+    cancel: watch::Sender<Abort>,
+    end_delay: Option<oneshot::Sender<()>>,
+}
+
 /// See the module's description.
 pub struct Fencer {
     lrm: Lrm,
     background: Background,
-    /// The jobs whose device may still be in its delay.
-    cancelable: Vec<(u64, oneshot::Sender<()>)>,
-    /// The status queries that may still be running, with their rounds.
-    queries: Vec<(u64, watch::Sender<Abort>)>,
+    tasks: Vec<Handle>,
 }
 
 impl Fencer {
     /// Runs the agents through `lrm`.
     pub fn new(lrm: Lrm, background: Background) -> Fencer {
-        Fencer { lrm, background, cancelable: Vec::new(), queries: Vec::new() }
+        Fencer { lrm, background, tasks: Vec::new() }
     }
 
     /// Runs one device, or waits for the target's watchdog. The result arrives as [`Input::FenceDone`].
     pub(super) fn start(&mut self, task: FenceTask) {
         let lrm = self.lrm.clone();
-        let (cancel, canceled) = oneshot::channel();
-        self.cancelable.retain(|(_, cancel)| !cancel.is_closed());
-        self.cancelable.push((task.job, cancel));
+        let (cancel, canceled) = watch::channel(Abort::No);
+        let (end_delay, delay_ended) = oneshot::channel();
+        self.tasks.retain(|handle| !handle.cancel.is_closed());
+        self.tasks.push(Handle { job: task.job, cancel, end_delay: Some(end_delay) });
         self.background.spawn(async move {
             let (job, device) = (task.job, task.device.clone());
             let verdict = match watchdog_wait(&task) {
@@ -37,7 +42,7 @@ impl Fencer {
                     tokio::time::sleep(wait).await;
                     FenceVerdict::Done
                 }
-                None => run_device(&lrm, task, canceled).await,
+                None => run_device(&lrm, task, canceled, delay_ended).await,
             };
             Input::FenceDone { job, device, verdict }
         });
@@ -46,32 +51,36 @@ impl Fencer {
     /// Asks a device for the power status of a node. The answer arrives as [`Input::PowerStatus`].
     pub(super) fn query(&mut self, query: PowerQuery) {
         let PowerQuery { round, device, target, timeout } = query;
-        let (lrm, (abort, aborted)) = (self.lrm.clone(), watch::channel(Abort::No));
-        self.queries.retain(|(_, abort)| !abort.is_closed());
-        self.queries.push((round, abort));
+        let lrm = self.lrm.clone();
         self.background.spawn(async move {
-            let status = lrm.power_status(&device, &target, timeout, aborted).await;
+            let status = lrm.power_status(&device, &target, timeout).await;
             Input::PowerStatus { round, device: device.id, status }
         });
     }
 
-    /// Kills the agents of a round of queries.
-    pub(super) fn cancel_queries(&mut self, round: u64) {
-        for (_, abort) in self.queries.extract_if(.., |(id, _)| *id == round) {
-            abort.send_replace(Abort::AtOnce);
+    /// Starts no further agent for a job.
+    pub(super) fn cancel(&mut self, job: u64) {
+        for handle in self.tasks.iter().filter(|handle| handle.job == job) {
+            handle.cancel.send_replace(Abort::Gently);
         }
     }
 
-    /// Ends a job's task unless its device has begun to fence.
-    pub(super) fn cancel(&mut self, job: u64) {
-        for (_, cancel) in self.cancelable.extract_if(.., |(id, _)| *id == job) {
+    /// Runs the device of a job without the rest of its delay.
+    pub(super) fn end_delay(&mut self, job: u64) {
+        let handles = self.tasks.iter_mut().filter(|handle| handle.job == job);
+        for end_delay in handles.filter_map(|handle| handle.end_delay.take()) {
             // The receiver is gone once the delay is over.
-            let _ = cancel.send(());
+            let _ = end_delay.send(());
         }
     }
 }
 
-async fn run_device(lrm: &Lrm, task: FenceTask, canceled: oneshot::Receiver<()>) -> FenceVerdict {
+async fn run_device(
+    lrm: &Lrm,
+    task: FenceTask,
+    mut canceled: watch::Receiver<Abort>,
+    delay_ended: oneshot::Receiver<()>,
+) -> FenceVerdict {
     let device = FenceDevice {
         id: task.device,
         agent: AgentName { class: "stonith".into(), provider: None, kind: task.kind },
@@ -104,18 +113,24 @@ async fn run_device(lrm: &Lrm, task: FenceTask, canceled: oneshot::Receiver<()>)
     }
     // After the checks: a device that declines must not delay the next one, which would undo the other side's head start.
     tokio::select! {
-        biased;
-        Ok(()) = canceled => return FenceVerdict::Canceled,
+        Ok(_) = canceled.wait_for(|order| *order != Abort::No) => return FenceVerdict::Canceled,
+        Ok(()) = delay_ended => {}
         () = tokio::time::sleep(task.delay) => {}
     }
-    let result = lrm.fence(&device, action, &task.target, task.timeout).await;
-    if result.confirmed() {
-        FenceVerdict::Done
-    } else if result.status == ExecutionStatus::NotInstalled {
-        FenceVerdict::Unusable(result.reason)
-    } else if result.reason.is_empty() {
-        FenceVerdict::Failed(format!("it failed with {}", result.exit.0))
-    } else {
-        FenceVerdict::Failed(result.reason)
+    verdict(lrm.fence_unless(&device, action, &task.target, task.timeout, canceled).await)
+}
+
+fn verdict(result: FenceResult) -> FenceVerdict {
+    match result.status {
+        _ if result.confirmed() => FenceVerdict::Done,
+        ExecutionStatus::Cancelled => FenceVerdict::Canceled,
+        ExecutionStatus::NotInstalled => FenceVerdict::Unusable(result.reason),
+        status if status == ExecutionStatus::Timeout || result.is_retry_deferred => {
+            FenceVerdict::FailedSlowly {
+                reason: result.reason,
+                may_repeat: result.is_retry_deferred,
+            }
+        }
+        _ => FenceVerdict::Failed(result.reason),
     }
 }

@@ -60,3 +60,16 @@ pub fn board(place: &Place, mood: Mood) -> Result<Device, String> {
     });
     Ok(Device { params, is_on, _programs: programs })
 }
+
+/// The open sessions of a board, including the one that asks.
+pub fn active_sessions(device: &Device) -> Result<u32, String> {
+    let param = |name: &str| device.params.get(name).map_or("", String::as_str);
+    let output = std::process::Command::new(param("ipmitool_path"))
+        .args(["-I", "lanplus", "-C", param("cipher"), "-H", param("ip"), "-p", param("ipport")])
+        .args(["-U", param("username"), "-P", param("password"), "session", "info", "active"])
+        .output()
+        .map_err(|error| format!("ipmitool: {error}"))?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    let count = text.lines().find_map(|line| line.strip_prefix("active sessions")?.split_once(':'));
+    count.and_then(|(_, count)| count.trim().parse().ok()).ok_or_else(|| format!("{output:?}"))
+}

@@ -25,7 +25,6 @@ use std::io::Write as _;
 use std::time::{Duration, Instant};
 
 use crm_lrm::operation::AgentName;
-use crm_lrm::process::Abort;
 use crm_lrm::{FenceAction, FenceDevice, Lrm, PowerStatus};
 use libtest_mimic::Failed;
 
@@ -163,6 +162,11 @@ pub fn cases() -> Vec<Case> {
         case.seconds = SHORT.as_secs().try_into().ok();
         cases.push(case);
     }
+    for family in FAMILIES.iter().filter(|family| family.name == "ipmi") {
+        let needs = move || place::needs(family.needs, family.agent);
+        let play = move || place::play(async |place| closes_sessions(place, family).await);
+        cases.push(Case::isolated("status_queries_leave_no_ipmi_session", needs, play));
+    }
     let needs = || place::needs(scsi::NEEDS, "fence_scsi");
     let play = || place::play(async |place| scsi::reservations(place).await);
     cases.push(Case::isolated("reservations_cut_a_node_off", needs, play));
@@ -238,8 +242,7 @@ async fn switches(place: &Place, family: &Family) -> Result<(), Failed> {
             true => PowerStatus::On,
             false => PowerStatus::Off,
         };
-        let (_never, abort) = tokio::sync::watch::channel(Abort::No);
-        let status = lrm.power_status(&fence, "n2", LONG, abort).await;
+        let status = lrm.power_status(&fence, "n2", LONG).await;
         check(status == expected, "the power status is wrong", &(action, &status))?;
     }
     let said = lrm.fence(&fence, FenceAction::Reboot, "n2", LONG).await;
@@ -247,6 +250,24 @@ async fn switches(place: &Place, family: &Family) -> Result<(), Failed> {
     is(outlet, family.reboots)?;
     // The outlet of the other node was never touched.
     family.outlet.map_or(Ok(()), |outlet| is(&other(outlet), true))
+}
+
+/// Status queries that overlap each other and a fencing, as for a node that stutters and then hangs.
+async fn closes_sessions(place: &Place, family: &Family) -> Result<(), Failed> {
+    let device = (family.begin)(place, Mood::Honest)?;
+    let lrm: &Lrm = &place.lrm()?;
+    described(lrm, family.agent).await?;
+    let fence = resource(family, &device, 240);
+    let query = || lrm.power_status(&fence, "n2", LONG);
+    for _ in 0..5 {
+        let answers = <[PowerStatus; 3]>::from(tokio::join!(query(), query(), query()));
+        let answered = answers.iter().filter(|answer| **answer == PowerStatus::On).count();
+        check(answered == 1, "the device did not get exactly one query", &answers)?;
+    }
+    let (_, fenced) = tokio::join!(query(), lrm.fence(&fence, FenceAction::Off, "n2", LONG));
+    check(fenced.confirmed(), "it does not fence beside a query", &fenced)?;
+    let sessions = ipmi::active_sessions(&device)?;
+    check(sessions == 1, "there are sessions beside the one that counts them", &sessions)
 }
 
 /// Nothing that a bad device does is fencing.

@@ -4,13 +4,13 @@ use tempfile::TempDir;
 use tokio::sync::mpsc;
 
 use super::*;
-use crate::operation::AgentName;
+use crate::operation::{AgentName, ExecutionStatus};
 use crate::{AgentPaths, FenceAction, LrmConfig};
 
 const LONG: Duration = Duration::from_secs(600);
 
 /// An executor with an agent that logs its actions. The status of `n1` is on, of `n2` off and of `n3` an error; that of
-/// `slow` never comes, and creates the directory `asked`.
+/// `slow` holds the only session until the directory `answer` exists. Fencing fails without a session, and for `broken`.
 fn bench() -> (TempDir, Lrm) {
     let root = tempfile::tempdir().unwrap();
     let script = format!(
@@ -22,9 +22,12 @@ case $action.$nodename in
 metadata.*) echo '<resource-agent name="fence_test"><actions><action name="off"/><action name="list"/>
     <action name="status"/></actions></resource-agent>' ;;
 list.*) printf 'n1\nn2\nn3\nslow\n' ;;
-status.n1 | off.*) ;;
+status.n1) ;;
+off.broken) until [ -d answer ]; do sleep 0.01; done; exit 1 ;;
+off.slow) [ ! -d session ] || {{ mkdir answer; exit 1; }} ;;
+off.*) ;;
 status.n3) echo 'no route' >&2; exit 1 ;;
-status.slow) mkdir asked; sleep 3600 ;;
+status.slow) mkdir session; until [ -d answer ]; do sleep 0.01; done; rmdir session ;;
 status.*) exit 2 ;;
 esac
 "#,
@@ -48,7 +51,7 @@ async fn only_a_listed_host_is_asked_about_and_only_once() {
     let (root, lrm) = bench();
     let mut answers = Vec::new();
     for host in ["n1", "n2", "n3", "unlisted"] {
-        answers.push(lrm.power_status(&device(), host, LONG, watch::channel(Abort::No).1).await);
+        answers.push(lrm.power_status(&device(), host, LONG).await);
     }
     let failed = PowerStatus::Failed("power failed with exit code 1: no route".into());
     assert_eq!(answers, [PowerStatus::On, PowerStatus::Off, failed, PowerStatus::Unsupported]);
@@ -56,21 +59,56 @@ async fn only_a_listed_host_is_asked_about_and_only_once() {
     assert_eq!(log, "list \nstatus n1\nstatus n2\nstatus n3\n");
 }
 
+async fn until(holds: impl Fn() -> bool) {
+    while !holds() {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+fn log(root: &TempDir) -> String {
+    std::fs::read_to_string(root.path().join("log")).unwrap_or_default()
+}
+
 #[tokio::test]
-async fn a_query_that_hangs_frees_the_device_when_it_is_aborted() {
+async fn fencing_does_not_wait_for_a_query_and_no_second_query_starts() {
     let ((root, lrm), device) = (bench(), device());
-    let (abort, aborted) = watch::channel(Abort::No);
-    let fence = async {
-        while !root.path().join("asked").exists() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        abort.send_replace(Abort::AtOnce);
-        drop(abort);
-        lrm.fence(&device, FenceAction::Off, "slow", LONG / 10).await
+    let beside = async {
+        until(|| root.path().join("session").exists()).await;
+        let second = lrm.power_status(&device, "n1", LONG).await;
+        let fenced = lrm.fence(&device, FenceAction::Off, "n1", LONG).await;
+        std::fs::create_dir(root.path().join("answer")).unwrap();
+        (second, fenced.confirmed())
     };
-    let (status, fenced) = tokio::join!(lrm.power_status(&device, "slow", LONG, aborted), fence);
-    assert!(
-        matches!(status, PowerStatus::Failed(_)) && fenced.confirmed(),
-        "{status:?} {fenced:?}"
-    );
+    let results = tokio::join!(lrm.power_status(&device, "slow", LONG), beside);
+    assert_eq!(results, (PowerStatus::On, (PowerStatus::Failed("power is in use".into()), true)));
+    assert_eq!(log(&root), "list \nstatus slow\noff n1\n");
+}
+
+#[tokio::test]
+async fn a_try_that_a_query_has_locked_out_does_not_count() {
+    let ((root, lrm), mut device) = (bench(), device());
+    device.params.insert("pcmk_off_retries".into(), "1".into());
+    let fence = async {
+        until(|| root.path().join("session").exists()).await;
+        lrm.fence(&device, FenceAction::Off, "slow", LONG).await
+    };
+    let (status, fenced) = tokio::join!(lrm.power_status(&device, "slow", LONG), fence);
+    assert!(status == PowerStatus::On && fenced.confirmed(), "{status:?} {fenced:?}");
+}
+
+#[tokio::test]
+async fn a_canceled_fencing_is_neither_started_nor_killed_nor_retried() {
+    let ((root, lrm), mut device) = (bench(), device());
+    device.params.insert("pcmk_off_retries".into(), "5".into());
+    let (cancel, canceled) = watch::channel(Abort::No);
+    let fence = || lrm.fence_unless(&device, FenceAction::Off, "broken", LONG, canceled.clone());
+    let operator = async {
+        until(|| !log(&root).is_empty()).await;
+        cancel.send_replace(Abort::Gently);
+        std::fs::create_dir(root.path().join("answer")).unwrap();
+    };
+    let (first, ()) = tokio::join!(fence(), operator);
+    assert_eq!(first.reason, "power failed with exit code 1");
+    assert_eq!(fence().await.status, ExecutionStatus::Cancelled);
+    assert_eq!(log(&root), "off broken\n");
 }

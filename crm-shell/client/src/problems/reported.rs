@@ -119,6 +119,9 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         T::StartedAlone { nodes } | T::AwaitsStopped { nodes } => {
             (Code::FencingUnconfirmed, first(nodes), confirm(nodes))
         }
+        T::FencingContinues { node, .. } => {
+(Code::NodeUnclean, node, format!("if it keeps failing, {}", confirm(std::slice::from_ref(node))))
+}
         T::NotYetFenced { node } => {
             (Code::NodeUnclean, node, "'crm history latest' shows the progress".into())
         }

@@ -255,8 +255,15 @@ impl Series {
 pub enum FenceVerdict {
     /// The device reports success (R3: nothing else counts).
     Done,
-    /// It failed or timed out.
+    /// It failed.
     Failed(String),
+    /// It failed after a long wait, and was not retried, so that another device can be tried first.
+    FailedSlowly {
+        /// Why it failed.
+        reason: String,
+        /// Its retries and its timeout allow another try.
+        may_repeat: bool,
+    },
     /// It could not be asked to act, for example because its agent is not installed.
     Unusable(String),
     /// It does not know the target.
@@ -292,7 +299,7 @@ pub struct FenceTask {
     pub timeout: Duration,
 }
 
-/// A question to a fence device: whether a suspected node has power.
+/// A question to a fence device: whether a node has power.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PowerQuery {
     /// Shared by the queries that are sent together about one node.
@@ -387,12 +394,13 @@ pub enum Effect {
     },
     /// Run a fencing device.
     Fence(FenceTask),
-    /// End the task of this job with [`FenceVerdict::Canceled`] if its delay is not over. Otherwise do nothing.
+    /// Start no further agent for this job. One that is running is left to finish. If none has been started, the task ends
+    /// with [`FenceVerdict::Canceled`].
     CancelFence(u64),
-    /// Ask a fence device for the power status of a node.
+    /// Run the device of this job without waiting for the rest of its delay.
+    EndFenceDelay(u64),
+    /// Ask a fence device for the power status of a node. The query is always left to finish.
     QueryPower(Box<PowerQuery>),
-    /// Kill the agents of this round of queries, so that their devices are free for fencing.
-    CancelPowerQueries(u64),
     /// A silent node is reported as off, but has not been fenced: the ring need not wait for it.
     PresumeDead(NodeId),
     /// Handle a node query on this machine: read or write a file, run a command, or reload cluster.conf.

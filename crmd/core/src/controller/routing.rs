@@ -44,7 +44,9 @@ impl Controller {
                 self.suspicions.on_silence(cx, silence, out);
             }
             Input::PowerStatus { round, device, status } => {
-                self.suspicions.on_status(cx, round, &device, status, out);
+                if let Some(node) = self.suspicions.on_status(cx, round, &device, status, out) {
+                    self.fencing.on_reported_off(cx, node);
+                }
             }
             Input::Operation(result) => {
                 self.execution.on_result(cx, &result, self.leases.stop_policy(), out);
@@ -129,8 +131,10 @@ impl Controller {
             }
         });
         self.step(|c| {
+            c.fencing.check_tasks(&c.context, &mut c.out);
             let is_fencing = |device: &str| c.fencing.uses_device(&c.context, device);
-            c.suspicions.query_devices(&c.context, is_fencing, &mut c.out);
+            let delayed = c.fencing.delayed_targets(&c.context);
+            c.suspicions.query_devices(&c.context, &delayed, is_fencing, &mut c.out);
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
         self.step(|c| c.commits.advance(&c.context, &c.lifecycle, &mut c.out));
@@ -279,6 +283,7 @@ impl Controller {
                 record.attributes = self.coordination.unfencing_attributes(cx, &record.target);
                 out.send(Body::Fenced(*record));
             }
+            Event::ReportedOff { .. } => {}
             Event::LeaseStarted => self.coordination.release_hold(),
             Event::StopDue(operation) => self.execution.execute_unordered(cx, *operation, out),
         }
@@ -407,14 +412,7 @@ impl Controller {
             Body::Failure(failure) => operations::on_failure(&mut cx.status(), from, &failure, out),
             Body::FenceOrder(order) => self.fencing.on_order(cx, from, order, out),
             Body::FenceOutcome(outcome) => {
-                self.fencing.observe_outcome(cx, from, &outcome, out);
-                self.fencing.continue_job(
-                    &self.context,
-                    &self.watchdogs,
-                    from,
-                    &outcome,
-                    &mut self.out,
-                );
+                self.fencing.on_outcome(cx, &self.watchdogs, from, &outcome, out)
             }
             Body::Fenced(fenced) => self.on_fenced(&fenced),
             Body::LeaseOver(expiry) => leases::on_expiry(&mut cx.status(), from, &expiry, out),
@@ -502,12 +500,19 @@ impl Controller {
             false => self.fencing.record(&mut self.context.status(), fenced),
         };
         match recorded {
-            Recorded::Duplicate => return,
+            Recorded::Duplicate => {
+                return self.fencing.on_duplicate(
+                    &self.context,
+                    &self.watchdogs,
+                    fenced,
+                    &mut self.out,
+                );
+            }
             Recorded::UnknownNode => {}
             Recorded::Node(target) => self.step(|c| c.route_fencing(&target, fenced)),
         }
         // Last, so that the plan continues only when the status shows all that follows from the fencing.
-        self.fencing.close_jobs(&self.context, fenced, &mut self.out);
+        self.fencing.close_jobs(fenced, &mut self.out);
     }
 
     fn route_fencing(&mut self, target: &FencedNode, fenced: &Fenced) {

@@ -25,7 +25,7 @@ impl Controller {
             self.fencing.yield_to_lost_nodes(cx, &view, &mut self.out);
         }
         self.node_troubles.begin_view(&view, &mut self.out);
-        let early = self.suspicions.begin_view(cx, &view, &mut self.out);
+        let early = self.suspicions.begin_view(cx, &view);
         cx.membership.note_early_exclusions(&view, early);
         for (node, _) in &view.departed {
             cx.cib.forget_disk_of(*node);
@@ -50,7 +50,7 @@ impl Controller {
                 cx.cib.rule_out(cx.now.mono, *node, Word::Ended, out);
             }
         }
-        self.fencing.begin_view(cx, &view, out);
+        self.fencing.begin_view(cx, &view);
         self.watchdogs.note_timeouts(cx);
         if !view.quorate {
             // The lease does not wait for synchronization, because a member may hang.
@@ -158,6 +158,7 @@ impl Controller {
         facts::on_releases_known(&mut cx.status());
         self.coordination.forget_loads();
         self.reconfiguration.on_hellos(&hellos);
+        self.fencing.on_hellos(cx, &hellos);
         for node in resolution.excluded.iter().map(|node| cx.name_of(*node)) {
             self.out.log_failure(
                 "membership",
@@ -245,14 +246,13 @@ impl Controller {
             agreement.is_cold_start || is_resumed,
             changes,
         );
-        self.fencing.take_over(&self.context);
+        self.fencing.take_over(&self.context, &self.watchdogs, &mut self.out);
 
         for held in self.context.membership.take_held() {
             self.apply_held(held);
         }
         self.reconfiguration.share(&self.context, &mut self.out);
         self.repeat_requests();
-        self.fencing.record_orphaned_orders(&self.context, &mut self.out);
         self.lifecycle.repeat_announcements(&self.context, &mut self.out);
     }
 
@@ -267,9 +267,8 @@ impl Controller {
         self.step_down();
         self.fencing.drop_suspended_jobs();
         self.coordination.take_over_after_hand_over(&self.context, self.out.recorder.current());
-        self.fencing.take_over(&self.context);
+        self.fencing.take_over(&self.context, &self.watchdogs, &mut self.out);
         self.repeat_requests();
-        self.fencing.record_orphaned_orders(&self.context, &mut self.out);
     }
 
     /// Ends everything that only the coordinator does.

@@ -35,7 +35,7 @@ fn cluster(scenario: Scenario, seed: u64, timing: Timing) -> World {
     w
 }
 
-fn use_agent_with_status(w: &mut World) {
+pub(super) fn use_agent_with_status(w: &mut World) {
     w.change(NodeId(1), |configuration| {
         let device = configuration.child_or_insert("resources").find_id_mut("fence");
         device.unwrap().set_attr("type", "fence_demo");

@@ -25,6 +25,7 @@ mod recovery;
 mod releases;
 mod remote;
 mod removals;
+mod resets;
 mod restarts;
 mod scenario;
 mod suite;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crm_messaging::group::NodeId;
 
 use super::scenario::{Fencing, Quorum, Scenario};
-use super::world::{Model, Surroundings, World};
+use super::world::World;
 use super::{DEVICE, PRIMITIVES, calls, world};
 
 /// Three nodes and two devices, of which the first one cannot do what it is asked.
@@ -73,29 +73,4 @@ fn a_delay_that_is_asked_for_is_for_the_first_device_only() {
         let seconds: Vec<u64> = w.fence_delays.iter().map(Duration::as_secs).collect();
         assert_eq!(seconds, waited, "{asked}");
     }
-}
-
-/// How often the coordinator of a pair loses its power after one request to reboot it.
-fn resets_of_a_coordinator(bmc: Model) -> u64 {
-    let surroundings =
-        Surroundings { bmc: Some(bmc), boot_time: Some(6_000), ..Default::default() };
-    let pair = Scenario::new(2, Quorum::TwoNode, Fencing::Power);
-    let mut w = Scenario { surroundings, fence_delay: true, ..pair }.build(1);
-    let target = w.coordinator_id();
-    w.request_fencing(target, target, "reboot");
-    w.run_for(30_000);
-    assert!(w.is_up(target), "it has not booted again");
-    w.power_losses(target)
-}
-
-#[test]
-fn a_fast_device_resets_a_coordinator_once() {
-    assert_eq!(resets_of_a_coordinator(Model::HYPERVISOR), 1);
-}
-
-/// A known defect: the next coordinator does not wait for the order that is still running.
-#[test]
-#[should_panic(expected = "it is reset again")]
-fn known_failure_a_slow_device_resets_a_coordinator_twice() {
-    assert!(resets_of_a_coordinator(Model::SLOW_IPMI) < 2, "it is reset again");
 }

@@ -56,6 +56,7 @@ pub use agents::LONGEST_MIGRATION;
 pub use bmcs::Model;
 pub use corosync::Flaw;
 use crm_messaging::proto::peer::Finding;
+pub use devices::LOGIN_TIMEOUT;
 use disks::Disk;
 pub use node_lists::cluster_conf;
 pub use power::Status;
@@ -86,7 +87,7 @@ enum Later {
     PowerStatus(Box<crate::controller::PowerQuery>, Option<bmcs::Session>),
     Found(Box<Finding>),
     Confirmed(u64, String),
-    FenceCanceled(u64, String),
+    FenceEnded(u64, String, FenceVerdict),
     /// The sender of a message on the sbd disk has waited long enough.
     Delivered(u64, String),
     /// The disk gets to this.
@@ -179,6 +180,8 @@ pub struct World {
     pub fence_delays: Vec<Duration>,
     /// Calls of devices that fail, by device and action.
     pub broken_calls: BTreeSet<(&'static str, &'static str)>,
+    /// Devices whose login times out, as that of a BMC without power.
+    pub dead_devices: BTreeSet<&'static str>,
     /// Calls of devices whose node dies of them before it can say so.
     pub deadly_call: Option<(&'static str, &'static str)>,
     /// A fenced node is back in the ring before its device has answered.
@@ -330,6 +333,7 @@ impl World {
             fence_calls: Vec::new(),
             fence_delays: Vec::new(),
             broken_calls: BTreeSet::new(),
+            dead_devices: BTreeSet::new(),
             deadly_call: None,
             reboots_at_once: false,
             stands_still: false,
@@ -539,8 +543,8 @@ impl World {
                 self.schedule_at(node, wait + delay, Later::Fenced(task, self.now + wait));
             }
             Effect::CancelFence(job) => self.cancel_fence(node, job),
+            Effect::EndFenceDelay(job) => self.end_fence_delay(node, job),
             Effect::QueryPower(query) => self.query_power(node, *query),
-            Effect::CancelPowerQueries(round) => self.cancel_queries(node, round),
             Effect::PresumeDead(other) => self.declare_dead(node, other),
             Effect::LookUp { to, inquiry } => {
                 if self.mute == Some(node) {
@@ -671,8 +675,8 @@ impl World {
                 self.feed(node, Input::Planned(Planned { generation, graph: Ok(graph) }));
             }
             Later::Fenced(task, _) => self.fence(node, &task),
-            Later::FenceCanceled(job, device) => {
-                self.feed(node, Input::FenceDone { job, device, verdict: FenceVerdict::Canceled });
+            Later::FenceEnded(job, device, verdict) => {
+                self.feed(node, Input::FenceDone { job, device, verdict });
             }
             Later::FenceStep(agent) => self.continue_fence_agent(node, agent),
             Later::PowerStatus(query, session) => self.answer_query(node, *query, session),

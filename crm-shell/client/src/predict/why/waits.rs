@@ -183,6 +183,9 @@ impl Reported<'_> {
             Trouble::CannotBeFenced { node, error } => {
                 (node, format!("has failed: {error}"), "another attempt succeeds")
             }
+            Trouble::FencingContinues { node, error } => {
+                (node, format!("continues after this failure: {error}"), "a device succeeds")
+            }
             Trouble::NotFenced { node } => {
                 (node, "needs quorum".into(), "it is back, or this partition has quorum")
             }

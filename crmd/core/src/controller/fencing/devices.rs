@@ -24,7 +24,7 @@ use levels::topology;
 type Params = BTreeMap<String, String>;
 
 /// A configured fencing device.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Device {
     /// The resource's id.
     pub id: String,
@@ -59,9 +59,14 @@ impl Device {
         }
     }
 
+    /// A device of which only an order is known. It cannot be ordered again.
+    pub(super) fn running_on(id: &str, executor: NodeId) -> Device {
+        Device { id: id.to_string(), executors: vec![executor], ..Device::default() }
+    }
+
     /// Whether the device only waits until the target must have reset itself.
     pub fn is_self_fencing(&self) -> bool {
-        is_sbd(&self.kind) || self.kind.ends_with(WATCHDOG)
+        is_self_fencing(&self.kind)
     }
 
     /// Whether the device may be asked if `target` has power. Only `fence_*` agents report the status of a host.
@@ -86,6 +91,11 @@ impl Device {
         }
         self
     }
+}
+
+/// Whether an agent relies on the target to reset itself.
+pub fn is_self_fencing(kind: &str) -> bool {
+    is_sbd(kind) || kind.ends_with(WATCHDOG)
 }
 
 /// One thing that a device has to do.

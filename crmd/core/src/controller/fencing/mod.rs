@@ -1,15 +1,19 @@
 //! Fencing: the coordinator's jobs, the orders to devices as every member sees them, and the records of the outcome.
 //!
 //! Only a device's success or an operator's confirmation counts (R3). Jobs run beside transitions, so an abort does not
-//! wait for them, and a job whose device is running outlives a view change.
+//! wait for them, and a job whose device is running outlives a view change and its coordinator.
 
 pub(super) mod devices;
 mod jobs;
 mod log;
 mod orders;
+mod power;
 mod records;
+mod round;
+mod runner;
+mod tasks;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
@@ -18,8 +22,11 @@ use crm_core::scalar::milliseconds;
 use crm_core::transition::Action;
 use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crm_messaging::proto::peer::envelope::Body;
-use crm_messaging::proto::peer::{AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay};
+use crm_messaging::proto::peer::{
+    AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay, Hello,
+};
 
+use super::FenceVerdict;
 use super::cib::configuration::node_entries;
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
@@ -28,16 +35,16 @@ use super::outbox::Outbox;
 use super::requests::{Asker, answer};
 use super::roster::removed::find_node;
 use super::watchdogs::Watchdogs;
-use super::{Effect, FenceTask, FenceVerdict};
 pub use devices::{WATCHDOG, levels, local_devices, watchdog_wait};
-use jobs::{Job, Runner, State};
+use jobs::{Job, State};
 pub use log::{log_need, log_record};
 use orders::Orders;
+use power::ReportedOff;
 use records::{OPERATOR, new_record};
 pub use records::{Recorded, as_ineffective, clean_up_history, declare_dead};
+use runner::Runner;
+use tasks::Tasks;
 
-/// How long a job waits for the record of an earlier order that would make it unnecessary.
-const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a partition that has just gained quorum waits before it fences nodes that were already absent.
 const GRACE: Duration = Duration::from_secs(2);
 /// How long a node that has been paused past the failure timeout waits for the others to admit it again, before it fences them.
@@ -74,6 +81,8 @@ impl Answered {
 #[derive(Debug)]
 pub struct Fencing {
     orders: Orders,
+    tasks: Tasks,
+    reported_off: ReportedOff,
     is_coordinator: bool,
     /// Empty unless this member coordinates.
     jobs: Vec<Job>,
@@ -94,6 +103,8 @@ impl Fencing {
         let mix = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
         Fencing {
             orders: Orders::default(),
+            tasks: Tasks::default(),
+            reported_off: ReportedOff::default(),
             is_coordinator: false,
             jobs: Vec::new(),
             suspended: Vec::new(),
@@ -136,9 +147,14 @@ impl Fencing {
         self.orders.is_being_fenced(cx, node)
     }
 
-    /// Whether some member is running a device, or is about to.
+    /// Whether some member is running a device.
     pub fn uses_device(&self, cx: &Context, device: &str) -> bool {
         self.orders.uses_device(cx, device)
+    }
+
+    /// The absent nodes whose fencing waits on this member for the end of a delay, and until when.
+    pub fn delayed_targets(&self, cx: &Context) -> BTreeMap<NodeId, Duration> {
+        self.tasks.delayed(cx)
     }
 
     /// Whether a device has been ordered to fence this node, and has not failed.
@@ -156,11 +172,9 @@ impl Fencing {
     // View changes.
 
     /// `view` is about to be installed.
-    pub fn begin_view(&mut self, cx: &Context, view: &View, out: &mut Outbox) {
-        for job in self.orders.cancelable(cx, view) {
-            out.push(Effect::CancelFence(job));
-        }
-        self.orders.note_joined(cx, &view.joined);
+    pub fn begin_view(&mut self, cx: &Context, view: &View) {
+        self.orders.begin_view(cx, view);
+        self.reported_off.forget(&view.members);
         // A daemon that has restarted numbers its requests from the beginning.
         self.answered.0.retain(|(asker, _)| !view.joined.contains(asker));
         if view.quorate && !cx.view().is_some_and(|before| before.quorate) {
@@ -178,6 +192,16 @@ impl Fencing {
             // A node that has returned and departs again is lost like any other.
             absent.retain(|node| !view.members.contains(node));
         }
+    }
+
+    /// The members of a view have introduced themselves.
+    pub fn on_hellos(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>) {
+        self.orders.identify_targets(cx, hellos);
+    }
+
+    /// All devices of a level have reported a node as off.
+    pub fn on_reported_off(&mut self, cx: &Context, node: NodeId) {
+        self.reported_off.insert(node, cx.now.mono);
     }
 
     /// A node that has stood still is excluded by healthy peers, and must not fence them for that.
@@ -229,15 +253,16 @@ impl Fencing {
         self.suspended.clear();
     }
 
-    /// If this member coordinates, it resumes the jobs whose device may still answer. Running the device again would
-    /// reboot a node that is already back.
-    pub fn take_over(&mut self, cx: &Context) {
+    /// If this member coordinates, it resumes the jobs whose device may still answer, and adopts those of its predecessor.
+    /// Running the device again would reboot a node that is already back.
+    pub fn take_over(&mut self, cx: &Context, watchdogs: &Watchdogs, out: &mut Outbox) {
         let mut jobs = std::mem::take(&mut self.suspended);
         self.is_coordinator = cx.is_coordinator();
         self.orders.drop_unknown_to_coordinator(cx);
         if let Some(view) = cx.view().filter(|_| self.is_coordinator) {
-            jobs.retain_mut(|job| self.orders.own(cx, job.id).is_some() && job.resume(view));
+            jobs.retain_mut(|job| self.orders.get(job.id).is_some_and(|it| job.resume(view, it)));
             self.jobs = jobs;
+            self.runner(cx, watchdogs, out).adopt_orders();
         }
     }
 
@@ -254,10 +279,9 @@ impl Fencing {
         let Some(target) = action.node.as_ref().map(|node| node.name.as_str()) else { return };
         let what = action.meta("stonith_action").unwrap_or("reboot");
         let delay = action.meta("priority_fencing_delay").and_then(milliseconds).unwrap_or(0);
-        // An order that an earlier coordinator has left behind says nothing about a later job.
         let is_overtaken = |job: &Job| {
-            let order = self.orders.own(cx, job.id).filter(|_| job.serves(target, what));
-            what != "on" && job.has_started() && order.is_some_and(|order| order.has_returned)
+            let order = self.orders.get(job.id).filter(|_| job.serves(target, what));
+            what != "on" && job.has_started() && order.is_some_and(|order| order.is_superseded())
         };
         let is_outdated = self.jobs.iter().any(is_overtaken);
         let job = self.job_for(target, what, SCHEDULER, Some(Duration::from_millis(delay)));
@@ -272,10 +296,6 @@ impl Fencing {
         let is_absent = cx.node_named(target).is_some_and(|node| !cx.is_member(node));
         if is_absent && cx.now.mono < self.readmission_until {
             self.postpone(target, self.readmission_until);
-        }
-        // The plan may be ready before the record of a fencing that an earlier coordinator ordered. That ends the job.
-        if self.orders.is_being_fenced(cx, target) && !self.orders.has_returned(target) {
-            self.postpone(target, cx.now.mono + RECORD_TIMEOUT);
         }
         self.run_jobs(cx, watchdogs, out);
     }
@@ -364,7 +384,11 @@ impl Fencing {
             self.jobs.push(Job::new(self.last_job, target, action, client, delay));
             self.jobs.len() - 1
         });
-        &mut self.jobs[at]
+        let job = &mut self.jobs[at];
+        if job.is_adopted {
+            job.delay = delay;
+        }
+        job
     }
 
     /// Drops the jobs that neither the new plan nor a client wants, unless their device has been started.
@@ -377,21 +401,17 @@ impl Fencing {
 
     /// Advances every job as far as it can go.
     pub fn run_jobs(&mut self, cx: &Context, watchdogs: &Watchdogs, out: &mut Outbox) {
-        let Fencing { jobs, orders, answered, .. } = self;
-        Runner { jobs, orders, answered, cx, watchdogs, out }.run();
+        self.runner(cx, watchdogs, out).run();
     }
 
-    /// Advances the job that a delivered outcome belongs to.
-    pub fn continue_job(
-        &mut self,
-        cx: &Context,
-        watchdogs: &Watchdogs,
-        from: NodeId,
-        outcome: &FenceOutcome,
-        out: &mut Outbox,
-    ) {
-        let Fencing { jobs, orders, answered, .. } = self;
-        Runner { jobs, orders, answered, cx, watchdogs, out }.on_outcome(from, outcome);
+    fn runner<'a>(
+        &'a mut self,
+        cx: &'a Context,
+        watchdogs: &'a Watchdogs,
+        out: &'a mut Outbox,
+    ) -> Runner<'a> {
+        let Fencing { jobs, orders, answered, reported_off, .. } = self;
+        Runner { jobs, orders, answered, reported_off, cx, watchdogs, out }
     }
 
     // Orders and outcomes, on every member.
@@ -401,35 +421,25 @@ impl Fencing {
         if !cx.is_from_coordinator(from, order.ring.as_ref()) {
             return;
         }
-        self.orders.add(cx, from, &order);
+        self.orders.add(cx, &order);
         // A device for other nodes declines at once. Naming it would look like a wiring error.
         if !devices::is_for_other_nodes(&order.params, &order.target) {
             log::log_order(cx, &order, out);
         }
-        let is_own = cx.node_named(&order.target) == Some(cx.local());
-        if is_own && order.device == WATCHDOG {
+        if order.device == WATCHDOG && cx.node_named(&order.target) == Some(cx.local()) {
             out.raise(Event::SelfFencingOrdered { job: order.job });
         }
-        if order.executor == cx.local().0 {
-            out.push(Effect::Fence(FenceTask {
-                job: order.job,
-                device: order.device,
-                kind: order.agent.map(|agent| agent.kind).unwrap_or_default(),
-                params: order.params,
-                own: is_own,
-                ends_reboot: order.spare,
-                target: order.target,
-                action: order.action,
-                check: order.check,
-                delay: Duration::from_millis(order.delay_ms),
-                timeout: Duration::from_millis(order.timeout_ms),
-            }));
-        }
+        self.tasks.on_order(cx, order, out);
+    }
+
+    /// Decides whether the agents that this member is about to start or to retry are still needed.
+    pub fn check_tasks(&mut self, cx: &Context, out: &mut Outbox) {
+        self.tasks.check(cx, &self.orders, &self.reported_off, out);
     }
 
     /// A device on this node has finished. Broadcasts the outcome.
     pub fn on_device_result(
-        &self,
+        &mut self,
         cx: &Context,
         watchdogs: &Watchdogs,
         job: u64,
@@ -437,59 +447,60 @@ impl Fencing {
         verdict: FenceVerdict,
         out: &mut Outbox,
     ) {
+        if !self.tasks.finish(job, &device, &verdict) {
+            return;
+        }
         let doubt = self.orders.doubt_watchdog(cx, job).filter(|_| device == WATCHDOG);
         let sbd_doubt = self.orders.doubt_sbd(cx, job, |node| watchdogs.ignores_sbd(cx, node));
         let doubt = doubt.or(sbd_doubt.filter(|_| verdict == FenceVerdict::Done));
         let verdict = doubt.map_or(verdict, |why| FenceVerdict::Failed(why.into()));
-        let (success, not_mine) = (verdict == FenceVerdict::Done, verdict == FenceVerdict::NotMine);
-        let canceled = verdict == FenceVerdict::Canceled;
-        let unusable = matches!(verdict, FenceVerdict::Unusable(_));
-        let message = match verdict {
-            FenceVerdict::Failed(reason) | FenceVerdict::Unusable(reason) => reason,
-            FenceVerdict::Canceled => crm_api::legacy::FENCING_CANCELED.into(),
-            FenceVerdict::Done | FenceVerdict::NotMine => String::new(),
-        };
-        out.send(Body::FenceOutcome(FenceOutcome {
-            job,
-            device,
-            success,
-            not_mine,
-            message,
-            canceled,
-            unusable,
+        let failed = FenceOutcome { job, device, ..FenceOutcome::default() };
+        out.send(Body::FenceOutcome(match verdict {
+            FenceVerdict::Done => FenceOutcome { success: true, ..failed },
+            FenceVerdict::NotMine => FenceOutcome { not_mine: true, ..failed },
+            FenceVerdict::Failed(message) => FenceOutcome { message, ..failed },
+            FenceVerdict::FailedSlowly { reason, may_repeat } => {
+                FenceOutcome { message: reason, slow: true, may_repeat, ..failed }
+            }
+            FenceVerdict::Unusable(message) => FenceOutcome { message, unusable: true, ..failed },
+            FenceVerdict::Canceled => {
+                let message = crm_api::legacy::FENCING_CANCELED.into();
+                FenceOutcome { message, canceled: true, ..failed }
+            }
         }));
     }
 
-    /// The outcome of an order has been delivered.
-    pub fn observe_outcome(
+    /// The outcome of an order has been delivered. The coordinator advances its job.
+    pub fn on_outcome(
         &mut self,
         cx: &Context,
+        watchdogs: &Watchdogs,
         from: NodeId,
         outcome: &FenceOutcome,
         out: &mut Outbox,
     ) {
         self.orders.note_outcome(cx, from, outcome);
-        self.record_orphaned_orders(cx, out);
+        if self.is_coordinator {
+            let mut runner = self.runner(cx, watchdogs, out);
+            runner.on_outcome(from, outcome);
+            // A success counts even if its job has been given up.
+            runner.adopt_orders();
+        }
     }
 
-    /// On the coordinator: records the successful orders that no job is waiting for, because their coordinator was the
-    /// target, was lost, or has started afresh.
-    pub fn record_orphaned_orders(&mut self, cx: &Context, out: &mut Outbox) {
-        if !self.is_coordinator {
-            return;
-        }
-        for order in self.orders.take_unrecorded(cx, |id| self.jobs.iter().any(|job| job.id == id))
-        {
-            let record = new_record(cx, &self.orders, &order.target, &order.action, true);
-            out.send(Body::Fenced(Fenced {
-                device: order.device,
-                executor: order.executor,
-                returned: order.has_returned,
-                order: if cx.all_support(Capability::Eras) { order.id } else { String::new() },
-                // An older coordinator does not name the client in its order.
-                client: if order.client.is_empty() { record.client.clone() } else { order.client },
-                ..record
-            }));
+    /// A record has been delivered whose order is in the history already. If a job has sent it, the first record was in a
+    /// partition that this member was not in, and says nothing about the target now.
+    pub fn on_duplicate(
+        &mut self,
+        cx: &Context,
+        watchdogs: &Watchdogs,
+        fenced: &Fenced,
+        out: &mut Outbox,
+    ) {
+        if self.jobs.iter().any(|job| job.id == fenced.job && job.state == State::Ended) {
+            self.runner(cx, watchdogs, out).start_over(fenced.job);
+        } else if self.orders.get(fenced.job).is_some_and(|order| order.id == fenced.order) {
+            self.orders.remove(fenced.job);
         }
     }
 
@@ -499,14 +510,8 @@ impl Fencing {
     }
 
     /// Ends the orders and jobs that a record answers. A failed job stays if the plan needs it.
-    pub fn close_jobs(&mut self, cx: &Context, fenced: &Fenced, out: &mut Outbox) {
+    pub fn close_jobs(&mut self, fenced: &Fenced, out: &mut Outbox) {
         let Fenced { target, action, success, .. } = fenced;
-        // A reboot that is still in its delay would power on a node that the operator wants to stay off.
-        if fenced.device == OPERATOR {
-            self.orders
-                .unfinished_here(cx, target)
-                .for_each(|job| out.push(Effect::CancelFence(job)));
-        }
         self.orders.close(target, action);
         if !self.is_coordinator {
             return;
@@ -518,15 +523,14 @@ impl Fencing {
             }
             askers.append(&mut job.askers);
             // The device has ended an earlier incarnation, which says nothing about what runs there now.
-            if *success && job.is_planned && action != "on" && (job.is_outdated || fenced.returned)
-            {
-                is_still_needed = true;
-                if job.is_outdated {
-                    self.last_job += 1;
-                    *job = job.renewed(self.last_job);
-                }
+            let is_later = job.is_outdated || (fenced.returned && job.id != fenced.job);
+            let is_uncovered = *success && job.is_planned && action != "on" && is_later;
+            if is_uncovered && job.is_outdated {
+                self.last_job += 1;
+                *job = job.renewed(self.last_job);
             }
-            job.is_planned && (!success || is_still_needed)
+            is_still_needed |= is_uncovered;
+            job.is_planned && (!success || is_uncovered)
         });
         self.answered.answer(askers, *success, &fenced.message, out);
         if is_still_needed {

@@ -1,16 +1,58 @@
 //! The orders to devices that are not recorded yet, and what their outcomes prove. Every member tracks them, so that a
 //! new coordinator can complete what its predecessor began.
+//!
+//! An order is for one boot of its target: the one in the status when the order is delivered, which is the same on all members.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crm_core::devices::is_sbd;
 use crm_core::model::status;
+use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
-use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
+use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Hello};
 
+use super::devices::is_self_fencing;
 use super::{SCHEDULER, WATCHDOG, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::roster::removed::find_node;
+
+/// How long after a device's timeout its outcome may still arrive.
+const OUTCOME_MARGIN: Duration = Duration::from_secs(5);
+
+/// The longest time from an order to its outcome.
+pub(super) fn time_allowed(order: &FenceOrder) -> Duration {
+    let configured = |action: &str| {
+        order.params.get(&format!("pcmk_{action}_timeout")).and_then(|text| milliseconds(text))
+    };
+    // A device that cannot reboot powers off, with its timeout for that.
+    let fallback = if order.action == "reboot" { "off" } else { &order.action };
+    let timeouts = [configured(&order.action), configured(fallback)].into_iter().flatten();
+    Duration::from_millis(order.delay_ms)
+        + Duration::from_millis(timeouts.fold(order.timeout_ms, u64::max))
+        + OUTCOME_MARGIN
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Pending,
+    Succeeded,
+    /// Or its executor has rejoined, and will not report it.
+    Failed,
+}
+
+/// As what the target of an order has last joined a view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Return {
+    /// It has not.
+    Never,
+    /// It has not reported its boot yet.
+    Unidentified,
+    /// The boot that the order is for. The device had not cut the power by then, so its success still ends that boot.
+    SameBoot,
+    /// Another boot, or one that the device's success does not cover for another reason. This is final.
+    Other,
+}
 
 /// One order, and its outcome so far.
 #[derive(Clone, Debug)]
@@ -18,28 +60,34 @@ pub(super) struct Order {
     /// The same on all members, so that records of one order can be recognized as duplicates.
     pub(super) id: String,
     pub(super) target: String,
+    /// What the job is to do: `reboot` where several devices do `off`.
+    pub(super) purpose: String,
     pub(super) action: String,
     pub(super) device: String,
-    pub(super) executor: String,
+    pub(super) executor: NodeId,
     pub(super) client: String,
+    pub(super) outcome: Outcome,
+    /// When its delay ends.
+    begins: Duration,
+    /// When the outcome is overdue.
+    pub(super) deadline: Duration,
+    /// The target's boot ID; none if it has never been seen.
+    boot: Option<String>,
+    returned: Return,
+    /// Only a reboot undoes what the device does. That excludes sbd, whose message a new daemon erases, and unfenced nodes.
+    lasts_for_boot: bool,
     /// The device leaves a message on an sbd disk.
     is_sbd: bool,
     /// No further device has to succeed.
     is_last: bool,
-    has_succeeded: bool,
-    has_failed: bool,
-    /// The target has joined a view since, so the device's effect is over.
-    pub(super) has_returned: bool,
-    /// This member has sent the record.
-    is_reported: bool,
     /// The target was a member when the order was delivered.
     was_member: bool,
     /// The target has acknowledged that its watchdog will reset it.
     is_acknowledged: bool,
+    /// The target has been outside a view without quorum since, and may be in the partition that has it.
+    is_forbidden: bool,
     /// The nodes that have joined since, and do not know of the order.
     newcomers: BTreeSet<NodeId>,
-    /// The target's boot ID when the order was delivered.
-    boot: Option<String>,
 }
 
 impl Order {
@@ -47,91 +95,125 @@ impl Order {
     fn is_unknown_to_coordinator(&self, cx: &Context) -> bool {
         cx.membership.coordinator().is_some_and(|node| self.newcomers.contains(&node))
     }
+
+    fn has_returned(&self) -> bool {
+        self.returned != Return::Never
+    }
+
+    /// Whether the device's success may say nothing about the incarnation of the target that was seen last (R3).
+    pub(super) fn is_superseded(&self) -> bool {
+        matches!(self.returned, Return::Unidentified | Return::Other)
+    }
+
+    /// Whether such an incarnation has departed, and needs a fencing of its own.
+    pub(super) fn is_lost_again(&self, cx: &Context) -> bool {
+        self.is_superseded() && !cx.is_member_named(&self.target)
+    }
+
+    fn is_running(&self, cx: &Context) -> bool {
+        self.outcome == Outcome::Pending && cx.is_member(self.executor)
+    }
 }
 
 fn boot_of<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
-    status::boot(cx.document(), cx.node_named(name)?)
+    status::boot(cx.document(), cx.node_named(name)?).filter(|boot| !boot.is_empty())
 }
 
-/// By coordinator and job.
+/// The latest order of each job.
 #[derive(Debug, Default)]
-pub(super) struct Orders(BTreeMap<(NodeId, u64), Order>);
+pub(super) struct Orders(BTreeMap<u64, Order>);
 
 impl Orders {
-    pub(super) fn add(&mut self, cx: &Context, from: NodeId, order: &FenceOrder) {
+    pub(super) fn add(&mut self, cx: &Context, order: &FenceOrder) {
         // Powering the target on again does not change that it was off.
         if order.spare {
             return;
         }
+        if order.purpose == "on" {
+            for undone in self.0.values_mut().filter(|it| it.target == order.target) {
+                undone.lasts_for_boot = false;
+                if undone.has_returned() {
+                    undone.returned = Return::Other;
+                }
+            }
+        }
         let ring = cx.ring();
+        let kind = order.agent.as_ref().map_or("", |agent| &agent.kind);
+        let is_unfencing =
+            self.0.values().any(|it| it.target == order.target && it.purpose == "on");
+        let or = |text: &str, older: &str| if text.is_empty() { older } else { text }.to_string();
         let tracked = Order {
             id: format!("{}.{}.{}", ring.seq, ring.representative, order.job),
             target: order.target.clone(),
-            action: order.purpose.clone(),
+            // An older coordinator names neither.
+            purpose: or(&order.purpose, &order.action),
+            client: or(&order.client, "human"),
+            action: order.action.clone(),
             device: order.device.clone(),
-            executor: cx.name_of(NodeId(order.executor)),
-            client: order.client.clone(),
-            is_sbd: order.agent.as_ref().is_some_and(|agent| is_sbd(&agent.kind)),
+            executor: NodeId(order.executor),
+            outcome: Outcome::Pending,
+            begins: cx.now.mono + Duration::from_millis(order.delay_ms),
+            deadline: cx.now.mono + time_allowed(order),
+            boot: boot_of(cx, &order.target).map(str::to_string),
+            returned: Return::Never,
+            lasts_for_boot: order.purpose != "on" && !is_unfencing && !is_self_fencing(kind),
+            is_sbd: is_sbd(kind),
             is_last: order.last,
-            has_succeeded: false,
-            has_failed: false,
-            has_returned: false,
-            is_reported: false,
             was_member: cx.is_member_named(&order.target),
             is_acknowledged: false,
+            is_forbidden: false,
             newcomers: BTreeSet::new(),
-            boot: boot_of(cx, &order.target).map(str::to_string),
         };
-        self.0.insert((from, order.job), tracked);
+        self.0.insert(order.job, tracked);
     }
 
     pub(super) fn note_outcome(&mut self, cx: &Context, from: NodeId, outcome: &FenceOutcome) {
-        let sender = cx.name_of(from);
-        for (_, order) in self.0.iter_mut().filter(|((_, job), _)| *job == outcome.job) {
-            order.is_acknowledged |= order.device == WATCHDOG && order.target == sender;
-            if order.device == outcome.device && order.executor == sender {
-                order.has_succeeded |= outcome.success;
-                order.has_failed |= !outcome.success;
+        let Some(order) = self.0.get_mut(&outcome.job) else { return };
+        order.is_acknowledged |= order.device == WATCHDOG && order.target == cx.name_of(from);
+        if order.device == outcome.device
+            && order.executor == from
+            && order.outcome != Outcome::Succeeded
+        {
+            order.outcome = if outcome.success { Outcome::Succeeded } else { Outcome::Failed };
+        }
+    }
+
+    /// `view` is about to be installed.
+    pub(super) fn begin_view(&mut self, cx: &Context, view: &View) {
+        for order in self.0.values_mut() {
+            let target = cx.node_named(&order.target);
+            let is_in = |nodes: &BTreeSet<NodeId>| target.is_some_and(|node| nodes.contains(&node));
+            order.is_forbidden |= !view.quorate && !cx.ignores_quorum() && !is_in(&view.members);
+            if is_in(&view.joined) && order.returned != Return::Other {
+                let may_be_covered = order.lasts_for_boot && order.outcome != Outcome::Succeeded;
+                order.returned = if may_be_covered { Return::Unidentified } else { Return::Other };
+            }
+            if order.outcome == Outcome::Pending && view.joined.contains(&order.executor) {
+                order.outcome = Outcome::Failed;
+            }
+            order.newcomers.extend(view.joined.iter().filter(|node| **node != cx.local()));
+        }
+    }
+
+    /// The members have reported their boots.
+    pub(super) fn identify_targets(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>) {
+        for order in self.0.values_mut().filter(|it| it.returned == Return::Unidentified) {
+            if let Some(hello) = cx.node_named(&order.target).and_then(|node| hellos.get(&node)) {
+                // A container can keep its boot ID, but not its runtime directory, without which it is a newcomer.
+                let is_same = order.boot.as_ref() == Some(&hello.boot) && !hello.is_newcomer;
+                order.returned = if is_same { Return::SameBoot } else { Return::Other };
             }
         }
     }
 
-    /// The jobs whose device this member should no longer run in a new view: the lost target is back, or it is outside
-    /// and may now be the one with quorum.
-    pub(super) fn cancelable(&self, cx: &Context, view: &View) -> Vec<u64> {
-        let is_cancelable = |order: &Order| {
-            let target = cx.node_named(&order.target);
-            let is_in = |nodes: &BTreeSet<NodeId>| target.is_some_and(|node| nodes.contains(&node));
-            let is_back = order.client == SCHEDULER && !order.was_member && is_in(&view.joined);
-            let is_forbidden = !view.quorate && !cx.ignores_quorum() && !is_in(&view.members);
-            (is_back || is_forbidden)
-                && order.action != "on"
-                && order.device != WATCHDOG
-                && order.executor == cx.local_name()
-        };
-        self.0.iter().filter(|(_, order)| is_cancelable(order)).map(|((_, job), _)| *job).collect()
-    }
-
-    /// The jobs whose device this member is still to run against a target.
-    pub(super) fn unfinished_here(&self, cx: &Context, target: &str) -> impl Iterator<Item = u64> {
-        let is_unfinished = move |order: &Order| {
-            order.target == target
-                && order.action != "on"
-                && order.device != WATCHDOG
-                && order.executor == cx.local_name()
-                && !(order.has_succeeded || order.has_failed)
-        };
-        self.0.iter().filter(move |(_, order)| is_unfinished(order)).map(|((_, job), _)| *job)
-    }
-
-    pub(super) fn note_joined(&mut self, cx: &Context, joined: &BTreeSet<NodeId>) {
-        let names: Vec<String> = joined.iter().map(|&node| cx.name_of(node)).collect();
-        for order in self.0.values_mut() {
-            order.has_returned |= names.contains(&order.target);
-            // An executor that has rejoined will not report the outcome.
-            order.has_failed |= !order.has_succeeded && names.contains(&order.executor);
-            order.newcomers.extend(joined.iter().filter(|node| **node != cx.local()));
-        }
+    /// Whether an agent may be started for the order of a job that takes a node down.
+    pub(super) fn is_needed(&self, job: u64) -> bool {
+        // Every record closes the orders for its target, also an operator's confirmation.
+        let Some(order) = self.0.get(&job) else { return false };
+        // A failed stop or a client's request outlasts a return of the same boot. The loss of a node does not.
+        let is_for_loss = order.client == SCHEDULER && !order.was_member;
+        let is_resolved = order.returned == Return::Other || (is_for_loss && order.has_returned());
+        !is_resolved && !order.is_forbidden
     }
 
     /// Forgets the orders for remote nodes that the coordinator does not know. It will not record them, and no view
@@ -144,90 +226,63 @@ impl Orders {
 
     /// Forgets the orders that a record answers.
     pub(super) fn close(&mut self, target: &str, action: &str) {
-        self.0.retain(|_, order| !(order.target == target && same_purpose(&order.action, action)));
+        self.0.retain(|_, order| !(order.target == target && same_purpose(&order.purpose, action)));
     }
 
-    /// The latest order of one of this member's jobs.
-    pub(super) fn own(&self, cx: &Context, job: u64) -> Option<&Order> {
-        self.0.get(&(cx.local(), job))
+    pub(super) fn get(&self, job: u64) -> Option<&Order> {
+        self.0.get(&job)
     }
 
-    pub(super) fn remove_own(&mut self, cx: &Context, job: u64) {
-        self.0.remove(&(cx.local(), job));
+    pub(super) fn remove(&mut self, job: u64) {
+        self.0.remove(&job);
     }
 
-    /// Returns the successful orders that none of this member's jobs will record, each only once.
-    pub(super) fn take_unrecorded(
-        &mut self,
-        cx: &Context,
-        has_job: impl Fn(u64) -> bool,
-    ) -> Vec<Order> {
-        let mut unrecorded = Vec::new();
-        for (&(coordinator, job), order) in &mut self.0 {
-            let is_awaited = coordinator == cx.local() && has_job(job);
-            // If the target has returned and departed again, the device's success says nothing about it.
-            let is_valid = cx.is_member_named(&order.target) == order.has_returned;
-            if !is_awaited && order.has_succeeded && order.is_last && is_valid && !order.is_reported
-            {
-                order.is_reported = true;
-                unrecorded.push(order.clone());
-            }
-        }
-        unrecorded
+    /// The jobs whose order has completed them, or still can.
+    pub(super) fn decisive(&self, cx: &Context) -> impl Iterator<Item = u64> {
+        let is_decisive = move |order: &Order| {
+            let is_awaited = order.is_running(cx) && cx.now.mono < order.deadline;
+            order.is_last && (is_awaited || order.outcome == Outcome::Succeeded)
+        };
+        self.0.iter().filter(move |(_, order)| is_decisive(order)).map(|(job, _)| *job)
     }
 
     pub(super) fn targets(&self) -> impl Iterator<Item = &str> {
         self.0.values().map(|order| order.target.as_str())
     }
 
-    /// Whether the target of some order has joined a view since.
-    pub(super) fn has_returned(&self, target: &str) -> bool {
-        self.0.values().any(|order| order.target == target && order.has_returned)
-    }
-
     fn fencing(&self) -> impl Iterator<Item = &Order> {
-        self.0.values().filter(|order| order.action != "on")
+        self.0.values().filter(|order| order.purpose != "on")
     }
 
     pub(super) fn is_being_fenced(&self, cx: &Context, node: &str) -> bool {
         let target = find_node(cx, node).map_or_else(|| node.to_string(), |(_, name)| name);
-        let is_member = |name: &str| cx.members().iter().any(|member| cx.name_of(*member) == name);
-        let will_be_recorded = |order: &Order| match order.has_succeeded {
-            true => !order.is_unknown_to_coordinator(cx),
-            false => !order.has_failed && is_member(&order.executor),
+        let will_be_recorded = |order: &Order| match order.outcome {
+            Outcome::Succeeded => !order.is_unknown_to_coordinator(cx),
+            Outcome::Pending | Outcome::Failed => order.is_running(cx),
         };
         self.fencing()
             .any(|order| order.target == target && order.is_last && will_be_recorded(order))
     }
 
+    /// Whether some member is running a device, or is about to. An order that is still in its delay does not count.
     pub(super) fn uses_device(&self, cx: &Context, device: &str) -> bool {
-        self.0.values().any(|order| {
-            let has_ended = order.has_succeeded || order.has_failed;
-            order.device == device && !has_ended && cx.is_member_named(&order.executor)
-        })
+        let has_begun = |order: &Order| order.is_running(cx) && cx.now.mono >= order.begins;
+        self.0.values().any(|order| order.device == device && has_begun(order))
     }
 
     pub(super) fn targets_this_node(&self, cx: &Context) -> bool {
-        self.fencing()
-            .any(|order| !order.has_failed && cx.node_named(&order.target) == Some(cx.local()))
+        let is_local = |order: &Order| cx.node_named(&order.target) == Some(cx.local());
+        self.fencing().any(|order| order.outcome != Outcome::Failed && is_local(order))
     }
 
-    /// Whether a member is the same incarnation that a device was ordered to fence, and has not rejoined since.
+    /// Whether a member is the incarnation that a device was ordered to fence.
     pub(super) fn is_same_incarnation(&self, target: &str) -> bool {
-        self.fencing().any(|order| order.target == target && !order.has_returned)
-    }
-
-    /// Whether the target of a job returned after the order and has departed again. The device's success then says
-    /// nothing about the incarnation that is lost now (R3).
-    pub(super) fn is_lost_again(&self, cx: &Context, job: u64) -> bool {
-        self.own(cx, job)
-            .is_some_and(|order| order.has_returned && !cx.is_member_named(&order.target))
+        self.fencing().any(|order| order.target == target && !order.is_superseded())
     }
 
     /// Whether the target of a job is a member again, so the loss for which it is being fenced is over.
     pub(super) fn has_rejoined(&self, cx: &Context, job: u64) -> bool {
-        self.own(cx, job)
-            .is_some_and(|order| order.has_returned && cx.is_member_named(&order.target))
+        self.get(job).is_some_and(|order| order.has_returned() && cx.is_member_named(&order.target))
     }
 
     /// Why a node may not have been reset although its message has been on the sbd disk for long enough.
@@ -237,22 +292,20 @@ impl Orders {
         job: u64,
         ignores_sbd: impl Fn(&str) -> bool,
     ) -> Option<&'static str> {
-        let mut orders = self.0.iter().filter(|((_, id), _)| *id == job).map(|(_, order)| order);
-        let order = orders.find(|order| order.is_sbd && order.action != "on")?;
+        let order = self.get(job).filter(|order| order.is_sbd && order.purpose != "on")?;
         if ignores_sbd(&order.target) {
             return Some("the target does not watch its SBD slot");
         }
         // A node clears its slot when it first reads the disk.
         let has_rebooted =
             order.boot.as_deref().is_some_and(|boot| Some(boot) != boot_of(cx, &order.target));
-        let is_back = order.has_returned && cx.is_member_named(&order.target);
+        let is_back = order.has_returned() && cx.is_member_named(&order.target);
         (is_back && !has_rebooted).then_some("it has joined, and is not known to have been reset")
     }
 
     /// Why a node may not have been reset although its watchdog was waited for; none if it has been.
     pub(super) fn doubt_watchdog(&self, cx: &Context, job: u64) -> Option<&'static str> {
-        let (_, order) =
-            self.0.iter().find(|((_, id), order)| *id == job && order.device == WATCHDOG)?;
+        let order = self.get(job).filter(|order| order.device == WATCHDOG)?;
         if cx.is_two_node() {
             return Some("only two nodes are left, and each keeps quorum alone");
         }
@@ -261,7 +314,7 @@ impl Orders {
         }
         match cx.is_member_named(&order.target) {
             // It may have regained quorum in time.
-            true if order.has_returned => Some("it came back before its watchdog had reset it"),
+            true if order.has_returned() => Some("it came back before its watchdog had reset it"),
             true => Some("its watchdog has not reset it"),
             // Its timeout counts from its loss, which came after the order.
             false if order.was_member && !order.is_acknowledged => {

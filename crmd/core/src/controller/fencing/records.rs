@@ -1,12 +1,13 @@
 //! The record of a fencing (`Fenced`), and what every member writes into the status for it.
 
 use crm_core::cib::Element;
-use crm_core::devices::{Devices, is_sbd};
+use crm_core::devices::Devices;
 use crm_core::model::status::fencing::{Attempt, State, attempts};
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Fenced, Forget};
 
+use super::devices::is_self_fencing;
 use super::orders::Orders;
 use super::{SCHEDULER, WATCHDOG};
 use crate::controller::Effect;
@@ -135,7 +136,6 @@ pub fn declare_dead(target: &FencedNode, out: &mut Outbox) {
 /// Whether a node may still be running after this device has reported it fenced. sbd and watchdogs rely on the node to
 /// reset itself, and a daemon that stops cleanly disarms the watchdog.
 fn may_outlive_fencing(cx: &Context, node: NodeId, device: &str) -> bool {
-    let is_self_fencing = |kind: &str| is_sbd(kind) || kind.ends_with(WATCHDOG);
     !status::is_expected(cx.document(), node)
         && (device == WATCHDOG
             || Devices::new(cx.document(), cx.moment())

@@ -3,6 +3,7 @@ use crm_core::model::status::Standing;
 use crm_core::model::status::remote_state::Phase;
 
 use super::*;
+use crate::controller::Effect;
 use crate::controller::testing::*;
 
 /// n3 is lost, and the order to fence it with the only device has been delivered.
@@ -26,8 +27,12 @@ fn ordered_by(mut cx: Context, ask: &AskFence) -> (Context, Fencing, FenceOrder)
 fn request(cx: &mut Context, fencing: &mut Fencing, ask: &AskFence) -> Vec<Body> {
     set_device(cx, "pdu");
     cx.status().update(|status| status.remote("r1").set_phase(Phase::Lost));
-    fencing.take_over(cx);
+    take_over(cx, fencing);
     output(|out| fencing.fence_for_client(cx, &Watchdogs::default(), (N2, 1), ask, out)).sent()
+}
+
+fn take_over(cx: &Context, fencing: &mut Fencing) -> Vec<Body> {
+    output(|out| fencing.take_over(cx, &Watchdogs::default(), out)).sent()
 }
 
 /// Makes this the only device.
@@ -49,11 +54,30 @@ fn finish(cx: &Context, fencing: &mut Fencing, order: &FenceOrder, success: bool
         success,
         ..Default::default()
     };
-    let finished = output(|out| {
-        fencing.observe_outcome(cx, NodeId(order.executor), &outcome, out);
-        fencing.continue_job(cx, &Watchdogs::default(), NodeId(order.executor), &outcome, out);
-    });
-    finished.sent()
+    let from = NodeId(order.executor);
+    output(|out| fencing.on_outcome(cx, &Watchdogs::default(), from, &outcome, out)).sent()
+}
+
+fn is_canceled(cx: &Context, fencing: &mut Fencing) -> bool {
+    let effects = output(|out| fencing.check_tasks(cx, out)).effects;
+    effects.iter().any(|effect| matches!(effect, Effect::CancelFence(_)))
+}
+
+/// n3 joins a view, and reports this boot.
+fn rejoin(cx: &Context, fencing: &mut Fencing, hello: Option<Hello>) {
+    fencing.begin_view(cx, &View { joined: [N3].into(), ..view(3, 3) });
+    fencing.on_hellos(cx, &hello.into_iter().map(|hello| (N3, hello)).collect());
+}
+
+fn hello(boot: &str, is_newcomer: bool) -> Option<Hello> {
+    Some(Hello { boot: boot.into(), is_newcomer, ..Hello::default() })
+}
+
+/// As [`ordered`], for the boot `first` of n3.
+fn ordered_for_boot() -> (Context, Fencing, FenceOrder) {
+    let mut cx = context_after_loss(2, &[]);
+    cx.status().update(|status| status.node(N3, "n3").set_boot("first"));
+    ordered_by(cx, &AskFence { node: "n3".into(), ..AskFence::default() })
 }
 
 #[test]
@@ -69,7 +93,7 @@ fn a_failed_device_is_tried_from_the_next_member_and_only_success_fences() {
         matches!(fencing.record(&mut cx.status(), record), Recorded::Node(target) if target.is_dead)
     );
     assert!(matches!(fencing.record(&mut cx.status(), record), Recorded::Duplicate));
-    let sent = output(|out| fencing.close_jobs(&cx, record, out)).sent();
+    let sent = output(|out| fencing.close_jobs(record, out)).sent();
     assert!(matches!(&sent[..], [Body::Answer(answer)] if answer.success) && !fencing.has_jobs());
 }
 
@@ -78,8 +102,9 @@ fn an_operators_confirmation_cancels_a_device_that_is_still_in_its_delay() {
     let (cx, mut fencing, order) = ordered();
     let record =
         Fenced { device: OPERATOR.into(), ..new_record(&cx, &fencing.orders, "n3", "off", true) };
-    let effects = output(|out| fencing.close_jobs(&cx, &record, out)).effects;
-    assert!(effects.iter().any(|it| matches!(it, Effect::CancelFence(job) if *job == order.job)));
+    assert!(!is_canceled(&cx, &mut fencing));
+    output(|out| fencing.close_jobs(&record, out));
+    assert!(is_canceled(&cx, &mut fencing));
     assert!(finish(&cx, &mut fencing, &order, false).is_empty(), "no other member tries it");
 }
 
@@ -88,7 +113,7 @@ fn a_node_that_has_stood_still_waits_before_it_fences_a_peer() {
     for (pause_ms, waits) in [(1_000, false), (4_000, true)] {
         let (mut cx, mut fencing) = (context_after_loss(2, &[]), Fencing::new("test"));
         set_device(&mut cx, "pdu");
-        fencing.take_over(&cx);
+        take_over(&cx, &mut fencing);
         let [length, timeout] = [pause_ms, 3_300].map(Duration::from_millis);
         fencing.on_silence(&cx, Silence::Paused { length, timeout });
         let mut action = crate::controller::tests::action(1, "stonith", "");
@@ -116,12 +141,52 @@ fn a_partition_without_quorum_tries_no_further_device_on_a_remote_node() {
     assert!(!fencing.has_jobs());
 }
 
+/// The target joins and is lost again before the device confirms.
 #[test]
-fn a_success_from_before_the_targets_return_does_not_count() {
-    let (cx, mut fencing, order) = ordered();
-    fencing.begin_view(&cx, &View { joined: [N3].into(), ..view(3, 3) }, &mut Outbox::default());
+fn a_success_counts_only_for_the_boot_that_the_order_is_for() {
+    for (hello, counts) in [
+        (hello("first", false), true),
+        (hello("second", false), false),
+        (hello("first", true), false),
+        (None, false),
+    ] {
+        let (cx, mut fencing, order) = ordered_for_boot();
+        rejoin(&cx, &mut fencing, hello.clone());
+        match &finish(&cx, &mut fencing, &order, true)[..] {
+            [Body::Fenced(record)] => assert!(counts && !record.returned, "{hello:?}"),
+            [Body::FenceOrder(_)] => assert!(!counts, "{hello:?}"),
+            sent => panic!("{sent:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_success_does_not_count_for_a_target_that_was_unfenced_meanwhile() {
+    let (cx, mut fencing, order) = ordered_for_boot();
+    rejoin(&cx, &mut fencing, hello("first", false));
+    let on = FenceOrder { job: 1, action: "on".into(), purpose: "on".into(), ..order.clone() };
+    fencing.on_order(&cx, N1, FenceOrder { last: false, ..on }, &mut Outbox::default());
     assert!(matches!(finish(&cx, &mut fencing, &order, true)[..], [Body::FenceOrder(_)]));
-    assert!(!fencing.orders.has_returned("n3"), "the new order covers the second loss");
+}
+
+#[test]
+fn no_agent_is_started_for_another_boot_or_a_replaced_order() {
+    for (boot, is_needed) in [("first", true), ("second", false)] {
+        let (cx, mut fencing, _) = ordered_for_boot();
+        rejoin(&cx, &mut fencing, hello(boot, false));
+        assert_eq!(is_canceled(&cx, &mut fencing), !is_needed, "{boot}");
+    }
+    let (cx, mut fencing, order) = ordered();
+    let effects = output(|out| fencing.on_order(&cx, N1, order.clone(), out)).effects;
+    assert!(matches!(effects[..], [.., Effect::CancelFence(_), Effect::Fence(_)]), "{effects:?}");
+    let outcomes = [(); 2].map(|()| {
+        let (device, verdict) = (order.device.clone(), FenceVerdict::Canceled);
+        let watchdogs = Watchdogs::default();
+        output(|out| fencing.on_device_result(&cx, &watchdogs, order.job, device, verdict, out))
+            .sent()
+            .len()
+    });
+    assert_eq!(outcomes, [0, 1], "the end of the replaced task is not that of its successor");
 }
 
 #[test]
@@ -130,7 +195,7 @@ fn lost_nodes_may_return_unfenced_only_if_the_quorum_depends_on_newcomers() {
     let spared = |members: [NodeId; 2], joined: &[NodeId]| {
         let (members, joined) = (members.into(), joined.iter().copied().collect());
         let mut fencing = Fencing::new("test");
-        fencing.begin_view(&cx, &View { members, joined, ..view(3, 2) }, &mut Outbox::default());
+        fencing.begin_view(&cx, &View { members, joined, ..view(3, 2) });
         fencing.grace.map(|(_, nodes)| nodes)
     };
     assert_eq!(spared([N1, N3], &[N3]), Some([N2].into()));
@@ -143,10 +208,27 @@ fn a_successor_records_the_order_of_its_predecessor() {
     let mut successor = Fencing::new("other");
     successor.on_order(&cx, N1, order.clone(), &mut Outbox::default());
     assert!(finish(&cx, &mut successor, &order, true).is_empty());
-    successor.take_over(&cx);
-    let records =
-        [(); 2].map(|()| output(|out| successor.record_orphaned_orders(&cx, out)).sent().len());
-    assert_eq!(records, [1, 0]);
+    let sent = take_over(&cx, &mut successor);
+    assert!(matches!(&sent[..], [Body::Fenced(record)] if record.success), "{sent:?}");
+}
+
+#[test]
+fn a_successor_waits_for_a_running_order_and_gives_its_own_only_after_a_failure() {
+    for success in [true, false] {
+        let (mut cx, _, order) = ordered();
+        let mut successor = Fencing::new("other");
+        successor.on_order(&cx, N1, order.clone(), &mut Outbox::default());
+        let ask = AskFence { node: "n3".into(), ..AskFence::default() };
+        let sent = request(&mut cx, &mut successor, &ask);
+        assert!(sent.iter().all(|body| matches!(body, Body::Note(_))), "{sent:?}");
+        pass(&mut cx, 59_000);
+        assert!(output(|out| successor.run_jobs(&cx, &Watchdogs::default(), out)).is_empty());
+        match &finish(&cx, &mut successor, &order, success)[..] {
+            [Body::Fenced(record)] => assert!(success && record.success),
+            [Body::FenceOrder(_)] => assert!(!success),
+            sent => panic!("{sent:?}"),
+        }
+    }
 }
 
 #[test]
@@ -172,7 +254,7 @@ fn only_the_last_member_fences_itself_and_not_in_a_minority() {
         let mut cx = context_after_loss(1, &[("no-quorum-policy", policy)]);
         let mut fencing = Fencing::new("test");
         set_device(&mut cx, "pdu");
-        fencing.take_over(&cx);
+        take_over(&cx, &mut fencing);
         fencing.job_for("n1", "reboot", SCHEDULER, None).is_planned = true;
         let sent = output(|out| fencing.run_jobs(&cx, &Watchdogs::default(), out)).sent();
         matches!(&sent[..], [Body::FenceOrder(order)] if order.executor == 1)

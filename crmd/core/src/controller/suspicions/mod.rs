@@ -1,10 +1,12 @@
-//! Suspicions: members that are silent, and the search for proof that they are off.
+//! Suspicions: members that are silent, and the search for proof that they, or absent nodes, are off.
 //!
 //! The ring orders nothing while a member is silent, so every member decides here by itself. Proof only ends the ring's
 //! wait. The node is then lost like any other, and its resources are recovered only after it has been fenced (R2).
 
+mod devices;
 mod queries;
 mod records;
+mod searches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,70 +14,50 @@ use std::time::Duration;
 use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
 use crm_api::proto::NodeSuspicions;
-use crm_lrm::{FenceDevice, PowerStatus};
+use crm_lrm::PowerStatus;
 use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crm_messaging::totem::Timing;
 
+use super::Effect;
 use super::context::Context;
-use super::fencing::devices::status_levels;
+use super::events::Event;
 use super::outbox::Outbox;
-use super::{Effect, PowerQuery};
-use queries::{RateLimit, Round};
 use records::Record;
-
-/// With less time than this left of the timeout, a query gains nothing.
-const LEAST_GAIN: Duration = Duration::from_millis(250);
-/// The longest time that a query may occupy a device, unless `pcmk_status_timeout` is set.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
-/// The wait between an answer and the next query. A device may need a moment to notice a power loss.
-const REPEAT_AFTER: Duration = Duration::from_secs(1);
-
-/// What this member is doing to find out whether a suspected node is off.
-#[derive(Debug)]
-enum Search {
-    /// It will choose the devices at this time.
-    Due(Duration),
-    Running(Round),
-    /// It has no device to ask, unless another member that would ask falls silent too.
-    Idle,
-    /// Devices have reported the node as off.
-    Proven,
-    /// No proof can be used.
-    Over,
-}
+use searches::{Searches, Wait};
 
 #[derive(Debug)]
 struct Suspect {
     /// When the failure timeout expires.
     expires_at: Duration,
-    search: Search,
-    /// Devices have been asked before during this suspicion.
-    was_queried: bool,
+    /// All members would follow an early exclusion.
+    may_end_early: bool,
 }
 
 /// See the module.
 #[derive(Debug, Default)]
 pub struct Suspicions {
     suspects: BTreeMap<NodeId, Suspect>,
-    limits: BTreeMap<NodeId, RateLimit>,
+    watched: BTreeSet<NodeId>,
+    searches: Searches,
     records: BTreeMap<NodeId, Record>,
-    last_round: u64,
     /// The failure timeout that the ring reported last. A reload may have raised it.
     timeout: Duration,
 }
 
 impl Suspicions {
     pub fn wake_at(&self) -> Option<Duration> {
-        let due = |suspect: &Suspect| match suspect.search {
-            Search::Due(at) => Some(at),
-            Search::Running(_) | Search::Idle | Search::Proven | Search::Over => None,
-        };
-        self.suspects.values().filter_map(due).min()
+        self.searches.wake_at()
     }
 
     /// Whether a suspected node has been reported as off.
     pub fn has_proof(&self) -> bool {
-        self.suspects.values().any(|suspect| matches!(suspect.search, Search::Proven))
+        self.searches.has_ended_a_timeout()
+    }
+
+    /// Keeps asking about these absent nodes, at a low rate and also without quorum. Each proof raises [`Event::ReportedOff`].
+    #[allow(dead_code)]
+    pub fn watch(&mut self, nodes: BTreeSet<NodeId>) {
+        self.watched = nodes;
     }
 
     /// The ring reports a silence.
@@ -83,10 +65,9 @@ impl Suspicions {
         let now = cx.now.mono;
         let (code, node, what, length, timeout) = match silence {
             Silence::Began { node, length, timeout, may_end_early } => {
-                let search = if may_end_early { Search::Due(now) } else { Search::Over };
                 let expires_at = now + timeout.saturating_sub(length);
-                self.end(node, out);
-                self.suspects.insert(node, Suspect { expires_at, search, was_queried: false });
+                self.searches.discard(node);
+                self.suspects.insert(node, Suspect { expires_at, may_end_early });
                 self.records.entry(node).or_default().count();
                 (Code::Suspected, node, "is suspected: it has been silent for", length, timeout)
             }
@@ -95,7 +76,8 @@ impl Suspicions {
                 return;
             }
             Silence::Ended { node, length, timeout } => {
-                self.end(node, out);
+                self.searches.discard(node);
+                self.suspects.remove(&node);
                 self.records.entry(node).or_default().note_silence(now, length);
                 (Code::HeardAgain, node, "is heard again after a silence of", length, timeout)
             }
@@ -108,9 +90,7 @@ impl Suspicions {
         };
         self.timeout = timeout;
         // The member that asks about a suspect depends on who else is silent.
-        for suspect in self.suspects.values_mut().filter(|it| matches!(it.search, Search::Idle)) {
-            suspect.search = Search::Due(now);
-        }
+        self.searches.resume_idle(now);
         let name = cx.name_of(node);
         let [duration_ms, interval_ms] =
             [length, timeout].map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
@@ -119,24 +99,10 @@ impl Suspicions {
         out.record(Entry { duration_ms, interval_ms, ..Entry::new(code, &name, text) });
     }
 
-    /// Ends a suspicion and its queries. Returns when its timeout would have expired.
-    fn end(&mut self, node: NodeId, out: &mut Outbox) -> Option<Duration> {
-        let suspect = self.suspects.remove(&node)?;
-        if let Search::Running(round) = suspect.search {
-            out.push(Effect::CancelPowerQueries(round.id));
-        }
-        Some(suspect.expires_at)
-    }
-
     /// `view` is about to be installed, and ends all suspicions. Returns the absent nodes that may have been excluded
     /// before their timeout, each with the time at which that expires. Until then it may keep its quorum, and its supervisor
     /// may wait for its daemon.
-    pub fn begin_view(
-        &mut self,
-        cx: &Context,
-        view: &View,
-        out: &mut Outbox,
-    ) -> Vec<(NodeId, Duration)> {
+    pub fn begin_view(&mut self, cx: &Context, view: &View) -> Vec<(NodeId, Duration)> {
         let conf = &cx.settings().conf;
         let timeout = Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after.max(self.timeout);
         let whole = |node: &NodeId| (*node, cx.now.mono + timeout);
@@ -146,9 +112,9 @@ impl Suspicions {
         };
         let unsuspected = view.departed.iter().filter(is_unsuspected);
         let mut early: Vec<_> = unsuspected.map(|(node, _)| whole(node)).collect();
-        while let Some(&node) = self.suspects.keys().next() {
-            early.extend(self.end(node, out).map(|expires_at| (node, expires_at)));
-        }
+        let suspects = std::mem::take(&mut self.suspects);
+        early.extend(suspects.into_iter().map(|(node, suspect)| (node, suspect.expires_at)));
+        view.members.iter().for_each(|node| self.searches.discard(*node));
         let joins = !cx.has_quorum() && view.joined.iter().any(|node| *node != cx.local());
         if joins || cx.view().is_none() {
             // The other members, or the previous daemon, may have been with an absent node a moment ago.
@@ -156,103 +122,47 @@ impl Suspicions {
         }
         early.retain(|(node, _)| !view.members.contains(node));
         self.records.retain(|node, _| cx.nodes().contains_key(node));
-        self.limits.retain(|node, _| cx.nodes().contains_key(node));
+        self.searches.forget_removed_nodes(cx);
         early
     }
 
-    /// Starts the queries that are due. A device that `is_fencing` is left alone.
+    /// Starts the queries that are due, also about the absent nodes whose fencing is `delayed` until some time. A device
+    /// that `is_fencing` is left alone.
     pub fn query_devices(
         &mut self,
         cx: &Context,
+        delayed: &BTreeMap<NodeId, Duration>,
         is_fencing: impl Fn(&str) -> bool,
         out: &mut Outbox,
     ) {
-        let now = cx.now.mono;
-        if self.wake_at().is_none_or(|at| now < at) {
-            return;
-        }
-        let heard: BTreeSet<NodeId> =
-            cx.membership.active_members().filter(|it| !self.suspects.contains_key(it)).collect();
-        // A minority cannot recover anything, and would only keep the devices busy.
-        let may_recover = cx.is_in_sync()
-            && cx.has_quorum()
-            && cx.is_fencing_enabled()
-            && 2 * heard.len() >= cx.members().len();
-        for (&node, suspect) in &mut self.suspects {
-            if !matches!(suspect.search, Search::Due(at) if now >= at) {
-                continue;
-            }
-            let limit = self.limits.entry(node).or_default();
-            let allowed_at = limit.allows_at(suspect.was_queried).max(now);
-            if allowed_at + LEAST_GAIN > suspect.expires_at {
-                suspect.search = Search::Over;
-                continue;
-            } else if allowed_at > now {
-                suspect.search = Search::Due(allowed_at);
-                continue;
-            }
-            let target = cx.name_of(node);
-            let mut levels = if may_recover { status_levels(cx, &target, &heard) } else { vec![] };
-            levels.retain(|level| !level.iter().any(|device| is_fencing(&device.id)));
-            if levels.is_empty() {
-                suspect.search = Search::Idle;
-                continue;
-            }
-            limit.spend(now);
-            self.last_round += 1;
-            suspect.search = Search::Running(start_round(self.last_round, &target, levels, out));
+        let watched = self.watched.iter().filter(|node| !cx.is_member(**node));
+        let suspects = self.suspects.iter().filter(|(_, suspect)| suspect.may_end_early);
+        let waits = (delayed.iter().map(|(node, until)| (*node, Wait::Delay(*until))))
+            .chain(watched.map(|node| (*node, Wait::Unlimited)))
+            .chain(suspects.map(|(node, suspect)| (*node, Wait::Timeout(suspect.expires_at))));
+        self.searches.set_waits(&waits.collect(), cx.now.mono);
+        if self.wake_at().is_some_and(|at| cx.now.mono >= at) {
+            let heard = cx.membership.active_members().filter(|it| !self.suspects.contains_key(it));
+            self.searches.query_devices(cx, &heard.collect(), is_fencing, out);
         }
     }
 
-    /// A device has answered. The answer counts only for the suspicion in which it was requested.
+    /// A device has answered. Returns the node if that proves it off.
     pub fn on_status(
         &mut self,
         cx: &Context,
-        id: u64,
+        round: u64,
         device: &str,
         status: PowerStatus,
         out: &mut Outbox,
-    ) {
-        for (&node, suspect) in &mut self.suspects {
-            let Search::Running(round) = &mut suspect.search else { continue };
-            if round.id != id {
-                continue;
-            }
-            let name = cx.name_of(node);
-            let entry =
-                |code, text| Entry { resource: device.into(), ..Entry::new(code, &name, text) };
-            match &status {
-                _ if suspect.was_queried => {}
-                PowerStatus::Failed(why) => {
-                    let text = format!("the power status of {name} is unknown: {why}");
-                    out.record(Entry { reason: why.clone(), ..entry(Code::PowerUnknown, text) });
-                }
-                PowerStatus::On => {
-                    _ = out.record(entry(
-                        Code::PowerOn,
-                        format!("{name} has power according to {device}"),
-                    ))
-                }
-                PowerStatus::Off | PowerStatus::Unsupported => {}
-            }
-            round.note(device, status);
-            if let Some(devices) = round.proof() {
-                let text = format!(
-                    "{name} is off according to {}, so the failure timeout is not awaited",
-                    devices.join(" and ")
-                );
-                out.record(entry(Code::PowerOff, text));
-                out.push(Effect::CancelPowerQueries(id));
-                out.push(Effect::PresumeDead(node));
-                suspect.search = Search::Proven;
-            } else if round.is_unsupported() {
-                suspect.search = Search::Over;
-            } else if round.is_complete() {
-                (suspect.search, suspect.was_queried) =
-                    (Search::Due(cx.now.mono + REPEAT_AFTER), true);
-            }
-            return;
+    ) -> Option<NodeId> {
+        let proof = self.searches.on_status(cx, round, device, status, out)?;
+        match proof.wait {
+            Some(Wait::Timeout(_)) => out.push(Effect::PresumeDead(proof.node)),
+            Some(Wait::Unlimited) => out.raise(Event::ReportedOff { node: proof.node }),
+            Some(Wait::Delay(_)) | None => {}
         }
+        Some(proof.node)
     }
 
     /// What this member has observed of every node, for clients.
@@ -263,18 +173,6 @@ impl Suspicions {
         };
         cx.nodes().iter().map(report).collect()
     }
-}
-
-/// Asks each device of these levels once.
-fn start_round(id: u64, target: &str, levels: Vec<Vec<FenceDevice>>, out: &mut Outbox) -> Round {
-    let round = Round::new(id, &levels);
-    let devices: BTreeMap<String, FenceDevice> =
-        levels.into_iter().flatten().map(|device| (device.id.clone(), device)).collect();
-    for device in devices.into_values() {
-        let query = PowerQuery { round: id, device, target: target.into(), timeout: QUERY_TIMEOUT };
-        out.push(Effect::QueryPower(Box::new(query)));
-    }
-    round
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 use crm_core::cib::parse;
 
 use super::*;
+use crate::controller::PowerQuery;
 use crate::controller::testing::*;
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
@@ -9,6 +10,7 @@ const MS: fn(u64) -> Duration = Duration::from_millis;
 struct Bench {
     cx: Context,
     suspicions: Suspicions,
+    delayed: BTreeMap<NodeId, Duration>,
 }
 
 fn device(id: &str, kind: &str, params: &[(&str, &str)]) -> String {
@@ -32,7 +34,10 @@ impl Bench {
     }
 
     fn with(properties: &[(&str, &str)], devices: &str, levels: &str) -> Bench {
-        let mut cx = context(properties);
+        Bench::on(context(properties), devices, levels)
+    }
+
+    fn on(mut cx: Context, devices: &str, levels: &str) -> Bench {
         cx.cib.tamper(|cib| {
             let configuration = cib.child_or_insert("configuration");
             for (name, content) in [("resources", devices), ("fencing-topology", levels)] {
@@ -40,7 +45,7 @@ impl Bench {
                     parse(&format!("<{name}>{content}</{name}>")).unwrap();
             }
         });
-        Bench { cx, suspicions: Suspicions::default() }
+        Bench { cx, suspicions: Suspicions::default(), delayed: BTreeMap::new() }
     }
 
     /// Returns the queries that follow.
@@ -60,7 +65,9 @@ impl Bench {
 
     fn pass(&mut self, ms: u64) -> Vec<PowerQuery> {
         pass(&mut self.cx, ms);
-        let effects = output(|out| self.suspicions.query_devices(&self.cx, |id| id == "busy", out));
+        let effects = output(|out| {
+            self.suspicions.query_devices(&self.cx, &self.delayed, |id| id == "busy", out)
+        });
         let query = |effect| match effect {
             Effect::QueryPower(query) => Some(*query),
             _ => None,
@@ -95,8 +102,9 @@ fn an_answer_from_an_earlier_suspicion_proves_nothing() {
     let mut bench = Bench::new(&power("a"));
     let earlier = bench.suspect(N3, 3300);
     bench.hear(N3, 700);
-    let later = bench.suspect(N3, 3300);
+    assert!(bench.suspect(N3, 3300).is_empty(), "the device is still answering");
     assert!(!bench.answer(&earlier[0], PowerStatus::Off));
+    let later = bench.pass(0);
     assert!(bench.answer(&later[0], PowerStatus::Off));
 }
 
@@ -142,7 +150,10 @@ fn a_flapping_link_causes_few_queries() {
     let mut bench = Bench::new(&power("a"));
     let mut queries = 0;
     for _ in 0..100 {
-        queries += bench.suspect(N3, 3300).len() + bench.pass(100).len();
+        for query in [bench.suspect(N3, 3300), bench.pass(100)].concat() {
+            bench.answer(&query, PowerStatus::On);
+            queries += 1;
+        }
         bench.hear(N3, 600);
         bench.pass(500);
     }
@@ -150,13 +161,68 @@ fn a_flapping_link_causes_few_queries() {
 }
 
 #[test]
-fn a_view_cancels_the_queries_and_names_when_the_timeout_would_have_expired() {
+fn a_view_leaves_the_queries_running_and_names_when_the_timeout_would_have_expired() {
     let mut bench = Bench::new(&power("a"));
-    let (began, round) = (bench.cx.now.mono, bench.suspect(N3, 3300)[0].round);
-    let mut early = Vec::new();
-    let ended = output(|out| early = bench.suspicions.begin_view(&bench.cx, &view(2, 2), out));
-    assert!(matches!(ended.effects[..], [Effect::CancelPowerQueries(id)] if id == round));
-    assert_eq!(early, [(N3, began + MS(2800))]);
+    let (began, queries) = (bench.cx.now.mono, bench.suspect(N3, 3300));
+    assert_eq!(bench.suspicions.begin_view(&bench.cx, &view(2, 2)), [(N3, began + MS(2800))]);
+    assert!(bench.pass(0).is_empty());
+    let (round, out) = (queries[0].round, &mut Outbox::default());
+    assert_eq!(bench.suspicions.on_status(&bench.cx, round, "a", PowerStatus::Off, out), Some(N3));
+}
+
+#[test]
+fn a_device_is_not_asked_while_it_is_known_to_answer_too_late() {
+    for (status, took, asked_with_longer_timeout) in
+        [(PowerStatus::On, 3_500, true), (PowerStatus::TimedOut("killed".into()), 100, false)]
+    {
+        let mut bench = Bench::new(&power("a"));
+        let queries = bench.suspect(N3, 3300);
+        bench.hear(N3, 700);
+        bench.pass(took);
+        bench.answer(&queries[0], status);
+        assert!(bench.suspect(N3, 3300).is_empty());
+        let queries = bench.suspect(N3, 30_000);
+        assert_eq!(!queries.is_empty(), asked_with_longer_timeout);
+        bench.hear(N3, 700);
+        queries.iter().for_each(|query| _ = bench.answer(query, PowerStatus::On));
+        bench.pass(600_000);
+        assert_eq!(bench.suspect(N3, 3300).len(), 1, "the device may have been repaired");
+    }
+}
+
+#[test]
+fn a_device_whose_monitor_is_too_slow_is_not_asked() {
+    for (took, queries) in [(3_500, 0), (500, 1)] {
+        let mut bench = Bench::new(&power("a"));
+        let history = format!(
+            "<lrm><lrm_resources><lrm_resource id='a'><lrm_rsc_op id='a_last_0' operation='start' \
+             rc-code='0' op-status='0' interval='0' exec-time='{took}'/></lrm_resource></lrm_resources></lrm>"
+        );
+        bench.cx.cib.tamper(|cib| {
+            let state = cib.child_or_insert("status").child_or_insert("node_state");
+            *state.child_or_insert("lrm") = parse(&history).unwrap();
+        });
+        assert_eq!(bench.suspect(N3, 3300).len(), queries, "{took} ms");
+    }
+}
+
+#[test]
+fn an_absent_node_is_asked_about_during_a_fencing_delay_or_while_it_is_watched() {
+    let mut bench = Bench::on(context_after_loss(1, &[]), &power("a"), "");
+    assert!(bench.pass(0).is_empty());
+    bench.delayed.insert(N3, bench.cx.now.mono + MS(10_000));
+    let queries = bench.pass(0);
+    assert!(!bench.answer(&queries[0], PowerStatus::Off), "the ring is not waiting");
+    bench.delayed.clear();
+    bench.suspicions.watch([N3].into());
+    let mut queries = 0;
+    for _ in 0..60 {
+        for query in bench.pass(1_000) {
+            bench.answer(&query, PowerStatus::On);
+            queries += 1;
+        }
+    }
+    assert_eq!(queries, 6);
 }
 
 #[test]
@@ -165,8 +231,7 @@ fn a_revised_silence_moves_the_timeout_and_keeps_the_query() {
     let (began, queries) = (bench.cx.now.mono, bench.suspect(N3, 3300));
     assert!(bench.report(Silence::Revised { node: N3, remaining: MS(3100) }).is_empty());
     assert!(bench.answer(&queries[0], PowerStatus::Off));
-    let mut early = Vec::new();
-    output(|out| early = bench.suspicions.begin_view(&bench.cx, &view(2, 2), out));
+    let early = bench.suspicions.begin_view(&bench.cx, &view(2, 2));
     assert_eq!(early, [(N3, began + MS(3100))]);
 }
 

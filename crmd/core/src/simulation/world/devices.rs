@@ -1,6 +1,9 @@
-//! Pretended fencing devices.
+//! Simulated fence devices.
 
 use super::*;
+
+/// How long an agent tries to log in to a dead device.
+pub const LOGIN_TIMEOUT: Ms = 20_000;
 
 impl World {
     pub(super) fn fence(&mut self, node: NodeId, task: &FenceTask) {
@@ -19,6 +22,12 @@ impl World {
         let broken = self.broken_calls.iter().any(|b| (b.0, b.1) == call);
         if self.deadly_call.take_if(|d| (d.0, d.1) == call).is_some() {
             return self.crash(node);
+        }
+        if self.dead_devices.contains(call.0) {
+            let reason = "unable to connect".into();
+            let verdict = FenceVerdict::FailedSlowly { reason, may_repeat: true };
+            let failure = Later::FenceEnded(task.job, task.device.clone(), verdict);
+            return self.schedule_at(node, LOGIN_TIMEOUT, failure);
         }
         if self.lies {
             let (job, device) = (task.job, task.device.clone());
@@ -89,7 +98,19 @@ impl World {
         let canceled = later.extract_if(.., is_waiting).next();
         if let Some((_, Later::Fenced(task, _))) = canceled {
             self.seen.note("fencing canceled");
-            self.schedule_at(node, 1, Later::FenceCanceled(job, task.device));
+            self.schedule_at(node, 1, Later::FenceEnded(job, task.device, FenceVerdict::Canceled));
+        }
+    }
+
+    pub(super) fn end_fence_delay(&mut self, node: NodeId, job: u64) {
+        let now = self.now;
+        let Some(later) = self.nodes.get_mut(&node).map(|n| &mut n.later) else { return };
+        let is_waiting = |_: &_, what: &mut Later| matches!(what, Later::Fenced(task, starts) if task.job == job && now < *starts);
+        let ended: Vec<_> = later.extract_if(.., is_waiting).collect();
+        for ((at, _), what) in ended {
+            if let Later::Fenced(task, starts) = what {
+                self.schedule_at(node, at - starts, Later::Fenced(task, now));
+            }
         }
     }
 

@@ -115,17 +115,12 @@ impl World {
         self.schedule_at(node, time, Later::PowerStatus(Box::new(query), session));
     }
 
-    /// The agents are killed, so their sessions stay open.
-    pub(super) fn cancel_queries(&mut self, node: NodeId, round: u64) {
-        if let Some(n) = self.nodes.get_mut(&node) {
-            n.later.retain(
-                |_, later| !matches!(later, Later::PowerStatus(it, _) if it.round == round),
-            );
-        }
-    }
-
-    /// For how long status queries keep an ideal device busy. It accepts one session at a time.
+    /// For how long status queries keep an ideal device busy. It accepts one session at a time, and a query that gets no
+    /// answer has not opened one.
     pub(super) fn device_busy_for(&self, device: &str) -> Ms {
+        if self.power.status == Status::Slow {
+            return 0;
+        }
         let all = self.nodes.values().flat_map(|n| &n.later);
         let queries = all.filter(
             |(_, later)| matches!(later, Later::PowerStatus(it, None) if it.device.id == device),
@@ -141,13 +136,17 @@ impl World {
     ) {
         let is_on = self.member_named(&query.target).is_some_and(|it| self.has_power(it));
         let is_refused = self.bmc().is_some() && session.is_none();
-        session.into_iter().for_each(|session| self.power.bmcs.log_out(session));
+        // An agent that is killed at its timeout does not log out.
+        if let Some(session) = session.filter(|_| self.power.status != Status::Slow) {
+            self.power.bmcs.log_out(session);
+        }
         let status = match self.power.status {
             _ if is_refused => PowerStatus::Failed("it has no free session".into()),
             Status::Honest if is_on => PowerStatus::On,
             Status::AlwaysOn => PowerStatus::On,
             Status::Honest | Status::AlwaysOff => PowerStatus::Off,
-            Status::Slow | Status::Failing => PowerStatus::Failed("it does not answer".into()),
+            Status::Slow => PowerStatus::TimedOut("it does not answer".into()),
+            Status::Failing => PowerStatus::Failed("it refuses the login".into()),
         };
         self.feed(node, Input::PowerStatus { round: query.round, device: query.device.id, status });
     }

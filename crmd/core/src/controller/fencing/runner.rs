@@ -1,0 +1,238 @@
+//! Moves the coordinator's jobs from one device to the next.
+
+use crm_api::legacy;
+use crm_messaging::group::NodeId;
+use crm_messaging::invariant;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{FenceOutcome, Fenced};
+
+use super::Answered;
+use super::jobs::{Job, State};
+use super::orders::{Orders, Outcome};
+use super::power::ReportedOff;
+use super::round::Failure;
+use crate::controller::context::Context;
+use crate::controller::events::{Change, Event};
+use crate::controller::membership::Capability;
+use crate::controller::outbox::Outbox;
+use crate::controller::watchdogs::Watchdogs;
+
+fn find(jobs: &mut [Job], id: u64) -> Option<&mut Job> {
+    jobs.iter_mut().find(|job| job.id == id)
+}
+
+pub(super) struct Runner<'a> {
+    pub(super) jobs: &'a mut Vec<Job>,
+    pub(super) orders: &'a mut Orders,
+    pub(super) answered: &'a mut Answered,
+    pub(super) reported_off: &'a ReportedOff,
+    pub(super) cx: &'a Context,
+    pub(super) watchdogs: &'a Watchdogs,
+    pub(super) out: &'a mut Outbox,
+}
+
+impl Runner<'_> {
+    /// Fails the steps that have timed out, and starts those that are due.
+    pub(super) fn run(&mut self) {
+        let now = self.cx.now.mono;
+        let mut late = Vec::new();
+        for job in self.jobs.iter_mut() {
+            match job.state {
+                State::Waiting(at) if now >= at => job.state = State::Due,
+                State::Running(at) if now >= at => {
+                    job.round.has_acted = true;
+                    late.push(job.id);
+                }
+                _ => {}
+            }
+        }
+        for id in late {
+            self.step_failed(id, "no answer in time".into(), Failure::Slow { may_repeat: false });
+        }
+        let due: Vec<u64> =
+            self.jobs.iter().filter(|job| job.state == State::Due).map(|job| job.id).collect();
+        due.into_iter().for_each(|id| self.order_step(id));
+    }
+
+    /// Creates a job for each order that can complete a fencing and has none, because its coordinator was the target, was
+    /// lost, or has started afresh. Plans and clients then join that job instead of running a device again.
+    pub(super) fn adopt_orders(&mut self) {
+        let cx = self.cx;
+        let is_orphan = |id: &u64| !self.jobs.iter().any(|job| job.id == *id);
+        let orphans: Vec<u64> = self.orders.decisive(cx).filter(is_orphan).collect();
+        for id in orphans {
+            let Some(order) = self.orders.get(id) else { continue };
+            let has_succeeded = order.outcome == Outcome::Succeeded;
+            self.jobs.insert(0, Job::adopt(cx, self.watchdogs, id, order));
+            if has_succeeded {
+                self.step_done(id);
+            }
+        }
+    }
+
+    /// Sends the order for the current step, or ends the round if no attempt is left.
+    fn order_step(&mut self, id: u64) {
+        let Some(job) = find(self.jobs, id) else { return };
+        job.begin_round_if_due(self.cx, self.watchdogs);
+        match (job.round.step().cloned(), job.round.executor()) {
+            (Some(step), Some(executor)) => {
+                // A node cannot confirm its own fencing.
+                let is_target = self.cx.node_named(&job.target) == Some(executor);
+                let may_run = !is_target || job.action == "on" || self.cx.members().len() == 1;
+                if !invariant!(may_run, "{} is ordered to fence itself", job.target) {
+                    let error = format!("{} cannot be run on its target", step.device.id);
+                    return self.step_failed(id, error, Failure::Here);
+                }
+                let is_off = self.reported_off.contains(self.cx, &job.target);
+                self.out.send(Body::FenceOrder(job.start_step(self.cx, step, executor, is_off)))
+            }
+            (Some(step), None) => {
+                let error = format!("{} cannot be run on any member", step.device.id);
+                self.step_failed(id, error, Failure::Everywhere)
+            }
+            (None, _) => {
+                let message = job.back_off(self.cx);
+                self.out.send(Body::Fenced(Fenced {
+                    message,
+                    ..job.record(self.cx, self.orders, false)
+                }));
+            }
+        }
+    }
+
+    /// Begins a new round, if the job is still wanted. The last order is forgotten at once, or a plan that is made before
+    /// the next one is delivered would take the job for outdated, and have the target fenced once more.
+    pub(super) fn start_over(&mut self, id: u64) {
+        self.orders.remove(id);
+        let Some(job) = find(self.jobs, id) else { return };
+        if !job.is_permitted(self.cx) {
+            return self.abandon(id, "this partition has lost quorum".into());
+        }
+        if !job.is_planned && job.askers.is_empty() {
+            return self.remove(id, "a fencing order has ended without a result".into());
+        }
+        job.end_round(State::Due);
+        self.order_step(id);
+    }
+
+    pub(super) fn on_outcome(&mut self, from: NodeId, outcome: &FenceOutcome) {
+        let id = outcome.job;
+        let Some(job) = find(self.jobs, id) else { return };
+        let is_expected =
+            matches!(job.state, State::Running(_)) && job.round.executor() == Some(from);
+        let Some(step) =
+            job.round.step().filter(|it| is_expected && it.device.id == outcome.device)
+        else {
+            return;
+        };
+        // DRBD and the lock manager need the node fenced even if it is back. A node that is lost again needs it, too.
+        if (outcome.canceled || outcome.message == legacy::FENCING_CANCELED)
+            && job.is_permitted(self.cx)
+            && !(job.askers.is_empty() && self.orders.has_rejoined(self.cx, id))
+        {
+            return self.start_over(id);
+        }
+        // An unfencing device that does not know the target has nothing to do.
+        let is_unconcerned = outcome.not_mine && job.action == "on" && step.device.unfences;
+        job.round.has_progress |= outcome.success;
+        job.round.has_acted |= !outcome.not_mine && !outcome.unusable;
+        if outcome.success || (is_unconcerned && (job.round.has_progress || !job.round.is_last())) {
+            return self.step_done(id);
+        }
+        if outcome.not_mine {
+            let error = format!("{} does not know {}", outcome.device, job.target);
+            return self.step_failed(id, error, Failure::Everywhere);
+        }
+        let failure = match outcome.slow {
+            true => Failure::Slow { may_repeat: outcome.may_repeat },
+            false => Failure::Here,
+        };
+        let error = format!("{} on {}: {}", outcome.device, self.cx.name_of(from), outcome.message);
+        self.step_failed(id, error, failure);
+    }
+
+    /// Continues with the next step, or sends the record of success.
+    fn step_done(&mut self, id: u64) {
+        let cx = self.cx;
+        let Some(job) = find(self.jobs, id) else { return };
+        // Without its order, nothing shows which boot of the target the device has ended (R3).
+        let Some(order) = self.orders.get(id).filter(|order| !order.is_lost_again(cx)) else {
+            return self.start_over(id);
+        };
+        let is_confirmed = order.outcome == Outcome::Succeeded || job.action == "on";
+        if !invariant!(is_confirmed, "no device has confirmed the fencing of {}", job.target) {
+            return self.start_over(id);
+        }
+        if job.round.next_step() {
+            if !job.round.is_powering_on() && !job.is_permitted(cx) {
+                return self.abandon(id, "this partition has lost quorum".into());
+            }
+            return self.order_step(id);
+        }
+        job.state = State::Ended;
+        // The order is that of the last device that powered off, not of one that powered on again.
+        let record = Fenced {
+            device: order.device.clone(),
+            executor: cx.name_of(order.executor),
+            returned: job.action != "on" && order.is_superseded(),
+            // Members from before eras do not keep it.
+            order: if cx.all_support(Capability::Eras) { order.id.clone() } else { String::new() },
+            ..job.record(cx, self.orders, true)
+        };
+        match job.action.as_str() {
+            "on" => self.out.raise(Event::Unfenced(Box::new(record))),
+            _ => self.out.send(Body::Fenced(record)),
+        }
+    }
+
+    /// Continues with the next executor or attempt, if the fencing is still needed.
+    fn step_failed(&mut self, id: u64, error: String, failure: Failure) {
+        let Some(job) = find(self.jobs, id) else { return };
+        if let Some(step) = job.round.step().filter(|step| step.optional) {
+            let text = format!("{} is off, but could not be powered on again: {error}", job.target);
+            self.out.log("fencing", &job.target, &step.device.id, text);
+            return self.step_done(id);
+        }
+        if self.orders.has_rejoined(self.cx, id) {
+            let reason =
+                format!("{error}; {} has rejoined, so this attempt is not repeated", job.target);
+            return self.abandon(id, reason);
+        }
+        if !job.is_permitted(self.cx) {
+            return self.abandon(id, format!("{error}; this partition has lost quorum"));
+        }
+        if job.is_adopted {
+            let text = format!("the order of an earlier coordinator has failed: {error}");
+            self.out.log("fencing", &job.target, "", text);
+            return self.start_over(id);
+        }
+        // The devices may have been repaired or replaced since the round began.
+        if job.has_other_devices(self.cx, self.watchdogs) {
+            let text = format!("{error}; the devices have changed, so all are tried again");
+            self.out.log("fencing", &job.target, "", text);
+            return self.start_over(id);
+        }
+        if matches!(failure, Failure::Slow { .. }) {
+            self.out.log("fencing", &job.target, "", error.clone());
+        }
+        job.round.fail(&job.target, error, failure);
+        self.order_step(id);
+    }
+
+    /// Drops a job whose device has failed, and reports that.
+    fn abandon(&mut self, id: u64, reason: String) {
+        if let Some(job) = find(self.jobs, id) {
+            super::log::log_abandoned(&job.target, &reason, self.out);
+        }
+        self.remove(id, reason);
+    }
+
+    /// Drops a job. The next plan decides whether it is still needed.
+    fn remove(&mut self, id: u64, reason: String) {
+        let Some(at) = self.jobs.iter().position(|job| job.id == id) else { return };
+        let Job { target, action, askers, .. } = self.jobs.remove(at);
+        self.orders.remove(id);
+        self.answered.answer(askers, false, &reason, self.out);
+        self.out.changed(Change::FencingAbandoned { target, action, reason });
+    }
+}

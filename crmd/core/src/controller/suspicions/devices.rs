@@ -1,0 +1,74 @@
+//! Which devices are answering a status query of this member, and how long each takes for one.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_core::model::status::history::{self, ResourceHistory};
+use crm_lrm::PowerStatus;
+
+use crate::controller::context::Context;
+
+/// How long the duration of a query is remembered. That is much longer than a device keeps an abandoned session.
+const REMEMBERED: Duration = Duration::from_secs(10 * 60);
+
+#[derive(Debug)]
+enum LastQuery {
+    Running {
+        since: Duration,
+    },
+    Answered {
+        at: Duration,
+        took: Duration,
+    },
+    /// The agent was killed at its timeout, and may have left a session open.
+    Killed {
+        at: Duration,
+    },
+}
+
+#[derive(Debug, Default)]
+pub(super) struct DeviceUse(BTreeMap<String, LastQuery>);
+
+impl DeviceUse {
+    /// When the device would answer a query that starts now; none if it must not be asked.
+    pub(super) fn answers_at(&self, cx: &Context, device: &str) -> Option<Duration> {
+        let now = cx.now.mono;
+        match self.0.get(device) {
+            Some(LastQuery::Running { .. }) => None,
+            Some(LastQuery::Killed { at }) if now < *at + REMEMBERED => None,
+            Some(LastQuery::Answered { at, took }) if now < *at + REMEMBERED => Some(now + *took),
+            // Only a query can show the speed of a device that has never been monitored.
+            _ => Some(fastest_monitor(cx, device).map_or(now, |took| now + took)),
+        }
+    }
+
+    pub(super) fn begin(&mut self, device: &str, now: Duration) {
+        self.0.retain(|_, last| match last {
+            LastQuery::Running { .. } => true,
+            LastQuery::Answered { at, .. } | LastQuery::Killed { at } => now < *at + REMEMBERED,
+        });
+        self.0.insert(device.to_string(), LastQuery::Running { since: now });
+    }
+
+    pub(super) fn end(&mut self, device: &str, status: &PowerStatus, now: Duration) {
+        let Some(last) = self.0.get_mut(device) else { return };
+        if let LastQuery::Running { since } = *last {
+            *last = match status {
+                PowerStatus::TimedOut(_) => LastQuery::Killed { at: now },
+                _ => LastQuery::Answered { at: now, took: now.saturating_sub(since) },
+            };
+        }
+    }
+}
+
+/// The shortest recorded start or recurring monitor of a device on any member. Like a query, those log in and ask it.
+fn fastest_monitor(cx: &Context, device: &str) -> Option<Duration> {
+    let histories = cx.members().iter().flat_map(|node| history::resources(cx.document(), *node));
+    histories
+        .filter(|recorded| history::base(recorded.id()) == device)
+        .flat_map(ResourceHistory::operations)
+        .filter(|op| (op.name() == "start" || op.interval_ms() > 0) && op.has_succeeded())
+        .filter_map(history::Operation::run_ms)
+        .min()
+        .map(Duration::from_millis)
+}

@@ -1,0 +1,141 @@
+//! One reset for each fault, without needless waits, with devices that take time and hosts that boot again.
+
+use crm_messaging::group::NodeId;
+use crm_messaging::totem::Timing;
+
+use super::interruptions::use_agent_with_status;
+use super::scenario::{Fencing, Quorum, Scenario};
+use super::world::{LOGIN_TIMEOUT, Model, Surroundings, World};
+use super::{DEVICE, PRIMITIVES, calls, world};
+
+const MODELS: [Model; 3] = [Model::HYPERVISOR, Model::IPMI, Model::SLOW_IPMI];
+
+fn cluster(nodes: u32, bmc: Model, fence_delay: bool) -> World {
+    let surroundings =
+        Surroundings { bmc: Some(bmc), boot_time: Some(6_000), ..Default::default() };
+    let quorum = if nodes == 2 { Quorum::TwoNode } else { Quorum::Majority };
+    let scenario =
+        Scenario { surroundings, fence_delay, ..Scenario::new(nodes, quorum, Fencing::Power) };
+    scenario.build_with(1, |w| w.set_timing(Timing::default()))
+}
+
+fn other_than(node: NodeId) -> NodeId {
+    NodeId(if node.0 == 1 { 2 } else { 1 })
+}
+
+#[test]
+fn a_coordinator_is_reset_once_even_if_a_client_asks_its_successor_too() {
+    for (nodes, bmc) in [2, 3].into_iter().flat_map(|nodes| MODELS.map(|bmc| (nodes, bmc))) {
+        let mut w = cluster(nodes, bmc, true);
+        let target = w.coordinator_id();
+        w.request_fencing(target, target, "reboot");
+        w.run_to("the power cut", |w| !w.is_up(target));
+        // As DRBD's handler does when it misses its peer.
+        let request = w.request_fencing(other_than(target), target, "reboot");
+        w.run_for(40_000);
+        assert!(w.is_up(target) && w.acknowledged(request), "{nodes} nodes, {bmc:?}");
+        assert_eq!(w.fencings, 1, "{nodes} nodes, {bmc:?}");
+    }
+}
+
+#[test]
+fn a_node_that_rejoins_just_before_the_power_cut_is_reset_once() {
+    for (restarts, bmc) in [false, true].into_iter().flat_map(|it| MODELS.map(|bmc| (it, bmc))) {
+        let mut w = cluster(3, Model { login: 3_000, ..bmc }, false);
+        let target = other_than(w.coordinator_id());
+        w.split(&[target]);
+        w.run_to("the order", |w| w.fencer_of(target).is_some());
+        w.merge_all();
+        if restarts {
+            w.restart_daemon(target);
+        }
+        w.run_for(40_000);
+        assert_eq!((w.fencings, w.is_up(target)), (1, true), "{bmc:?}, restart: {restarts}");
+    }
+}
+
+#[test]
+fn the_successor_of_a_fenced_coordinator_powers_it_on_again() {
+    let mut w = world(3, 74, true);
+    let (target, second) = (w.coordinator_id(), DEVICE.replace("'fence'", "'fence2'"));
+    w.configure(&format!("{PRIMITIVES}{DEVICE}{second}"), true);
+    let level = "<fencing-level id='l' target-pattern='.*' index='1' devices='fence,fence2'/>";
+    w.set_levels(level);
+    w.rest();
+    w.request_fencing(other_than(target), target, "reboot");
+    w.rest();
+    assert!(calls(&w).ends_with(&["fence2 off", "fence on", "fence2 on"].map(String::from)));
+}
+
+/// The time from a fault of the node that wins a fence race until its peer's device logs in.
+fn time_to_fence_the_favored_node(bmc: Model, fault: fn(&mut World, NodeId)) -> u64 {
+    let mut w = cluster(2, bmc, true);
+    use_agent_with_status(&mut w);
+    w.change(NodeId(1), |configuration| {
+        configuration.find_id_mut("fence-delay-base").unwrap().set_attr("value", "10s");
+    });
+    w.run_for(3_000);
+    let begin = w.time();
+    fault(&mut w, NodeId(1));
+    w.run_while(30_000, |w| w.fence_calls.is_empty());
+    w.time() - begin
+}
+
+#[test]
+fn only_a_node_that_is_off_is_fenced_without_the_delay() {
+    let time = time_to_fence_the_favored_node(Model::HYPERVISOR, World::crash);
+    assert!(time < 1_000, "{time} ms");
+    // This answer comes after the failure timeout.
+    let time = time_to_fence_the_favored_node(Model { login: 3_500, ..Model::IPMI }, World::crash);
+    assert!(time < 4_500, "{time} ms");
+    let time = time_to_fence_the_favored_node(Model::HYPERVISOR, World::freeze_machine);
+    assert!(time > 13_000, "{time} ms");
+}
+
+#[test]
+fn a_stuttering_node_does_not_use_up_the_sessions_of_its_device() {
+    let mut w = cluster(2, Model { login: 3_500, ..Model::IPMI }, false);
+    use_agent_with_status(&mut w);
+    let target = w.location("a");
+    for _ in 0..6 {
+        w.pause_machine(target, 1_200);
+        w.run_for(3_000);
+    }
+    w.freeze_machine(target);
+    w.run_for(3_300 + 3_500 + 4_000 + 1_000);
+    assert_eq!((w.power.queries, w.runs_where("a")), (1, vec![other_than(target)]));
+}
+
+#[test]
+fn a_dead_device_costs_one_timeout_before_the_next_level() {
+    let mut w = world(3, 75, true);
+    let second = DEVICE.replace("'fence'", "'fence2'");
+    w.configure(&format!("{PRIMITIVES}{DEVICE}{second}"), true);
+    w.set_levels(
+        "<fencing-level id='l1' target='n3' index='1' devices='fence'/>\
+         <fencing-level id='l2' target='n3' index='2' devices='fence2'/>",
+    );
+    w.rest();
+    w.dead_devices.insert("fence");
+    w.crash(NodeId(3));
+    w.run_for(LOGIN_TIMEOUT + 2_000);
+    assert_eq!(
+        (calls(&w), w.fencings),
+        (["fence reboot", "fence2 reboot"].map(String::from).into(), 1)
+    );
+}
+
+#[test]
+fn a_dead_device_without_a_fallback_is_reported_while_it_is_tried_again() {
+    let mut w = world(2, 76, true);
+    w.dead_devices.insert("fence");
+    let request = w.request_fencing(NodeId(1), NodeId(2), "reboot");
+    w.run_for(LOGIN_TIMEOUT - 1_000);
+    w.dead_devices.clear();
+    w.power.switching_time = 5_000;
+    w.run_for(3_000);
+    let expected = "n2 is still being fenced, after this failure: fence on n1: unable to connect";
+    assert!(w.troubles().iter().any(|text| text == expected), "{:?}", w.troubles());
+    w.rest();
+    assert!(w.acknowledged(request));
+}

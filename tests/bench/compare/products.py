@@ -100,6 +100,8 @@ class Cluster(Stack):
     token: int | None = None
     # Adds a service for each node, and one to the group, which record their starts and stops in `journal`.
     recorded: bool = False
+    # Uses the README's devices for two nodes, and keeps the service on this one.
+    pair_home: int | None = None
 
     fences = True
     provider = ''
@@ -123,12 +125,20 @@ primitive server ocf:{self.provider}:nginx params configfile={NGINX_CONF} op mon
 {recorded}group web address server{member}
 """
 
+    def devices(self) -> str:
+        names = [host.name for host in self.testbed.hosts]
+        agent = f'stonith:fence_bench params switch={self.testbed.switch}'
+        if self.pair_home is None:
+            return f'primitive power {agent} pcmk_host_list="{" ".join(names)}"'
+        return f"""primitive fence-{names[0]} {agent} pcmk_host_list={names[0]} pcmk_delay_base=10s op monitor interval=1h
+primitive fence-{names[1]} {agent} pcmk_host_list={names[1]} op monitor interval=1h
+location home web 1000: {names[self.pair_home - 1]}"""
+
     def form(self) -> None:
         super().form()
         first = self.testbed.hosts[0]
-        names = ' '.join(host.name for host in self.testbed.hosts)
         first.write('log/bench.crm', f"""{self.resources()}
-primitive power stonith:fence_bench params switch={self.testbed.switch} pcmk_host_list="{names}"
+{self.devices()}
 property stonith-enabled=true stonith-action=off
 rsc_defaults resource-stickiness=100
 """)

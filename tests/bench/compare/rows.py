@@ -155,6 +155,14 @@ def equally_tolerant(trial: Callable[[Stack], float], more: Mapping[str, Stack])
     return lambda run: each(trial, {'crm': Crm(3), **more, 'Pacemaker': Pacemaker(3, token=run.corosync_token)})(run)
 
 
+def pair_power_loss(run: Run) -> Samples:
+    stacks: dict[str, Stack] = {}
+    for node in (1, 2):
+        stacks[f'crm, node{node}'] = Crm(2, pair_home=node)
+        stacks[f'Pacemaker, node{node}'] = Pacemaker(2, token=run.corosync_token, pair_home=node)
+    return each(crash, stacks)(run)
+
+
 def interruptions(run: Run) -> Samples:
     """What each interruption has caused. Both products get the same ones, divided among several clusters each."""
     count = min(run.clusters, run.rounds)
@@ -320,6 +328,8 @@ ROWS = [
     Row('power-loss', 'Power loss to service restored, at the same tolerance', 's', 5,
         equally_tolerant(crash, {LONG_TOKEN: Crm(3, token=30000)}),
         [Goal('crm', 'Pacemaker', 1 / 10), Goal(LONG_TOKEN, 'Pacemaker', 1 / 10)]),
+    Row('pair', 'Power loss to service restored, two nodes with a fencing delay of 10 s for node1', 's', 3,
+        pair_power_loss, [Goal(f'crm, node{node}', f'Pacemaker, node{node}', 1 / 10) for node in (1, 2)]),
     Row('hang', 'Hung node to service restored, at the same tolerance', 's', 5, equally_tolerant(hang, {}),
         [Goal('crm', 'Pacemaker', 1 / 2)]),
     Row('cut-off', 'Cut-off node to service restored, at the same tolerance', 's', 5, equally_tolerant(cut_off, {}),

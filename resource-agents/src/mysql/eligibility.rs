@@ -198,6 +198,17 @@ impl Facts {
         })
     }
 
+    /// The primary that this server should replicate from, but is not configured to. Replication that the administrator
+    /// has stopped stays so; what a server has kept from before its restart does not count.
+    pub fn new_source(&self, is_restarted: bool) -> Option<&str> {
+        let primary = self.primary.as_ref().filter(|p| p.is_active() && p.node != self.node)?;
+        let is_due = match &self.replica {
+            Some(replica) => is_restarted || replica.source != primary.node,
+            None => self.divergence().is_none(),
+        };
+        (is_due && self.others.contains_key(&primary.node)).then_some(primary.node.as_str())
+    }
+
     fn way_out(&self, node: &str) -> String {
         let Self { property, node: own, .. } = self;
         format!(

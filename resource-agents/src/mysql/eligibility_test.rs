@@ -180,3 +180,22 @@ fn unapplied_transactions_prevent_even_a_chosen_promotion() {
         assert_eq!(scene.check("a:1-70", None).obstacle, None, "{record}");
     }
 }
+
+#[test]
+fn a_replica_that_missed_a_promotion_finds_the_primary() {
+    let mut scene = Scene::in_sync();
+    scene.replica().receiver_started = false;
+    assert_eq!((scene.0.new_source(false), scene.0.new_source(true)), (None, Some("n1")));
+    scene.0.primary = Primary::read("n3 alone c a:1-5");
+    assert_eq!(scene.0.new_source(false), None, "n3 is offline");
+    scene.0.others.insert("n3".into(), at("a:1-5,c:1"));
+    assert_eq!(scene.0.new_source(false), Some("n3"));
+    scene.0.replica = None;
+    assert_eq!(scene.0.new_source(false), Some("n3"));
+    for record in ["n3 demoted c a:1-5", "n3", "n2 async b a:1-5"] {
+        let facts = Facts { primary: Primary::read(record), ..scene.0.clone() };
+        assert_eq!(facts.new_source(true), None, "{record}");
+    }
+    scene.0.executed = at("a:1-6");
+    assert_eq!(scene.0.new_source(true), None, "it has diverged");
+}

@@ -296,8 +296,7 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
         return problem.map_or(Ok(Code::RunningPromoted), degraded);
     }
     replication.stop_events()?;
-    replication.reattach()?;
-    let verdict = replication.check_replica()?;
+    let verdict = replication.monitor_replica()?;
     set_readable(context, verdict.problem.is_none());
     let evict = verdict.is_outdated && context.is_true("evict_outdated_slaves");
     let code = if evict { Code::Error } else { Code::Degraded };

@@ -39,8 +39,6 @@ pub struct Replication<'a> {
     history: StateFile,
     /// Holds the position that a primary had at its previous check for a replica.
     checkpoint: StateFile,
-    /// Exists while this server does not replicate because it had diverged.
-    detached: StateFile,
     /// See [`Scheduler::held`].
     held_scheduler: StateFile,
     /// Exists from the start of the server until it takes a role.
@@ -56,7 +54,6 @@ impl<'a> Replication<'a> {
             node: context.node(),
             history: server.note("history"),
             checkpoint: server.note("checkpoint"),
-            detached: server.note("detached"),
             held_scheduler: server.note("scheduler"),
             restarted: server.note("restarted"),
         })
@@ -261,9 +258,9 @@ impl<'a> Replication<'a> {
         Ok(verdict)
     }
 
-    /// The periodic check of a read-only instance.
-    pub fn check_replica(&self) -> Result<Verdict, Failure> {
-        match self.facts(None) {
+    /// Judges a read-only instance, if the facts are known.
+    fn judge(&self, facts: Result<Facts, Failure>) -> Result<Verdict, Failure> {
+        match facts {
             Ok(facts) => self.publish(&facts, false),
             // The cluster did not answer. A restart would not help, and would discard the relay log.
             Err(Failure { code: Code::Degraded, reason }) => {
@@ -271,6 +268,23 @@ impl<'a> Replication<'a> {
             }
             Err(failure) => Err(failure),
         }
+    }
+
+    fn check_replica(&self) -> Result<Verdict, Failure> {
+        self.judge(self.facts(None))
+    }
+
+    /// The periodic check of a read-only instance. It also attaches the instance to the primary, because a change of
+    /// the membership can cancel the notification of a promotion.
+    pub fn monitor_replica(&self) -> Result<Verdict, Failure> {
+        let is_restarted = self.restarted.read()?.is_some();
+        let is_promoted =
+            |node: &&str| attribute::promotion_of(self.context, node) == Some(PROMOTED);
+        let attach = |facts: Facts| match facts.new_source(is_restarted).filter(is_promoted) {
+            Some(source) => self.follow(source).and_then(|()| self.facts(None)),
+            None => Ok(facts),
+        };
+        self.judge(self.facts(None).and_then(attach))
     }
 
     fn publish_primary(&self) -> Result<Position, Failure> {
@@ -365,7 +379,6 @@ impl<'a> Replication<'a> {
         self.take_role(Role::Replica)?;
         // What the source sent before its promotion, it may have lost since.
         if (Facts { replica: None, ..facts }).divergence().is_some() {
-            self.detached.write("")?;
             self.database.reset_replica()?;
             return self.check_replica().map(drop);
         }
@@ -374,35 +387,12 @@ impl<'a> Replication<'a> {
             semi_sync.acknowledge()?;
         }
         self.database.replicate_from(self.context, source)?;
-        self.detached.remove()?;
         let facts = self.wait(self.catch_up_time(), |facts| {
             let has_failed = facts.replica.as_ref().is_none_or(|r| !r.receiver_error.is_empty());
             let is_complete = facts.others.get(source).is_none_or(|p| facts.available().holds(p));
             has_failed || facts.is_connected() && is_complete
         })?;
         self.publish(&facts, false).map(drop)
-    }
-
-    /// Resumes replication on a server that had diverged, once the primary has all of its transactions.
-    pub fn reattach(&self) -> Result<(), Failure> {
-        if self.detached.read()?.is_none() {
-            return Ok(());
-        }
-        let attach = |facts: Facts| {
-            if facts.replica.is_some() {
-                return self.detached.remove();
-            }
-            let is_online = |p: &&Primary| p.is_active() && facts.others.contains_key(&p.node);
-            let primary = facts.primary.as_ref().filter(is_online);
-            primary
-                .filter(|_| facts.divergence().is_none())
-                .map_or(Ok(()), |p| self.follow(&p.node))
-        };
-        match self.facts(None).and_then(attach) {
-            // The check that follows reports that the cluster does not answer.
-            Err(Failure { code: Code::Degraded, .. }) => Ok(()),
-            result => result,
-        }
     }
 
     /// After a promotion or a start elsewhere: resumes semi-synchronous replication as soon as a replica is ready.
@@ -470,7 +460,6 @@ impl<'a> Replication<'a> {
         self.database.reset_replica()?;
         self.history.remove()?;
         self.checkpoint.write(&facts.executed.to_string())?;
-        self.detached.remove()?;
         self.take_role(Role::Primary)?;
         let was_primary = facts
             .primary

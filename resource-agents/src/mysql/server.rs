@@ -32,8 +32,7 @@ const CONFIGS: [&str; 2] = ["/etc/mysql/my.cnf", "/etc/my.cnf"];
 /// Bytes at the end of the error log that are searched for the cause of a failed start.
 const TAIL: u64 = 16 << 10;
 /// The names of the notes that are valid for one run of the server.
-const NOTES: [&str; 7] =
-    ["history", "detached", "checkpoint", "no-login", "scheduler", "restarted", "adopted"];
+const NOTES: [&str; 6] = ["history", "checkpoint", "no-login", "scheduler", "restarted", "adopted"];
 
 /// A server and its files.
 pub struct Server<'a> {

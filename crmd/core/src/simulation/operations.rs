@@ -117,3 +117,40 @@ fn a_clone_that_was_unique_is_stopped_under_its_old_names() {
     }
     assert_eq!(instances(&w), [0, 0, 0]);
 }
+
+#[test]
+fn a_notification_follows_its_operation_although_a_node_joins_or_fails() {
+    let clone =
+        "<clone id='all'><primitive id='p' class='ocf' provider='heartbeat' type='Dummy'/></clone>";
+    let ban = "<rsc_location id='ban' rsc='all' node='n2' score='-INFINITY'/>";
+    for joins in [true, false] {
+        let mut w = world(3, 1, true);
+        assert_eq!(w.coordinator_id(), NodeId(1));
+        if joins {
+            w.crash(NodeId(3));
+            w.rest();
+        }
+        w.change(NodeId(1), |configuration| {
+            configuration.child_or_insert("resources").push(parse(clone).unwrap());
+            edits::set_meta(configuration, "all", "notify", "true");
+        });
+        w.rest();
+        w.slow_stop = Some(("p", 10_000));
+        w.change(NodeId(1), |configuration| {
+            configuration.child_or_insert("constraints").push(parse(ban).unwrap());
+        });
+        w.run_for(1_000);
+        if joins {
+            w.boot(NodeId(3));
+            w.merge_all();
+        } else {
+            w.crash(NodeId(3));
+            w.run_for(5_000);
+            assert!(w.fenced.contains(&NodeId(3)), "fencing does not wait for the stop");
+        }
+        assert!(w.runs_where("p").contains(&NodeId(2)), "the stop is still running");
+        w.rest();
+        assert!(w.stops_notified.contains(&(NodeId(1), "n2".into())), "joins: {joins}");
+        assert_eq!(w.running("p"), if joins { 2 } else { 1 });
+    }
+}

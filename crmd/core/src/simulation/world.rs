@@ -260,6 +260,8 @@ pub struct World {
     pub plans: u64,
     /// A stop of this one takes so long.
     pub slow_stop: Option<(&'static str, Ms)>,
+    /// The notifications after stops: where each has run, and the nodes that it names.
+    pub stops_notified: Vec<(NodeId, String)>,
     /// The device of a node that is back at once says in the end that it has failed.
     pub denies: bool,
     /// Agents are killed at their time-outs, as the real executor does; else they have all the time.
@@ -374,6 +376,7 @@ impl World {
             at_once: 0,
             plans: 0,
             slow_stop: None,
+            stops_notified: Vec::new(),
             denies: false,
             kills_agents: false,
             twice: None,

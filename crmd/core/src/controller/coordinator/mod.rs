@@ -1,8 +1,8 @@
 //! The coordinator (DC): it plans when something has changed, and executes the resulting transitions.
 //!
-//! [`Coordinator`] exists only on the member that coordinates, and starts empty after every view change: pending
-//! operations are in the status, and everything else follows from it (D4). [`Coordination`] is the interface on every
-//! member, with the little that has to outlive a coordinator.
+//! [`Coordinator`] exists only on the member that coordinates, and starts anew after every view change: pending
+//! operations are in the status, and everything but their notifications follows from it (D4). [`Coordination`] is the
+//! interface on every member, with the little that has to outlive a coordinator.
 
 mod active;
 mod causes;
@@ -35,6 +35,7 @@ use super::outbox::Outbox;
 use super::requests::Asker;
 use active::Coordinator;
 pub use transitions::Round;
+use transitions::Transitions;
 
 /// Nodes times top-level resources from which a plan takes more than a few milliseconds.
 const LARGE_CLUSTER: usize = 1000;
@@ -63,6 +64,8 @@ struct Lineage {
 #[derive(Debug)]
 pub struct Coordination {
     active: Option<Coordinator>,
+    /// The transitions that this member was executing when it stepped down, until the next view is synchronized.
+    interrupted: Transitions,
     lineage: Lineage,
     hold: hold::Hold,
     loads: load::Loads,
@@ -77,6 +80,7 @@ impl Coordination {
     pub fn new(last_transition: u64) -> Coordination {
         Coordination {
             active: None,
+            interrupted: Transitions::default(),
             lineage: Lineage {
                 causes: causes::PlanCauses::default(),
                 transition: last_transition,
@@ -137,7 +141,9 @@ impl Coordination {
     }
 
     pub fn step_down(&mut self) {
-        self.active = None;
+        if let Some(mut dc) = self.active.take() {
+            self.interrupted = std::mem::take(dc.transitions_mut());
+        }
     }
 
     /// Begins to coordinate if the view's agreement names this member. `changes` are the events of the view.
@@ -147,6 +153,11 @@ impl Coordination {
         self.active = cx
             .is_coordinator()
             .then(|| Coordinator::new("the membership has changed").with_newcomers(cx));
+        let interrupted = std::mem::take(&mut self.interrupted);
+        // A partition without quorum may have to stop its resources, which must not wait for notifications.
+        if let Some(dc) = self.active.as_mut().filter(|_| cx.has_quorum()) {
+            *dc.transitions_mut() = interrupted.after_view(cx);
+        }
     }
 
     /// Begins to coordinate if the previous coordinator has named this member.

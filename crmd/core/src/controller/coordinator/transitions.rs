@@ -11,6 +11,7 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Forget, Order};
 
+use super::input::pending;
 use super::remote;
 use crate::controller::cib::calls::Host;
 use crate::controller::cib::configuration::DEFAULT_TIMEOUT_MS;
@@ -190,6 +191,34 @@ impl Transitions {
         let Some(current) = &mut self.current else { return };
         current.executor.abort(ABORT_ALL, reason);
         current.abandon_fencing();
+    }
+
+    /// What is left after a change of the view: the transitions with a pending operation that the instances of a clone
+    /// have to be notified of. They continue as tails. Any other action in flight may have been dropped with its ring.
+    pub(super) fn after_view(self, cx: &Context) -> Transitions {
+        let running: BTreeSet<(u64, ActionId)> = pending(cx)
+            .filter_map(|(_, _, op)| own_key(cx, op.transition_key()?))
+            .map(|key| (key.transition, ActionId(key.action)))
+            .collect();
+        let keep = |mut transition: Transition| {
+            let number = transition.number;
+            let is_awaited = |action: &Action| {
+                running.contains(&(number, action.id))
+                    && !action.is_probe()
+                    && action.meta("notify") == Some("true")
+            };
+            transition.executor.abort(ABORT_ALL, "the membership has changed");
+            transition.finish_all(|action| !is_awaited(action), Ending::Failed);
+            transition.executor.withhold(|action| {
+                action.kind == ActionKind::RscOp
+                    && remote::executor_of(action).is_some_and(|node| !cx.is_member_named(node))
+            });
+            (transition.probes_until, transition.draining_since) = (None, None);
+            let is_running = transition.in_flight().next().is_some();
+            is_running.then_some(transition)
+        };
+        let tails = self.current.into_iter().chain(self.tails).filter_map(keep).collect();
+        Transitions { tails, ..Transitions::default() }
     }
 
     /// The probe with this key has found its resource active. That aborts the current transition, except for its other probes.

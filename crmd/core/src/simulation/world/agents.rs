@@ -163,6 +163,15 @@ impl World {
                 self.safety.promoted.remove(&node);
                 0
             }
+            "notify" => {
+                let meta = |name: &str| op.params.get(&format!("CRM_meta_notify_{name}")).cloned();
+                if meta("type").as_deref() == Some("post")
+                    && meta("operation").as_deref() == Some("stop")
+                {
+                    self.stops_notified.extend(meta("stop_uname").map(|names| (node, names)));
+                }
+                0
+            }
             "monitor" if op.resource == "disk" && self.safety.promoted.contains(&node) => 8,
             "monitor" if self.sees(node, &op) => 0,
             "monitor" => 7,

@@ -23,7 +23,9 @@ class Laws(unittest.TestCase):
         self.assert_breaks("safe", conflicts=[50])
         self.assert_breaks("", lost={9}, accepted_loss=(8, 10))
         self.assert_breaks("safe", lost={9, 101}, accepted_loss=(8, 10))
-        self.assert_breaks("", lost={9}, conflicts=[50], accepts_split_brain=True)
+        self.assert_breaks("", lost={9}, conflicts=[50], split_brain_since=8)
+        self.assert_breaks("safe", lost={7, 9}, split_brain_since=8)
+        self.assert_breaks("safe", conflicts=[7], split_brain_since=8)
 
     def test_honest(self) -> None:
         self.assert_breaks("honest", has_survived=False)

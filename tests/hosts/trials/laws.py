@@ -1,5 +1,6 @@
 """The judge. Its evidence comes only from the client, the power switch and exit statuses."""
 
+import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
@@ -10,8 +11,8 @@ class Evidence:
 
     has_ailment: bool
     checking_interval: float
-    # What the configuration accepts: a split brain, and the loss of rows that were acknowledged between two times.
-    accepts_split_brain: bool = False
+    # What the configuration accepts: a split brain from some time on, and the loss of rows that were acknowledged between two times.
+    split_brain_since: float = math.inf
     accepted_loss: tuple[float, float] | None = None
 
     # Health exited with another status than 0 before the failure.
@@ -42,12 +43,10 @@ class Evidence:
 
 
 def safe(evidence: Evidence) -> Iterator[str]:
-    if evidence.accepts_split_brain:
-        return
-    accepted = evidence.accepted_loss
-    if lost := [at for at in evidence.lost if not (accepted and accepted[0] <= at <= accepted[1])]:
+    accepted, since = evidence.accepted_loss, evidence.split_brain_since
+    if lost := [at for at in evidence.lost if at < since and not (accepted and accepted[0] <= at <= accepted[1])]:
         yield f"{len(lost)} acknowledged rows are lost"
-    if evidence.conflicts:
+    if any(at < since for at in evidence.conflicts):
         yield "two hosts had the service address"
 
 

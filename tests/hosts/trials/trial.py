@@ -7,10 +7,10 @@ from contextlib import ExitStack, closing
 from lab import Host, wait_until
 
 from .administrator import Administrator
-from .ailments import AILMENTS
+from .ailments import AILMENTS, Ailment
 from .clients import Client, Probe
 from .clusters import Crm, Manager
-from .failures import FAILURES, Standby
+from .failures import FAILURES, Failure, Standby
 from .laws import Evidence
 from .plan import SERVICES, Plan
 from .service import Service
@@ -70,11 +70,15 @@ class Trial:
         nodes = {"active": active, "standby": next(node for node in self.manager.nodes if node is not active)}
         self.ailment = AILMENTS[self.plan.ailment](nodes[self.plan.ailing], self.service, self.administrator)
         self.failure = FAILURES[self.plan.failure](nodes[self.plan.failing], self.service, self.administrator)
-        self.evidence.accepts_split_brain = not self.manager.layout.has_fencing and (self.ailment.may_isolate or self.failure.may_isolate)
+
+    def accept_split_brain(self, cause: Ailment | Failure) -> None:
+        if cause.may_isolate and not self.manager.layout.has_fencing:
+            self.evidence.split_brain_since = min(self.evidence.split_brain_since, time.monotonic())
 
     def ail(self) -> None:
         self.administrator.note(f"=== ailment of {self.ailment.node}: {self.plan.ailment}")
         self.ailing_since = time.monotonic()
+        self.accept_split_brain(self.ailment)
         self.ailment.begin()
         self.administrator.avoid(self.ailment.node)
         time.sleep(self.service.checking_interval)
@@ -84,6 +88,7 @@ class Trial:
     def fail(self) -> None:
         self.administrator.note(f"=== failure of {self.failure.node}: {self.plan.failure}")
         began = time.monotonic()
+        self.accept_split_brain(self.failure)
         self.failure.cause()
         self.evidence.is_failure_refused = self.failure.is_refused
         # Long enough for a failure to be detected and fenced, and thus to show its effect on a service elsewhere.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::client::{Client, Row, quoted};
 use super::gtid::Position;
-use super::{read_only, scheduler};
+use super::{full_disk, read_only, scheduler};
 use crate::declare::{Code, Context, Failure};
 
 /// Seconds between two connection attempts of a replica.
@@ -132,6 +132,11 @@ impl<'a> Database<'a> {
         Position::read(text).ok_or_else(unreadable)
     }
 
+    /// What a primary has really committed, if a [full disk](full_disk) makes [`Self::executed`] include more.
+    pub fn blocked_at(&self) -> Result<Option<Position>, Failure> {
+        Ok(if self.is_mariadb() { full_disk::last_commit(&self.client)? } else { None })
+    }
+
     /// Runs `VERB REPLICA REST` for one channel, with `SLAVE` for older servers. Without a channel, MySQL would apply it
     /// to all.
     fn on_channel(&self, verb: &str, rest: &str, channel: &str) -> Result<Vec<Row>, Failure> {
@@ -225,6 +230,16 @@ impl<'a> Database<'a> {
                           server's configuration";
             return Err(Failure::new(Code::Error, reason));
         }
+        self.connect(context, host).or_else(|failure| {
+            // A crash can damage the relay log and the files that describe it, which only a reset discards. That also
+            // discards the administrator's settings of the channel, such as a delay.
+            crate::warn(&format!("resetting replication: {}", failure.reason));
+            self.reset_replica()?;
+            self.connect(context, host)
+        })
+    }
+
+    fn connect(&self, context: &Context, host: &str) -> Result<(), Failure> {
         self.on_channel("STOP", "", DEFAULT_CHANNEL)?;
         let wordings = if self.is_mariadb() {
             self.adopt_own_position()?;

@@ -7,6 +7,7 @@ mod client;
 mod database;
 mod eligibility;
 mod events;
+mod full_disk;
 mod gtid;
 mod handshake;
 mod identity;
@@ -213,7 +214,7 @@ fn run(context: &Context, action: &str) -> Outcome {
         "start" => start(context, &server),
         "stop" => stop(context, &server),
         "promote" => running(context, &server).and_then(|instance| instance.promote()),
-        "demote" => running(context, &server).and_then(|instance| instance.demote()),
+        "demote" => running(context, &server).and_then(|instance| instance.demote(&server)),
         "notify" => notify(context, &server),
         _ => server.validate().map(drop),
     };

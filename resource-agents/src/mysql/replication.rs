@@ -27,6 +27,8 @@ const ELIGIBLE: u32 = 100;
 const PROMOTED: u32 = 200;
 /// The published position of a server without transactions; an empty attribute would count as unset.
 const EMPTY: &str = "none";
+/// Why a primary is degraded, or was killed.
+const DISK_FULL: &str = "commits are blocked: the disk of the binary log is full";
 /// The property set that `ocf:heartbeat:mysql` also uses.
 const PROPERTY_SET: &str = "mysql_replication";
 
@@ -170,9 +172,20 @@ impl<'a> Replication<'a> {
         attribute::set_property(self.context, PROPERTY_SET, &name, &value)
     }
 
+    /// What this server has committed, and whether a full disk blocks the next commit.
+    fn committed(&self) -> Result<(Position, bool), Failure> {
+        let executed = self.database.executed()?;
+        let blocked = if self.is_primary() { self.database.blocked_at()? } else { None };
+        Ok(blocked.map_or((executed, false), |position| (position, true)))
+    }
+
     /// Records this server as the last primary, at its current position.
     fn record_self(&self, mode: Mode) -> Result<(), Failure> {
-        let (origin, position) = (Some(self.database.origin()), self.database.executed()?);
+        self.record_at(mode, self.committed()?.0)
+    }
+
+    fn record_at(&self, mode: Mode, position: Position) -> Result<(), Failure> {
+        let origin = Some(self.database.origin());
         self.record(&Primary { node: self.node.clone(), mode, origin, position })
     }
 
@@ -287,18 +300,22 @@ impl<'a> Replication<'a> {
         self.judge(self.facts(None).and_then(attach))
     }
 
-    fn publish_primary(&self) -> Result<Position, Failure> {
-        let position = self.database.executed()?;
-        self.publish_position(&position);
+    fn publish_primary(&self, position: &Position) {
+        self.publish_position(position);
         attribute::promotion(self.context, Some(PROMOTED));
-        Ok(position)
     }
 
     /// The periodic check of the primary. Returns why it is degraded.
     pub fn check_primary(&self) -> Result<Option<String>, Failure> {
-        let position = self.publish_primary()?;
+        let (position, is_blocked) = self.committed()?;
+        self.publish_primary(&position);
+        let problem = self.check_semi_sync(&position)?;
+        Ok(is_blocked.then(|| DISK_FULL.to_owned()).or(problem))
+    }
+
+    fn check_semi_sync(&self, position: &Position) -> Result<Option<String>, Failure> {
         let Some(semi_sync) = self.semi_sync()? else { return Ok(None) };
-        match self.supervise(&semi_sync, &position) {
+        match self.supervise(&semi_sync, position) {
             Ok(true) => Ok(None),
             Ok(false) => Ok(Some(
                 "no replica acknowledges commits: semi-synchronous replication is suspended, and \
@@ -472,15 +489,23 @@ impl<'a> Replication<'a> {
         warn_of_channels("start these replication channels if the primary needs them", &stopped);
         self.database.accept_writes()?;
         warn_unless("cannot start the event scheduler", self.scheduler().release());
-        self.publish_primary().map(drop)
+        self.publish_primary(&self.database.executed()?);
+        Ok(())
     }
 
     /// Stops accepting writes, and records the final position.
-    pub fn demote(&self) -> Result<(), Failure> {
+    pub fn demote(&self, server: &Server<'_>) -> Result<(), Failure> {
         let semi_sync = self.semi_sync()?.filter(|semi_sync| semi_sync.was_waiting);
         if semi_sync.is_some() && self.is_primary() {
             // Releases commits that wait in vain; they would block `read_only`.
             self.check_primary()?;
+        }
+        if let (position, true) = self.committed()? {
+            // The blocked commit would prevent `read_only`, and ending its session would damage the binary log.
+            server.kill()?;
+            self.publish_position(&position);
+            self.record_demotion(position)?;
+            return Err(Failure::new(Code::Error, format!("{DISK_FULL}; the server was killed")));
         }
         self.refuse_writes()?;
         if self.is_primary() {
@@ -492,17 +517,23 @@ impl<'a> Replication<'a> {
             }
         }
         semi_sync.as_ref().map_or(Ok(()), SemiSync::suspend)?;
+        self.record_demotion(self.database.executed()?)?;
+        self.check_replica().map(drop)
+    }
+
+    /// Records the final position, if this server is the last primary.
+    fn record_demotion(&self, position: Position) -> Result<(), Failure> {
         let recorded = self.recorded_primary().and_then(|primary| {
             let is_own =
                 primary.map_or(self.is_primary(), |p| p.node == self.node && p.is_active());
-            if is_own { self.record_self(Mode::Demoted) } else { Ok(()) }
+            if is_own { self.record_at(Mode::Demoted, position) } else { Ok(()) }
         });
         match recorded {
             // Without quorum. The server is demoted all the same, and the older record is the more cautious.
             Err(Failure { code: Code::Degraded, reason }) => crate::warn(&reason),
             other => other?,
         }
-        self.check_replica().map(drop)
+        Ok(())
     }
 }
 

@@ -428,6 +428,12 @@ impl<'a> Server<'a> {
         self.stop_within(self.context.timeout())
     }
 
+    /// Ends the server without a shutdown, so that its next start is a crash recovery.
+    pub fn kill(&self) -> Result<(), Failure> {
+        let limit = self.context.timeout() / 2;
+        process::terminate("the server", || self.processes(), Duration::ZERO, limit)
+    }
+
     fn stop_within(&self, time: Duration) -> Result<(), Failure> {
         let (grace, limit) = (time.mul_f64(0.8), time.mul_f64(0.95));
         process::terminate("the server", || self.processes(), grace, limit)?;

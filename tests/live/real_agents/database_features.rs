@@ -10,8 +10,11 @@ use crate::runner::Case;
 const SCENES: &[(&str, Scene)] = &[
     ("MEMORY tables", memory_tables),
     ("other channels", other_channels),
+    ("missed notifications", missed_notifications),
+    ("a damaged relay log", damaged_relay_log),
     ("super_read_only", super_read_only),
     ("a canceled commit", canceled_commit),
+    ("a full disk", full_disk),
     ("a scheduler that is started on a replica", scheduler_on_replica),
     ("scheduled events", scheduled_events),
 ];
@@ -248,6 +251,56 @@ fn canceled_commit(pair: &Pair) -> Done {
     pair.sql("node2", "start replica io_thread")?;
     pair.until_query("node2", "select count(*) from shop.t where n = -3", "1")?;
     pair.set_maintenance(false)?;
+    pair.replicates("node2")
+}
+
+/// Monitors alone attach a former primary, and a server that has restarted.
+fn missed_notifications(pair: &Pair) -> Done {
+    let set_notify = |is_on: bool| {
+        pair.sh("node1", &format!("crm_resource -r db-clone --meta -p notify -v {is_on}"))?;
+        pair.until_idle("node1")
+    };
+    set_notify(false)?;
+    pair.switch_to("node2")?;
+    pair.replicates("node1")?;
+    pair.restart_replica("node1")?;
+    pair.replicates("node1")?;
+    set_notify(true)?;
+    pair.switch_to("node1")
+}
+
+/// Servers do not sync the relay log, so a power loss can leave its files empty.
+fn damaged_relay_log(pair: &Pair) -> Done {
+    pair.sh("node2", "crm_standby -N node2 -v on")?;
+    pair.until_idle("node2")?;
+    pair.sh("node2", "truncate -c -s 0 /srv/db/data/relay.0*; crm_standby -N node2 -v off")?;
+    pair.replicates("node2")
+}
+
+/// The replica takes over, and the former primary returns without having diverged. MySQL exits instead of waiting.
+fn full_disk(pair: &Pair) -> Done {
+    if !pair.is_mariadb()? {
+        return Ok(());
+    }
+    let standby = |value: &str| {
+        pair.sh("node2", &format!("crm_standby -N node1 -v {value}"))?;
+        pair.until_idle("node2")
+    };
+    standby("on")?;
+    let shrink = "cd /srv/db; mv data before; mkdir data
+        mount -t tmpfs -o size=$(($(du -sm before | cut -f1) + 64))m none data; cp -a before/. data";
+    pair.sh("node1", shrink)?;
+    standby("off")?;
+    pair.switch_to("node1")?;
+    pair.start_writer("node1", "filled")?;
+    pair.sh("node1", "! cat /dev/zero > /srv/db/data/fill")?;
+    pair.until_reported("node1", "the disk of the binary log is full")?;
+    standby("on")?;
+    pair.until_primary("node2")?;
+    pair.has_every_row("node2", "filled")?;
+    pair.sh("node1", "rm /srv/db/data/fill; crm_resource --cleanup")?;
+    standby("off")?;
+    pair.switch_to("node1")?;
     pair.replicates("node2")
 }
 

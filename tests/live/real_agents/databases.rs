@@ -190,7 +190,7 @@ impl Pair {
 
     /// Starts a client on the other node that inserts numbered rows into a new table on the primary, and waits until
     /// some are acknowledged.
-    fn start_writer(&self, primary: &str, table: &str) -> Done {
+    pub fn start_writer(&self, primary: &str, table: &str) -> Done {
         self.sh(primary, &format!("sql -e 'create table shop.{table} (n int primary key)'"))?;
         let statements =
             format!("sed 's/.*/insert into shop.{table} values (\\0); select \\0, sleep(0.005);/'");
@@ -201,7 +201,7 @@ impl Pair {
     }
 
     /// Checks that the new primary has every row that was acknowledged to the writer.
-    fn has_every_row(&self, node: &str, table: &str) -> Done {
+    pub fn has_every_row(&self, node: &str, table: &str) -> Done {
         let acknowledged = self.sh(node, &format!("tail -n 1 /srv/{table} | cut -f1"))?;
         let acknowledged = acknowledged.trim();
         let count = format!("sql -e 'select count(*) from shop.{table} where n <= {acknowledged}'");

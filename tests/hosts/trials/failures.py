@@ -79,7 +79,8 @@ class Standby(Failure):
 class KilledService(Failure):
     def cause(self) -> None:
         assert self.service.program
-        self.administrator.attempt(f"pkill -KILL -x {PurePath(self.service.program).name}", self.node)
+        for name in filter(None, (self.service.wrapper, PurePath(self.service.program).name)):
+            self.administrator.attempt(f"pkill -KILL -x {name}", self.node)
 
 
 FAILURES: dict[str, type[Failure]] = {

@@ -20,6 +20,8 @@ class Service(ABC):
     configuration_file: ClassVar[str | None] = None
     user: ClassVar[str | None] = None
     replication_port: ClassVar[int | None] = None
+    # A script that restarts the program, which would hide from the cluster that it was killed.
+    wrapper: ClassVar[str | None] = None
     # The distribution's unit, which must not run beside the cluster.
     unit: ClassVar[str | None] = None
     # Asynchronous replication accepts the loss of rows that have not reached a replica.

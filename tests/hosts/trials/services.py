@@ -86,3 +86,4 @@ class DebianMariadb(Mariadb):
     is_asynchronous = True
     agent = "ocf:heartbeat:mysql params pid=/run/mysqld/mysqld.pid socket=/run/mysqld/mysqld.sock"
     settings = ""
+    wrapper = "mysqld_safe"

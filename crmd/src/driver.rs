@@ -18,6 +18,7 @@ mod node_queries;
 mod output;
 mod planner;
 mod supervision;
+mod violations;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -245,6 +246,7 @@ impl Driver {
         let mut troubles = configuration.troubles();
         troubles.extend(disk_probe.trouble(&self.controller.local_name()));
         troubles.extend(self.late_plan.clone());
+        troubles.extend(violations::trouble(&self.controller.local_name()));
         if troubles != self.troubles {
             self.troubles.clone_from(&troubles);
             self.step(Input::Troubles(troubles))?;

@@ -123,6 +123,9 @@ troubles! {
     Twin { node: String } = "two machines claim to be {node}, and each may run its resources";
     /// A node has two paths for its configuration or its key, and the files differ.
     FilesDiffer { node: String, own: String, other: String } = "on {node}, the file {other} differs from {own}";
+    /// A daemon has violated invariants at these source locations since it started.
+    InternalError { node: String, locations: Vec<String> } =
+        "an internal check of the daemon on {node} has failed at {locations}";
     /// Absent nodes may have commits that no member has.
     MayHaveCommits { nodes: Vec<String> } =
         "the configuration cannot be changed here before {nodes} is back: it may have changed it without this node. \

@@ -146,3 +146,11 @@ fn a_scheduler_failure_is_critical() {
     assert_eq!(health["problems"][0]["code"], "resources-not-managed");
     assert_eq!(health["problems"][0]["severity"], "critical");
 }
+
+#[test]
+fn a_failed_assertion_is_a_warning_about_its_node() {
+    let trouble = Trouble::InternalError { node: "n2".into(), locations: vec!["a.rs:7".into()] };
+    let problem = problems_with((&trouble).into()).swap_remove(0);
+    assert_eq!((problem.code, &*problem.text), (Code::InternalError, &*trouble.to_string()));
+    assert_eq!(problem.commands(), ["crm corosync log", "crm cluster restart"]);
+}

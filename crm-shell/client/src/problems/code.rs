@@ -142,6 +142,8 @@ codes! {
         "The disk on which the node stores the configuration has little space or few inodes left.";
     FilesDiffer "files-differ" Warning Node
         "The node's cluster.conf or key differs from the file in /etc/corosync.";
+    InternalError "internal-error" Warning Node
+        "An internal check of the node's daemon has failed, which is a bug. The problem remains until that daemon restarts.";
     Watchdog "watchdog" Warning Cluster
         "Watchdog fencing is configured, but does not protect every node.";
     QuorumDevice "quorum-device" Warning Cluster

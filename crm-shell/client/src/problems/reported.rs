@@ -85,6 +85,12 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             node,
             "make the same change on all nodes, then run 'crm corosync reload'".into(),
         ),
+        T::InternalError { node, .. } => {
+            let help = format!(
+                "on {node}, save the output of 'crm corosync log' for a bug report, then run 'crm cluster restart'"
+            );
+            (Code::InternalError, node, help)
+        }
         T::MayHaveCommits { nodes } | T::LimitedChanges { nodes } | T::LostCopy { nodes } => {
             let help =
                 format!("run 'crm cluster start' on {}, or {}", nodes.join(", "), confirm(nodes));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::invariant;
 use crate::totem::Time;
 
 /// A delay of this length is a pause in any case: on a loaded machine shorter ones are usual.
@@ -50,6 +51,9 @@ impl Clock {
     /// The thread runs, so long after the start. What it took longer than it should have is left
     /// out, and said if it was a pause.
     pub(super) fn now(&mut self, elapsed: Duration) -> (Time, Option<Duration>) {
+        // No timeout could be trusted if the time ran backwards, so it stands still instead.
+        let is_monotonic = invariant!(elapsed >= self.seen, "the clock went back to {elapsed:?}");
+        let elapsed = if is_monotonic { elapsed } else { self.seen };
         let late = elapsed.saturating_sub(self.seen).saturating_sub(self.asleep);
         let pause = (late > self.delay).then_some(late);
         if let Some(pause) = pause {

@@ -123,6 +123,10 @@ impl Electorate {
         self.total = self.total.saturating_sub(gone);
         self.voters.retain(|node, _| listed.contains_key(node));
         self.chosen_by.retain(|node| listed.contains_key(node));
+        if self.chosen_by.is_empty() {
+            // An empty set has no text form, and would count as "stored by all".
+            self.chosen_by.extend(self.voters.keys());
+        }
         self.tie_breaker = self.tie_breaker.filter(|node| listed.contains_key(node));
     }
 }

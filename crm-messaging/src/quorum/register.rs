@@ -27,6 +27,7 @@ use super::{
     QuorumOptions, TieBreaker, VETO,
 };
 use crate::group::{Departure, ListId, NodeId, RingId, View};
+use crate::invariant;
 use crate::totem::{Incarnation, Time};
 
 /// The view this node is in.
@@ -182,6 +183,9 @@ impl Register {
 
     /// Lets all other nodes together act without these, which an operator has confirmed as off.
     pub fn continue_without(&mut self, nodes: BTreeSet<NodeId>) {
+        if !invariant!(!nodes.contains(&self.me), "this node is confirmed as off") {
+            return;
+        }
         self.off = nodes;
         (self.seen_all, self.news) = (true, true);
     }
@@ -198,6 +202,11 @@ impl Register {
     pub fn ballot(&mut self, members: &BTreeSet<NodeId>) -> Ballot {
         let mut votes = self.listed.get(&self.me).copied().unwrap_or(0);
         let mut config = self.config;
+        // Larger numbers would be read as the weights that override the count.
+        if !invariant!(votes < ASSENT && config.expected_votes < ASSENT, "too many votes") {
+            let config = QuorumConfig { expected_votes: VETO, ..config };
+            return Ballot { votes: 0, config, seen_all: self.seen_all };
+        }
         if self.is_new() {
             // It neither helps nor hinders those who know who counts.
             let config = QuorumConfig { expected_votes: 1, ..config };
@@ -500,8 +509,13 @@ impl Register {
         if self.ordered.is_some() || self.known == self.on_disk {
             return None;
         }
+        // An unreadable file would keep the next daemon from starting. What is not stored is not advertised either.
+        let text = self.known.to_string();
+        if !invariant!(text.parse::<Electorates>().is_ok(), "unreadable electorates: {text}") {
+            return None;
+        }
         self.ordered = Some(self.known.clone());
-        Some(self.known.to_string())
+        Some(text)
     }
 
     /// The disk has what [`Register::to_store`] gave.
@@ -531,6 +545,16 @@ mod tests {
             ballots.entry(node).or_insert_with(|| other.ballot(&members));
         }
         count(&ballots).quorate
+    }
+
+    #[test]
+    fn an_electorate_stays_readable_when_all_who_chose_it_are_removed() {
+        let stored = "electorates 1\nin-force 5.1.1 3 0 1,2 1:1,2:1,3:1\n".parse().ok();
+        let config = QuorumConfig { expected_votes: 1, ..QuorumConfig::default() };
+        let (listed, options) = ([(NodeId(3), 1)].into(), QuorumOptions::default());
+        let mut register = Register::new(NodeId(3), listed, config, options, stored);
+        let read: Electorates = register.to_store().unwrap().parse().unwrap();
+        assert!(read.in_force.unwrap().is_won_by(&nodes(&[3]), false));
     }
 
     #[test]

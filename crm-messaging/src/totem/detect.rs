@@ -318,10 +318,11 @@ impl Detector {
     }
 
     /// The time since the last contact with a node in the worse direction, including the pauses of this process. What
-    /// the other node has heard is known here one probe later.
-    pub fn real_silence(&self, node: NodeId, now: Time) -> Option<Duration> {
+    /// the other node has heard is known here one probe later. Until it has reported that, the last known contact is
+    /// `since`, when the two formed their ring.
+    pub fn real_silence(&self, node: NodeId, since: Time, now: Time) -> Option<Duration> {
         let (peer, age) = (self.peer(node)?, |heard| self.omitted.real_age(heard, now));
-        let unheard = peer.hears[self.me].map_or(Duration::ZERO, age);
+        let unheard = age(peer.hears[self.me].unwrap_or(since));
         Some(age(peer.heard?).max(unheard.saturating_sub(self.timing.calm_probe())))
     }
 

@@ -16,6 +16,7 @@ use super::token::same;
 use super::types::{Incarnation, Target, Time};
 use super::wire::{Commit, CommitEntry, Filled, Join, Packet, Stance};
 use crate::group::{NodeId, RingId};
+use crate::invariant;
 
 /// An opinion that was not repeated for so many intervals is none.
 const REPEATS_MISSED: u32 = 6;
@@ -207,6 +208,9 @@ impl Ring {
     }
 
     fn settle_on(&mut self, members: NodeSet, failed: NodeSet, quietly: bool, now: Time) {
+        if !invariant!(members.contains(self.me), "this node has chosen a ring without itself") {
+            return self.fail();
+        }
         let same = |choice: &Choice| choice.members == members && choice.failed == failed;
         if !self.choice.as_ref().is_some_and(same) {
             let deadline = now + self.config.timing.consensus;
@@ -292,7 +296,7 @@ impl Ring {
             ring_seq: join.ring_seq,
         };
         if join.leaving {
-            self.on_farewell(from, now);
+            self.on_farewell(from, fellow, now);
             return;
         }
         let left = join.stance != Stance::Proposes;
@@ -316,9 +320,12 @@ impl Ring {
         }
     }
 
-    fn on_farewell(&mut self, from: NodeId, now: Time) {
+    fn on_farewell(&mut self, from: NodeId, is_fellow: bool, now: Time) {
         self.detector.gone(from);
-        self.left.insert(from);
+        // A new daemon cannot announce the departure of its predecessor, which has crashed.
+        if is_fellow {
+            self.left.insert(from);
+        }
         let concerned = match self.roster.place(from) {
             Some(place) => self.concerned().contains(place),
             None => false,

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::circle::{Circle, Resend, next};
 use super::ring::{Proof, Ring, State};
 use super::types::{Effect, Incarnation, Seq, Time};
-use super::wire::{Commit, Filled, Packet};
+use super::wire::{Commit, CommitEntry, Filled, Packet};
 use super::{parts, token};
 use crate::group::{Departure, NodeId, RingId, View};
-use crate::quorum;
+use crate::{invariant, quorum};
 
 /// The agreement is on its way.
 #[derive(Debug)]
@@ -29,6 +29,22 @@ impl Forming {
     /// The ring to be.
     pub(super) fn ring(&self) -> Option<RingId> {
         self.commit.as_ref().map(|commit| commit.ring)
+    }
+
+    /// Whether `commit` is the second round of this agreement: all have filled in their entries, and neither the members
+    /// nor the origin of this node have changed on the way.
+    fn is_completed_by(&self, commit: &Commit, me: NodeId) -> bool {
+        let Some(known) = &self.commit else { return false };
+        let origin = |filled: Filled| (filled.incarnation, filled.old_ring);
+        let completes = |(old, new): (&CommitEntry, &CommitEntry)| {
+            old.node == new.node
+                && new.filled.is_some()
+                && (new.node != me || old.filled.map(origin) == new.filled.map(origin))
+        };
+        known.ring == commit.ring
+            && commit.hop > known.hop
+            && known.entries.len() == commit.entries.len()
+            && known.entries.iter().zip(&commit.entries).all(completes)
     }
 
     /// Who will be in the ring.
@@ -103,9 +119,7 @@ impl Ring {
         match &mut self.state {
             State::Gather(_) | State::Operational => self.accept_commit(commit, now),
             State::Commit(forming) => {
-                let known = forming.commit.as_ref();
-                let news = known.is_some_and(|k| k.ring == commit.ring && commit.hop > k.hop);
-                if news && commit.entries.iter().all(|entry| entry.filled.is_some()) {
+                if forming.is_completed_by(&commit, self.config.me) {
                     self.recover(commit.clone(), now);
                     self.pass_commit(commit, now);
                 }
@@ -213,6 +227,9 @@ impl Ring {
     /// Delivers the rest of the old ring, then the view, and goes to work in the new ring.
     pub(super) fn install(&mut self, recovery: Recovery, now: Time) {
         let together = recovery.coming_from(self.circle.id);
+        if !self.may_install(recovery.circle.id, &together) {
+            return self.fail();
+        }
         self.proof = Proof::Given;
         self.deliver_rest(&together);
         // A member that has followed another one's proof must also know that the timeout has not expired.
@@ -264,6 +281,14 @@ impl Ring {
         self.effects.push(Effect::View(view));
         self.deliver();
         self.flush(now);
+    }
+
+    /// The preconditions of a view. The layer above orders its commits and coordinators by ring numbers.
+    fn may_install(&self, ring: RingId, together: &BTreeSet<NodeId>) -> bool {
+        let old = self.circle.id;
+        invariant!(together.contains(&self.config.me), "this node departs in {ring:?}")
+            && invariant!(ring.seq > old.seq, "{ring:?} follows {old:?}")
+            && invariant!(ring.seq < self.reserved, "{ring:?} has an unstored number")
     }
 
     /// The end of the old ring, the same for all who come from it: after the first packet that

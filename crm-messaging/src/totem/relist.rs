@@ -8,7 +8,9 @@
 use super::nodeset::{Moves, Roster};
 use super::ring::{Ring, State};
 use super::types::Time;
+use super::wire::MAX_NODES;
 use crate::group::NodeId;
+use crate::invariant;
 use crate::quorum::NodeList;
 
 impl Ring {
@@ -39,13 +41,18 @@ impl Ring {
         for member in &self.circle.members {
             nodes.entry(*member).or_insert(0);
         }
-        if nodes == self.config.nodes {
+        // A roster that is too large would drop members. New nodes wait until the removed ones have freed their places.
+        if nodes == self.config.nodes || nodes.len() > MAX_NODES {
             return;
         }
-        self.withdraw(now);
         let roster = Roster::new(nodes.keys().copied());
+        let Some(me) = roster.place(self.config.me) else {
+            _ = invariant!(false, "this node is not a member of its own ring");
+            return self.fail();
+        };
+        self.withdraw(now);
         let moves = Moves::between(&self.roster, &roster);
-        self.me = roster.place(self.config.me).unwrap_or_default();
+        self.me = me;
         for opinion in &mut self.opinions {
             opinion.relist(&moves);
         }

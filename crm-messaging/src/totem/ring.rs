@@ -21,6 +21,7 @@ use super::types::{Effect, Incarnation, RingConfig, Seq, Target, Time};
 use super::wire::{Packet, WireError};
 use crate::engine::MAX_MESSAGE;
 use crate::group::{NodeId, RingId, View};
+use crate::invariant;
 use crate::quorum::{self, Register};
 
 /// Ring numbers that are stored ahead, so that the disk is seldom waited for.
@@ -161,6 +162,8 @@ impl Ring {
         let circle = Circle::new(id, me, BTreeSet::from([me]), config.window, now);
         let roster = Roster::new(config.nodes.keys().copied());
         let votes = config.nodes.values().copied().collect();
+        // Without a place of its own, this node would speak for another one. It then stops below.
+        let is_listed = roster.place(me).is_some();
         let place = roster.place(me).unwrap_or_default();
         let mut ring = Ring {
             detector: Detector::new(place, config.timing, roster.clone(), votes),
@@ -206,6 +209,10 @@ impl Ring {
             counters: Counters::default(),
             config,
         };
+        if !invariant!(is_listed, "{me:?} is not in its node list") {
+            ring.fail();
+            return ring;
+        }
         let members = BTreeSet::from([me]);
         let verdict = quorum::count(&BTreeMap::from([(me, ring.register.ballot(&members))]));
         ring.quorate = verdict.quorate;
@@ -601,6 +608,13 @@ impl Ring {
         if self.leave_at.is_some() && self.circle.members.len() == 1 {
             self.go();
         }
+    }
+
+    /// Stops as if the process had crashed, which the other nodes recover from safely. A farewell would tell them that
+    /// this node need not be fenced.
+    pub(super) fn fail(&mut self) {
+        (self.stopped, self.quorate) = (true, false);
+        self.effects.push(Effect::Failed);
     }
 
     /// Says goodbye (three times, as packets get lost) and stops.

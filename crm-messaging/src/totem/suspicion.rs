@@ -52,7 +52,8 @@ impl Ring {
     /// How soon the others may exclude this node if it stops running now: the failure timeout, minus the real time for
     /// which it has lacked contact, in either direction, with enough members for quorum.
     pub fn time_to_exclusion(&self, now: Time) -> Duration {
-        let silence = |node: &NodeId| Some((self.detector.real_silence(*node, now)?, *node));
+        let silence =
+            |node: &NodeId| Some((self.detector.real_silence(*node, self.since, now)?, *node));
         let mut others: Vec<_> = self.circle.members.iter().filter_map(silence).collect();
         others.sort_unstable();
         let (mut heard, mut elapsed) = (BTreeSet::from([self.config.me]), Duration::ZERO);

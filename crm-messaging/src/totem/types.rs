@@ -112,6 +112,8 @@ pub enum Effect {
     },
     /// This node has left the ring; nothing follows.
     Stopped,
+    /// The ring has violated an invariant, and has stopped without a farewell; nothing follows.
+    Failed,
 }
 
 /// What the protocol is told at its start.

@@ -95,6 +95,7 @@ impl Outside for Wires {
             }
             Effect::Ordered { messages, bytes } => self.shared.ordered(messages, bytes),
             Effect::Stopped => self.up = false,
+            Effect::Failed => self.give_up("an internal check of the ring has failed".to_owned()),
             // The station seals and sends these.
             Effect::Send { .. } => {}
         }

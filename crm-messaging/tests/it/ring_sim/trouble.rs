@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crm_messaging::group::NodeId;
+use crm_messaging::group::{Departure, NodeId};
 use crm_messaging::totem::Timing;
 use crm_sim::ring::World;
 use crm_sim::{ms, seeds};
@@ -315,5 +315,23 @@ fn a_death_elsewhere_leaves_a_majority_alone() {
         world.crash(NodeId(5));
         world.run(Duration::from_secs(20));
         assert_eq!(world.record.view(NodeId(1)).expect("it runs").ring, ring);
+    });
+}
+
+/// A departure as `Left` would spare the node its fencing.
+#[test]
+fn a_new_daemon_that_stops_does_not_make_the_crash_of_the_old_one_a_clean_stop() {
+    seeds::run(0..20, 10, |seed| {
+        let (mut world, victim) = (together(seed, 3), NodeId(3));
+        world.crash(victim);
+        world.start(victim);
+        let end = world.now + ms(200);
+        while world.ring(NodeId(1)).state_name() == "operational" {
+            assert!(world.now < end, "the restart goes unnoticed");
+            world.run(Duration::from_micros(20));
+        }
+        world.leave(victim);
+        world.until_together(&nodes(&[1, 2]), Duration::from_secs(2));
+        assert_eq!(world.record.view(NodeId(1)).unwrap().departed, [(victim, Departure::Lost)]);
     });
 }

@@ -190,6 +190,7 @@ impl Record {
                 }
                 Effect::View(view) => self.installed(at, view, now),
                 Effect::Stopped => self.gone(at, now),
+                Effect::Failed => panic!("{at:?} has violated an invariant"),
                 Effect::Send { .. }
                 | Effect::Gap
                 | Effect::Silence(_)

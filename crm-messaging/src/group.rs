@@ -131,6 +131,13 @@ pub enum Silence {
         /// The failure timeout.
         timeout: Duration,
     },
+    /// The next view excludes a member whose daemon has crashed, although its new daemon is already heard.
+    Restarted {
+        /// The member.
+        node: NodeId,
+        /// What is left of the failure timeout, counted from the last packet of the old daemon.
+        remaining: Duration,
+    },
     /// This node did not run.
     Paused {
         /// For how long.
@@ -138,6 +145,19 @@ pub enum Silence {
         /// The failure timeout.
         timeout: Duration,
     },
+}
+
+/// When the other nodes take over the resources of this one, if they lose it. That decides how promptly it must give up
+/// a quorum that is in doubt.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Takeover {
+    /// A fixed time after their view without it, as with watchdogs. This is the safe assumption.
+    #[default]
+    AfterExclusion,
+    /// Not before its failure timeout has expired, even if they exclude it earlier, as with leases.
+    AfterTimeout,
+    /// Only after a device or an administrator has confirmed its fencing. Nothing depends on its own timing.
+    AfterFencing,
 }
 
 /// What the ring hands to the layer above, in order.

@@ -326,6 +326,7 @@ impl Driver {
             Effect::PresumeDead(node) => parts.group.engine().presume_dead(node),
             Effect::StopWaiting => parts.group.engine().stop_waiting(),
             Effect::ContinueWithout(nodes) => parts.group.engine().continue_without(nodes),
+            Effect::SetTakeover(takeover) => parts.group.engine().set_takeover(takeover),
             Effect::SetNodes(list) => parts.configuration.prepare_node_list(list),
 
             Effect::Execute(operation) => parts.executor.execute(*operation),

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use crm_api::proto::{QuorumDevice, StateReply};
 use crm_messaging::config::{ClusterConf, Keyring};
 use crm_messaging::engine::Nodes;
-use crm_messaging::group::{Event, NodeId, SendError};
+use crm_messaging::group::{Event, NodeId, SendError, Takeover};
 use crm_messaging::totem::Timing;
 
 /// The result of an asynchronous trait method. All such methods here are cancel-safe.
@@ -90,6 +90,10 @@ pub trait Engine: Send + Sync {
     /// This node's watchdog is armed with this timeout, or not at all. An engine that does not end a quorum promptly must
     /// then withhold a view until the lost nodes have stopped feeding theirs.
     fn set_watchdog(&self, _timeout: Option<Duration>) {}
+
+    /// Sets what the other nodes wait for before they take over the resources of this one. An engine may use that to keep
+    /// a quorum that is in doubt for longer.
+    fn set_takeover(&self, _takeover: Takeover) {}
 
     /// Begins a change of the node list. [`Event::Counts`] reports when it is in force.
     fn set_nodes(&self, nodes: Nodes);

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, watch};
 
 use super::{MAX_MESSAGE, Nodes, Stats};
 use crate::config::Keyring;
-use crate::group::{NodeId, SendError};
+use crate::group::{NodeId, SendError, Takeover};
 use crate::quorum::{Claim, Partition};
 use crate::totem::Timing;
 
@@ -30,6 +30,7 @@ pub(super) enum Command {
     StopWaiting,
     ContinueWithout(BTreeSet<NodeId>),
     SetTiming(Timing),
+    SetTakeover(Takeover),
 }
 
 #[derive(Debug, Default)]
@@ -299,6 +300,11 @@ impl Handle {
     /// Lets all other nodes together have quorum without these, which an operator has confirmed as off.
     pub fn continue_without(&self, nodes: BTreeSet<NodeId>) {
         self.command(Command::ContinueWithout(nodes));
+    }
+
+    /// Sets what the other nodes wait for before they take over the resources of this one.
+    pub fn set_takeover(&self, takeover: Takeover) {
+        self.command(Command::SetTakeover(takeover));
     }
 
     /// Takes other times while the ring goes on; the other nodes are to do the same within a few

@@ -314,6 +314,7 @@ impl Driver {
                 Command::UseNumbers(upto) => ring.reserved(upto, now),
                 Command::StopWaiting => ring.stop_waiting(),
                 Command::ContinueWithout(nodes) => ring.continue_without(nodes),
+                Command::SetTakeover(takeover) => ring.set_takeover(takeover),
                 Command::SetTiming(timing) => ring.set_timing(timing, now),
             }
         }

@@ -47,6 +47,8 @@ struct Peer {
     incarnation: Incarnation,
     /// When that start was first heard.
     begun: Time,
+    /// The last packet of the start before it, unless that one has left.
+    predecessor_heard: Option<Time>,
     /// The last packet from it, and the last probe of full size: a path that lets only small
     /// packets through is none.
     heard: Option<Time>,
@@ -118,6 +120,8 @@ pub struct Detector {
     pauses: Duration,
     /// When the last of those ended.
     listens_since: Time,
+    /// No silence counts from before this time.
+    timeouts_from: Time,
     /// The recent pauses of any length.
     omitted: Pauses,
     /// Whom this node would take into its ring.
@@ -139,6 +143,7 @@ impl Detector {
             peers,
             pauses: Duration::ZERO,
             listens_since: Time::default(),
+            timeouts_from: Time::default(),
             omitted: Pauses::default(),
             wanted,
         }
@@ -189,7 +194,8 @@ impl Detector {
                 peer.gone || now.since(lost_at.max(peer.begun)) > FORGIVEN_AFTER + LONGEST_WAIT;
             let losses = if is_forgiven { 0 } else { peer.losses };
             let hears = vec![None; listed];
-            *peer = Peer { incarnation, begun: now, hears, losses, lost_at, ..Peer::default() };
+            let known = Peer { predecessor_heard: peer.heard, losses, lost_at, ..Peer::default() };
+            *peer = Peer { incarnation, begun: now, hears, ..known };
         }
         if peer.gone {
             return false;
@@ -295,6 +301,11 @@ impl Detector {
         self.pauses += time;
     }
 
+    /// Gives every node, and every pair of nodes, a whole failure timeout from now on.
+    pub fn restart_timeouts(&mut self, now: Time) {
+        self.timeouts_from = now;
+    }
+
     /// Whatever was heard before `latest` or after: nobody counts as heard later than that.
     pub fn forget(&mut self, latest: Time) {
         let earlier = |time: &mut Time| *time = (*time).min(latest);
@@ -324,6 +335,13 @@ impl Detector {
         let (peer, age) = (self.peer(node)?, |heard| self.omitted.real_age(heard, now));
         let unheard = age(peer.hears[self.me].unwrap_or(since));
         Some(age(peer.heard?).max(unheard.saturating_sub(self.timing.calm_probe())))
+    }
+
+    /// What is left of the failure timeout of this start of a node, unless the node has announced that it leaves.
+    pub fn timeout_left(&self, node: NodeId, start: Incarnation, now: Time) -> Option<Duration> {
+        let peer = self.peer(node).filter(|peer| !peer.gone)?;
+        let heard = if peer.incarnation == start { peer.heard? } else { peer.predecessor_heard? };
+        self.timing.dead_after.checked_sub(self.omitted.real_age(heard, now))
     }
 
     /// Whether a node has announced that it leaves.
@@ -432,7 +450,7 @@ impl Detector {
     fn silent(&self, node: usize, among: NodeSet, since: Time, doubted: bool, now: Time) -> bool {
         let peer = &self.peers[node];
         let survivors = among.without(node);
-        let last = self.last_heard(node, survivors, since);
+        let last = self.last_heard(node, survivors, since.max(self.timeouts_from));
         // With other evidence, the silence that makes a node suspect is enough.
         let brief = self.fresh().min(self.timing.suspect_after());
         let refused = peer.refusals >= REFUSALS
@@ -478,6 +496,7 @@ impl Detector {
     /// Whether two members have not heard each other for so long that no ring can have both.
     pub fn apart(&self, a: usize, b: usize, since: Time, doubted: bool, now: Time) -> bool {
         let begun = |node: usize| self.peers[node].begun;
+        let since = since.max(self.timeouts_from);
         let last = self.contact(a, b).unwrap_or_default().max(since).max(begun(a)).max(begun(b));
         let limit = self.timing.dead_after + self.timing.settle;
         let doubted = doubted && !self.is_waking(a, now) && !self.is_waking(b, now);

@@ -15,14 +15,13 @@ use super::ring::{Ring, State};
 use super::token::same;
 use super::types::{Incarnation, Target, Time};
 use super::wire::{Commit, CommitEntry, Filled, Join, Packet, Stance};
-use crate::group::{NodeId, RingId};
+use crate::group::{NodeId, RingId, Takeover};
 use crate::invariant;
 
 /// An opinion that was not repeated for so many intervals is none.
 const REPEATS_MISSED: u32 = 6;
 
-/// Who has left its ring and hears others no more goes on acting for so long at most. The daemon's lease
-/// has to bear this.
+/// Between two rings, a node relies on peers that it no longer hears for at most this long, unless [`Takeover`] allows more.
 const SILENCE: Duration = Duration::from_millis(400);
 
 /// The state of a node that has left its ring.
@@ -147,9 +146,15 @@ impl Ring {
         if !self.quorate || self.register.has_device() || !self.would_be_quorate(next) {
             return false;
         }
-        let near = self.audible(now);
         let fellows = self.roster.set(&self.circle.members);
         let moved = self.detector.moved(self.circle.id, fellows);
+        let near = match self.takeover() {
+            Takeover::AfterExclusion => self.audible(now),
+            // As in a ring that works, a member counts until its timeout expires, which removes it from `next`.
+            Takeover::AfterTimeout | Takeover::AfterFencing => {
+                self.audible(now) | ((fellows & next) - moved - self.restarted(&self.incarnations))
+            }
+        };
         let split = !moved.is_empty() && !self.would_be_quorate((fellows & near) - moved);
         split || !self.would_be_quorate((fellows | next) & near)
     }

@@ -84,6 +84,11 @@ impl Ring {
     ) {
         let common = self.is_fellow(from, incarnation).then_some(self.circle.id);
         self.detector.report(from, probe, common, now);
+        if common == Some(probe.ring) && probe.members.len() < self.circle.members.len() {
+            // A probe omits the members that its sender knows to have restarted.
+            let is_omitted = |node: &&NodeId| !probe.members.contains(node);
+            self.replaced.extend(self.circle.members.iter().filter(is_omitted));
+        }
         let told = Told { from, start: incarnation, statement: &probe.statement };
         self.register.told(&told, self.working());
         self.known_ring = self.known_ring.max(probe.ring.seq);

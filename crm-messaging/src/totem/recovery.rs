@@ -236,6 +236,7 @@ impl Ring {
         self.review_suspicions(now);
         self.suspects.clear();
         let members: BTreeSet<NodeId> = recovery.circle.members.clone();
+        self.report_restarts(&members, now);
         let departed: Vec<(NodeId, Departure)> = self
             .circle
             .members
@@ -260,6 +261,7 @@ impl Ring {
         self.incarnations = recovery.incarnations();
         self.since = now;
         self.left.clear();
+        self.replaced.clear();
         self.leave_at = None;
         self.reassembly.clear();
         self.outbox.rewind();

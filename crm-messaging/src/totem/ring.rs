@@ -20,7 +20,7 @@ use super::timing::Timing;
 use super::types::{Effect, Incarnation, RingConfig, Seq, Target, Time};
 use super::wire::{Packet, WireError};
 use crate::engine::MAX_MESSAGE;
-use crate::group::{NodeId, RingId, View};
+use crate::group::{NodeId, RingId, Takeover, View};
 use crate::invariant;
 use crate::quorum::{self, Register};
 
@@ -97,6 +97,8 @@ pub struct Ring {
     pub(super) reassembly: Reassembly,
     /// Members whose word of leaving was delivered.
     pub(super) left: BTreeSet<NodeId>,
+    /// Members whose new daemon another member has heard.
+    pub(super) replaced: BTreeSet<NodeId>,
     pub(super) detector: Detector,
     /// The members that are suspected.
     pub(super) suspects: BTreeMap<NodeId, Suspect>,
@@ -120,6 +122,8 @@ pub struct Ring {
     reserving: u64,
     /// Who counts for quorum.
     pub(super) register: Register,
+    /// As set by the layer above; see [`Ring::takeover`].
+    takeover: Takeover,
     pub(super) congested: bool,
     /// Other times were taken: when they alone hold.
     pub(super) changing: Option<(Time, Timing)>,
@@ -187,11 +191,13 @@ impl Ring {
             outbox: Outbox::default(),
             reassembly: Reassembly::new(MAX_MESSAGE),
             left: BTreeSet::new(),
+            replaced: BTreeSet::new(),
             attempt: 0,
             max_ring: config.first_ring,
             reserved: config.reserved,
             reserving: config.reserved,
             register,
+            takeover: Takeover::default(),
             congested: false,
             changing: None,
             judged_by: config.timing,
@@ -358,6 +364,17 @@ impl Ring {
         self.register.continue_without(nodes);
     }
 
+    /// Sets what the other nodes wait for before they take over the resources of this one.
+    pub fn set_takeover(&mut self, takeover: Takeover) {
+        self.takeover = takeover;
+    }
+
+    /// What the other nodes wait for. Releases up to 0.2 count from their view, and may join at any time.
+    pub(super) fn takeover(&self) -> Takeover {
+        let has_older = self.config.nodes.keys().any(|node| self.detector.is_older(*node));
+        if has_older { Takeover::AfterExclusion } else { self.takeover }
+    }
+
     /// This process did not run for so long, which `now` leaves out. `true`: what has come in
     /// meanwhile is out of date and must not be handed over.
     pub fn resumed(&mut self, pause: Duration, now: Time) -> bool {
@@ -373,11 +390,16 @@ impl Ring {
             self.opinions.iter_mut().for_each(Opinion::settle);
         }
         if pause >= dead_after {
-            // The others have surely given this node up, or have been stopped as well. Whoever is
-            // there will be heard soon; the view must not stand much longer without that.
-            let latest = now.before(dead_after - fresh.min(dead_after));
-            self.detector.forget(latest);
-            self.since = self.since.min(latest);
+            // The others have excluded this node, or have been paused too.
+            if self.takeover() == Takeover::AfterFencing {
+                // In the first case their next probe shows it. In the second, they may resume a little later.
+                self.detector.restart_timeouts(now);
+            } else {
+                // They may be taking over, so the view ends unless they are heard at once.
+                let latest = now.before(dead_after - fresh.min(dead_after));
+                self.detector.forget(latest);
+                self.since = self.since.min(latest);
+            }
             if matches!(self.state, State::Commit(_) | State::Recovery(_)) {
                 self.gather(now);
             }

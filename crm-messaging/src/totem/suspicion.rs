@@ -40,6 +40,17 @@ impl Ring {
         }
     }
 
+    /// Reports the members that the `next` view excludes although they have a new daemon, which may be about to join.
+    pub(super) fn report_restarts(&mut self, next: &BTreeSet<NodeId>, now: Time) {
+        let restarted = self.restarted(&self.incarnations) | self.roster.set(&self.replaced);
+        let absent = self.roster.nodes(restarted - self.roster.set(next.union(&self.left)));
+        for (&node, &start) in self.incarnations.iter().filter(|(node, _)| absent.contains(node)) {
+            if let Some(remaining) = self.detector.timeout_left(node, start, now) {
+                self.effects.push(Effect::Silence(Silence::Restarted { node, remaining }));
+            }
+        }
+    }
+
     /// Reports a pause of this process that is long enough for the other members to have suspected it.
     pub(super) fn report_pause(&mut self, length: Duration) {
         let timing = &self.config.timing;

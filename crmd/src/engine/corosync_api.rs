@@ -18,7 +18,7 @@ use crm_corosync_api::ipc::{Server, Sockets};
 use crm_corosync_api::service::{GroupMember, Notice, Service, is_peer_message};
 use crm_messaging::config::{ClusterConf, Keyring};
 use crm_messaging::engine::{Nodes, Peer};
-use crm_messaging::group::{Event, NodeId, RingId, SendError, View};
+use crm_messaging::group::{Event, NodeId, RingId, SendError, Takeover, View};
 use crm_messaging::proto::peer::Envelope;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::totem::Timing;
@@ -214,6 +214,10 @@ impl Engine for Layer {
 
     fn set_timing(&self, timing: Timing) {
         self.inner.set_timing(timing);
+    }
+
+    fn set_takeover(&self, takeover: Takeover) {
+        self.inner.set_takeover(takeover);
     }
 
     fn set_nodes(&self, nodes: Nodes) {

@@ -10,7 +10,7 @@ use crm_api::proto::{Deaf, LinkState, PeerState, QuorumDevice, Refused, RingStat
 use crm_api::trouble::Trouble;
 use crm_messaging::config::Keyring;
 use crm_messaging::engine::{self, EngineConfig, Events, Handle, Nodes, StartError, Stats};
-use crm_messaging::group::{Event, NodeId, SendError};
+use crm_messaging::group::{Event, NodeId, SendError, Takeover};
 use crm_messaging::totem::Timing;
 use crm_witness::{Follower, Report};
 use tokio::sync::watch;
@@ -78,6 +78,10 @@ impl Engine for Handle {
 
     fn set_timing(&self, timing: Timing) {
         Handle::set_timing(self, timing);
+    }
+
+    fn set_takeover(&self, takeover: Takeover) {
+        Handle::set_takeover(self, takeover);
     }
 
     fn set_nodes(&self, nodes: Nodes) {

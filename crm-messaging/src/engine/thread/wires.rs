@@ -125,7 +125,7 @@ impl Wires {
                 }
             }
             Silence::Ended { .. } => self.shared.update_stats(|stats| stats.is_unplugged = false),
-            Silence::Revised { .. } | Silence::Paused { .. } => {}
+            Silence::Revised { .. } | Silence::Restarted { .. } | Silence::Paused { .. } => {}
         }
     }
 

@@ -14,7 +14,7 @@ use crm_lrm::operation::{Implementation, Operation, OperationResult};
 use crm_lrm::secrets::Secret;
 use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::config::{ClusterConf, NodeConf};
-use crm_messaging::group::{ListId, NodeId, Silence, View};
+use crm_messaging::group::{ListId, NodeId, Silence, Takeover, View};
 use crm_messaging::proto::peer::{Agent, Finding, Inquiry};
 use crm_remote::link;
 
@@ -418,6 +418,8 @@ pub enum Effect {
     StopWaiting,
     /// An operator wants the members to have quorum without these nodes, which are confirmed as off.
     ContinueWithout(BTreeSet<NodeId>),
+    /// Tell the ring what the other nodes wait for before they take over the resources of this one.
+    SetTakeover(Takeover),
     /// Record this where the next daemon finds it, until the machine reboots.
     RecordRun(LastRun),
     /// Write a secret to the disk, or remove it.

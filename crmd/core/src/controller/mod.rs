@@ -36,6 +36,7 @@ mod saved_status;
 mod secrets;
 mod start_state;
 mod suspicions;
+mod takeover;
 mod tickets;
 mod watchdogs;
 
@@ -111,6 +112,7 @@ pub struct Controller {
     secrets: secrets::Secrets,
     start_state: start_state::Pending,
     suspicions: suspicions::Suspicions,
+    takeover: takeover::TakeoverRule,
     tickets: tickets::Tickets,
     watchdogs: watchdogs::Watchdogs,
 }
@@ -140,6 +142,7 @@ impl Controller {
             secrets: Default::default(),
             start_state: Default::default(),
             suspicions: Default::default(),
+            takeover: Default::default(),
             tickets: Default::default(),
             watchdogs: Default::default(),
         }

@@ -1,7 +1,7 @@
 //! Which component gets each input, request, message and event, and in which order they then advance.
 
 use crm_core::transition::Action;
-use crm_messaging::group::NodeId;
+use crm_messaging::group::{NodeId, Silence};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Answer, Ask, AskState, Commit, Fenced, Stored, ask};
 
@@ -39,6 +39,9 @@ impl Controller {
                 }
             }
             Input::Gap => self.on_gap(),
+            Input::Silence(Silence::Restarted { node, remaining }) => {
+                self.coordination.hold_for_new_daemon(cx, node, remaining);
+            }
             Input::Silence(silence) => {
                 self.fencing.on_silence(cx, silence);
                 self.suspicions.on_silence(cx, silence, out);
@@ -119,6 +122,7 @@ impl Controller {
         self.step(|c| {
             let is_reset_assumed = c.watchdogs.is_reset_assumed(&c.context);
             c.leases.enforce(&c.context, &c.lifecycle, &c.execution, is_reset_assumed, &mut c.out);
+            c.takeover.update(&c.context, is_reset_assumed, &mut c.out);
         });
         // The next daemon must find a ticket change that is acknowledged below.
         self.step(|c| c.saved_status.save(&c.context, &c.lifecycle, &mut c.out));

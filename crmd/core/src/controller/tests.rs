@@ -75,6 +75,7 @@ impl Alone {
                     | Effect::KeepInput { .. }
                     | Effect::Mark(..)
                     | Effect::Guard(_)
+                    | Effect::SetTakeover(_)
                     | Effect::RecordRun(_)
                     | Effect::Save { .. }
                     | Effect::KeepRunning { .. } => {}

@@ -5,6 +5,7 @@
 //! cluster must come to rest with every resource running once.
 
 mod chaos;
+mod coincidences;
 mod cold_starts;
 mod coverage;
 mod dampening;

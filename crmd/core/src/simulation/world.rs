@@ -650,6 +650,7 @@ impl World {
             Effect::EndStarts => self.end_starts(node),
             Effect::Guard(instruction) => self.instruct_supervisor(node, instruction),
             Effect::SetNodes(list) => self.set_nodes(node, &list),
+            Effect::SetTakeover(takeover) => self.set_takeover(node, takeover),
             Effect::StopWaiting => self.stop_waiting(node),
             Effect::ContinueWithout(off) => self.continue_without(node, off),
             Effect::RecordRun(LastRun::Left) if self.bug == Some(Bug::CleanStopForgotten) => {}

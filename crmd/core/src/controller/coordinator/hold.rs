@@ -1,8 +1,10 @@
 //! Periods in which nothing is planned, because absent nodes may be about to join or may still run resources.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_core::model::status::Standing;
+use crm_messaging::group::NodeId;
 
 use crate::controller::context::Context;
 use crate::controller::leases::{HUNG_MARGIN, longest_lease, stopped_within};
@@ -22,19 +24,33 @@ pub(super) struct Hold {
     until: Option<Duration>,
     /// Until when a silent member may be running resources that no replica knows of.
     silent_until: Option<Duration>,
+    /// The excluded nodes whose new daemon has been heard, and when their failure timeout expires.
+    restarting: BTreeMap<NodeId, Duration>,
 }
 
 impl Hold {
     pub(super) fn until(&self) -> Option<Duration> {
-        self.until
+        self.until.into_iter().chain(self.restarting.values().copied()).min()
     }
 
     pub(super) fn is_active(&self, cx: &Context) -> bool {
+        let is_awaited = |(node, until): (&NodeId, &Duration)| {
+            cx.now.mono < *until && cx.standing(*node) == Some(Standing::Lost)
+        };
         self.until.is_some_and(|until| cx.now.mono < until)
+            || self.restarting.iter().any(is_awaited)
     }
 
     pub(super) fn expire(&mut self, cx: &Context) {
         self.until.take_if(|until| cx.now.mono >= *until);
+        self.restarting.retain(|_, until| cx.now.mono < *until);
+    }
+
+    /// A node is not fenced sooner for having a new daemon than for staying silent. A lease waits for the timeout anyway.
+    pub(super) fn await_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
+        if cx.is_fencing_enabled() {
+            self.restarting.insert(node, cx.now.mono + remaining);
+        }
     }
 
     pub(super) fn pause_until(&mut self, until: Duration) {
@@ -43,10 +59,12 @@ impl Hold {
 
     pub(super) fn release(&mut self) {
         self.until = None;
+        self.restarting.clear();
     }
 
     pub(super) fn after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
         let now = cx.now.mono;
+        self.restarting.retain(|node, _| !cx.is_member(*node));
         let may_run = |node: &&_| !cx.is_member(**node) && !cx.cib.is_confirmed_off(**node);
         let absent = || cx.nodes().keys().filter(may_run);
         let gains_quorum = cx.has_quorum() && !had_quorum;

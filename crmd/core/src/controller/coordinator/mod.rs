@@ -136,6 +136,11 @@ impl Coordination {
         self.hold.after_exchange(cx, exchange);
     }
 
+    /// The next view excludes a node whose new daemon is heard. Planning waits for it, for at most `remaining`.
+    pub fn hold_for_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
+        self.hold.await_new_daemon(cx, node, remaining);
+    }
+
     pub fn release_hold(&mut self) {
         self.hold.release();
     }

@@ -75,6 +75,7 @@ impl Suspicions {
                 self.suspects.entry(node).and_modify(|it| it.expires_at = now + remaining);
                 return;
             }
+            Silence::Restarted { .. } => return,
             Silence::Ended { node, length, timeout } => {
                 self.searches.discard(node);
                 self.suspects.remove(&node);

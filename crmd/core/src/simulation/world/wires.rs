@@ -2,6 +2,7 @@
 
 use crm_messaging::config::AuthKey;
 use crm_messaging::engine::{EngineConfig, Nodes};
+use crm_messaging::group::Takeover;
 use crm_messaging::link::OVERHEAD;
 use crm_messaging::quorum::{NodeList, QuorumConfig};
 use crm_messaging::totem::Effect as RingEffect;
@@ -77,6 +78,13 @@ impl World {
         }
     }
 
+    pub(super) fn set_takeover(&mut self, node: NodeId, takeover: Takeover) {
+        if let Some(it) = self.wires.as_mut().and_then(|rings| rings.nodes.get_mut(&node)?.as_mut())
+        {
+            it.station.ring.set_takeover(takeover);
+        }
+    }
+
     pub(super) fn end_ring(&mut self, node: NodeId) {
         if let Some(model) = self.model() {
             model.kill(node);
@@ -136,6 +144,18 @@ impl World {
         rings.run_until(Duration::from_millis(until));
         self.now = self.now.max(Ms::try_from(rings.now.as_millis()).unwrap());
         self.distribute()
+    }
+
+    /// Runs the rings, and nothing else, until one of them has left its view.
+    pub fn run_until_ring_changes(&mut self) {
+        let rings = self.wires.as_mut().unwrap();
+        let is_working = |it: &crm_sim::ring::Node| it.station.ring.state_name() == "operational";
+        let end = rings.now + Duration::from_secs(1);
+        while rings.nodes.values().flatten().all(is_working) {
+            assert!(rings.now < end, "no ring changes");
+            rings.run(Duration::from_micros(20));
+        }
+        self.run_rings(self.now);
     }
 
     /// The main loop takes the next event of its ring.

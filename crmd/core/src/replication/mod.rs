@@ -40,6 +40,7 @@ mod check;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_messaging::group::{NodeId, RingId};
+use crm_messaging::invariant;
 
 /// The ring of the view that opened it.
 pub type Era = RingId;
@@ -251,7 +252,8 @@ struct Open {
 impl Member {
     /// A node that has just started with a copy of this mark.
     pub fn start(local: NodeId, votes: BTreeMap<NodeId, u32>, mark: &Mark) -> Member {
-        let others = votes.keys().copied().filter(|n| *n != local);
+        let is_listed = invariant!(votes.contains_key(&local), "{local} is not in its node list");
+        let others = votes.keys().copied().filter(|n| *n != local && is_listed);
         Member {
             local,
             evidence: BTreeSet::new(),
@@ -342,12 +344,19 @@ impl Member {
 
     /// All of `view.members` have the same copy now. Returns the mark if an era begins.
     pub fn settle(&mut self, view: Electorate, mark: &Mark) -> Option<Mark> {
+        if !invariant!(self.open.is_none(), "the era before {:?} is still open", view.era) {
+            self.open = None;
+        }
         self.view = Some(view);
         self.begin(mark)
     }
 
     /// A node that is not in the view has ended. Returns the mark if an era begins.
     pub fn exclude(&mut self, node: NodeId, word: Word, mark: &Mark) -> Option<Mark> {
+        let is_member = self.view.as_ref().is_some_and(|view| view.members.contains(&node));
+        if !invariant!(node != self.local && !is_member, "{node} is a member, and has not ended") {
+            return None;
+        }
         if word == Word::Operator {
             self.given_up.insert(node);
         } else if self.bound.contains(&node) {
@@ -441,11 +450,12 @@ impl Member {
 
     /// Why no era is open.
     pub fn closed(&self) -> Option<Closed> {
-        match (&self.open, &self.view) {
-            (Some(_), _) => None,
-            (None, Some(_)) => self.refusal.clone(),
-            (None, None) => Some(Closed::NoView),
+        if self.open.is_some() {
+            return None;
         }
+        let is_explained = self.view.is_none() || self.refusal.is_some();
+        _ = invariant!(is_explained, "a view has neither an era nor an obstacle to one");
+        Some(self.refusal.clone().unwrap_or(Closed::NoView))
     }
 
     /// `node` has said that its disk has the log up to `index`, marked with `era`.
@@ -487,6 +497,11 @@ impl Member {
     /// `node` has made such a report.
     pub fn confirmed_from_memory(&mut self, node: NodeId, era: Era, index: Index) {
         let counts = self.is_complete_pair() && self.view.as_ref().is_some_and(|it| it.era == era);
+        let counts = counts
+            && invariant!(
+                node != self.local || self.waits_after_restart,
+                "a node that may start as the last one has confirmed from memory"
+            );
         if let Some(open) = self.open.as_mut().filter(|_| counts) {
             open.in_memory.insert(node, index);
             match node == self.local {

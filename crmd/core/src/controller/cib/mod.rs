@@ -20,6 +20,7 @@ use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, Version};
 use crm_core::model::status::StatusMut;
 use crm_messaging::group::{NodeId, View};
+use crm_messaging::invariant;
 use crm_messaging::proto::peer::{Commit, Hello, State, Stored};
 
 use super::events::{Change, FencedNode};
@@ -266,6 +267,9 @@ impl Cib {
 
     /// Opens an era if the synchronized view may commit. `is_adopted`: the replica has just come from another member.
     pub fn begin_era(&mut self, env: Env<'_>, view: &View, is_adopted: bool, out: &mut Outbox) {
+        if !invariant!(env.membership.is_in_sync(), "an era begins before the replicas are equal") {
+            return;
+        }
         let before = self.replica.mark();
         let mut begins = false;
         if env.all_support(Capability::Eras) {

@@ -55,8 +55,8 @@ impl Chain {
         Some(Chain(out))
     }
 
-    pub(super) fn from_bytes(bytes: &[u8]) -> Chain {
-        bytes.try_into().map(Chain).unwrap_or_default()
+    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Chain> {
+        bytes.try_into().ok().map(Chain)
     }
 }
 
@@ -415,9 +415,10 @@ impl Replica {
     /// Takes another member's replica instead of this one.
     ///
     /// # Errors
-    /// The document cannot be read; this replica is unchanged.
+    /// The document or its digest cannot be read; this replica is unchanged.
     pub fn adopt(&mut self, state: &peer::State) -> Result<(), String> {
         let cib = parse(&state.cib).map_err(|e| e.to_string())?;
+        let chain = Chain::from_bytes(&state.chain).ok_or("its digest is malformed")?;
         let links: VecDeque<Link> = links_from_wire(&state.links).take(KEPT_LINKS).collect();
         let mut revisions = Revisions::from_wire(state.revisions.clone());
         if state.revisions.is_empty() {
@@ -429,7 +430,7 @@ impl Replica {
         }
         *self = Replica {
             cib,
-            chain: Chain::from_bytes(&state.chain),
+            chain,
             links,
             mark: state.copy.as_ref().map_or(self.mark, mark_from_wire),
             revisions,
@@ -461,7 +462,8 @@ impl Replica {
 pub fn links_from_wire(links: &[peer::Link]) -> impl Iterator<Item = Link> + '_ {
     links.iter().map(|l| {
         let v = Version { admin_epoch: l.admin_epoch, epoch: l.epoch, num_updates: 0 };
-        (v, Chain::from_bytes(&l.chain))
+        // A link without a digest keeps its version, and matches no commit.
+        (v, Chain::from_bytes(&l.chain).unwrap_or_default())
     })
 }
 

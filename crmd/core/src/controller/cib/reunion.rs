@@ -74,8 +74,7 @@ pub fn log(cx: &Context, before: &Replica, out: &mut Outbox) {
 /// The chains whose changes a replica is known to contain, newest first.
 fn ancestors(replica: &Replica) -> impl Iterator<Item = Chain> {
     let earlier = replica.revisions().iter().flat_map(|it| [&it.merged, &it.before]);
-    let earlier =
-        earlier.filter(|digest| !digest.is_empty()).map(|digest| Chain::from_bytes(digest));
+    let earlier = earlier.filter_map(|digest| Chain::from_bytes(digest));
     let branch = replica.mark().branch.map(|head| Chain(head.digest));
     std::iter::once(replica.chain()).chain(earlier).chain(branch)
 }

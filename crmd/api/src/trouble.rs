@@ -138,10 +138,6 @@ troubles! {
     StartedAlone { nodes: Vec<String> } =
         "resources are not started before {nodes} is back: this node started alone, and its configuration may be \
          outdated. To continue, make sure that it is powered off and confirm that: {nodes:clearstate}";
-    /// This node was the last one in the cluster, and is about to continue without the absent nodes.
-    Listening { nodes: Vec<String>, seconds: u64 } =
-        "this node was the last one in the cluster, and listens for {nodes} for {seconds} s more. It then continues \
-         alone; with fencing, it first fences what has not stopped cleanly";
     /// This node started without its peers, which had stopped cleanly and are therefore not fenced.
     AwaitsStopped { nodes: Vec<String> } =
         "resources are not started before {nodes} is back: it had stopped cleanly, so it is not fenced, but it may \

@@ -11,7 +11,7 @@ use crm_messaging::group::NodeId;
 enum Stage {
     #[default]
     Idle,
-    /// The controller has stopped waiting. It also does so unasked, on the node that was the last one to run.
+    /// The controller has stopped waiting. It also does so unasked, if a fence device reports its peer as off.
     Announced,
     /// Corosync has been told to stop waiting.
     AwaitingVerdict,

@@ -50,7 +50,7 @@ impl Own {
 impl Driver {
     /// Holds the ring back, without any view, until this node has one of its addresses.
     ///
-    /// A node that starts alone may have quorum: one of two that was the last in the cluster, or any with
+    /// A node that starts alone may have quorum: one of two whose previous daemon has crashed, or any with
     /// `wait_for_all: 0`. It would fence healthy peers that it cannot hear only because of its own missing address.
     pub(super) fn await_first_address(&mut self) {
         let has_peers = !self.wires.peers.ids().is_empty();

@@ -62,7 +62,6 @@ pub fn may_commit(state: &StateReply) -> bool {
                 | Trouble::LostCopy { .. }
                 | Trouble::StartedAlone { .. }
                 | Trouble::AwaitsStopped { .. }
-                | Trouble::Listening { .. }
         )
     };
     let is_in_sync =

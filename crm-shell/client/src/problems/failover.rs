@@ -35,7 +35,8 @@ fn for_last_node(cib: &Element, conf: &ClusterConf, peer: &str) -> Option<String
     (has_stopped && properties.fences_unknown_nodes() && waits).then(|| {
         format!(
             "while {peer} is stopped, the other node starts no services after a reboot, and waits for 'crm cluster \
-             continue'. If {peer} stays off, confirm that now: 'crm node clearstate {peer}'"
+             continue'. If {peer} stays off and its fence device can report that, confirm it now: 'crm node \
+             clearstate {peer}'"
         )
     })
 }

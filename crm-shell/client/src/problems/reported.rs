@@ -119,9 +119,6 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         | T::HeldByFailedStop { node, .. } => {
             (Code::FencingUnconfirmed, node, confirm(std::slice::from_ref(node)))
         }
-        T::Listening { nodes, .. } => {
-            (Code::NodeOffline, first(nodes), format!("to continue at once, {}", confirm(nodes)))
-        }
         T::StartedAlone { nodes } | T::AwaitsStopped { nodes } => {
             (Code::FencingUnconfirmed, first(nodes), confirm(nodes))
         }

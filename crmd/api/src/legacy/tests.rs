@@ -142,7 +142,6 @@ fn the_sentences_of_release_0_2_are_read_and_are_still_sent() {
     }
     let kinds: BTreeSet<&str> = reports.iter().map(|report| &*report.kind).collect();
     let later = [
-        "Listening",
         "AwaitsStopped",
         "SchedulerFailed",
         "DiskFull",

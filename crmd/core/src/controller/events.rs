@@ -92,10 +92,7 @@ pub enum Event {
 
     // Suspicions.
     /// All devices of a fencing level report a watched node as off.
-    ReportedOff {
-        #[allow(dead_code)]
-        node: NodeId,
-    },
+    ReportedOff { node: NodeId },
 
     // Leases.
     /// This node has lost quorum without fencing, and must stop its resources in time.

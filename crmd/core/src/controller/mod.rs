@@ -102,7 +102,6 @@ pub struct Controller {
     housekeeping: housekeeping::Housekeeping,
     leases: leases::Leases,
     lifecycle: lifecycle::Lifecycle,
-    listening: authority::Listening,
     node_troubles: node_troubles::NodeTroubles,
     notices: report::Notices,
     reconfiguration: reconfiguration::Reconfiguration,
@@ -132,7 +131,6 @@ impl Controller {
             housekeeping: Default::default(),
             leases: Default::default(),
             lifecycle: Default::default(),
-            listening: Default::default(),
             node_troubles: Default::default(),
             notices: Default::default(),
             reconfiguration: Default::default(),
@@ -194,10 +192,10 @@ impl Controller {
         self
     }
 
-    /// Keeps `wait_for_all` in force even if this node was the last one in the cluster.
+    /// Keeps `wait_for_all` in force even if a fence device reports the peer as off.
     #[must_use]
     pub fn waiting_for_all(mut self) -> Controller {
-        self.listening.cancel();
+        self.context.authority.ignore_power_status();
         self
     }
 
@@ -237,7 +235,6 @@ impl Controller {
             self.housekeeping.wake_at(cx, || self.is_idle()),
             self.leases.wake_at(),
             self.lifecycle.wake_at(cx),
-            self.listening.wake_at(),
             self.remotes.wake_at(),
             self.requests.wake_at(cx, readers_wait),
             self.saved_status.wake_at(),

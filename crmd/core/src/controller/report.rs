@@ -107,7 +107,6 @@ impl Controller {
     /// Whether this member coordinates, and has no transition, due plan, pending operation, fencing job or running lease.
     pub(super) fn is_idle(&self) -> bool {
         self.coordination.activity(&self.context) == Some(Activity::Idle)
-            && !self.listening.is_active()
             && !self.fencing.has_jobs()
             && !self.leases.awaits_expiry(&self.context)
     }
@@ -142,8 +141,7 @@ impl Controller {
         warnings.extend(self.node_troubles.all());
         warnings.extend(cx.provisional_warning());
         warnings.extend(self.commits.warning(cx).map(Trouble::Other));
-        let waiting = self.listening.warning(cx).or_else(|| cx.outdated_warning());
-        warnings.extend(waiting.or_else(|| cx.read_only_warning()));
+        warnings.extend(cx.outdated_warning().or_else(|| cx.read_only_warning()));
         warnings.extend(cx.lacks_required_fencing().then_some(Trouble::NeedsFencing));
         warnings.extend(cx.mixed_quorum_warning());
         warnings.extend(self.watchdogs.warnings(cx));

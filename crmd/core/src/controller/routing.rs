@@ -15,8 +15,8 @@ use super::membership::Capability;
 use super::remotes::{self, Remotes};
 use super::requests::{self, Answered};
 use super::{
-    Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, facts,
-    fencing, housekeeping, leases, operations, wire,
+    Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, authority,
+    facts, fencing, housekeeping, leases, operations, wire,
 };
 
 /// Requests of local clients that may be in progress.
@@ -114,10 +114,6 @@ impl Controller {
             let (membership, env) = c.context.membership_mut();
             membership.check_timeout(env, &mut c.out);
         });
-        // Deferred requests are routed before the steps that serve them.
-        for (id, request) in self.listening.advance(&self.context, &mut self.out) {
-            self.step(|c| c.route_request(id, request));
-        }
         // Stops have a deadline, and run on every member, with or without a coordinator.
         self.step(|c| {
             let is_reset_assumed = c.watchdogs.is_reset_assumed(&c.context);
@@ -138,6 +134,7 @@ impl Controller {
             c.fencing.check_tasks(&c.context, &mut c.out);
             let is_fencing = |device: &str| c.fencing.uses_device(&c.context, device);
             let delayed = c.fencing.delayed_targets(&c.context);
+            c.suspicions.watch(c.context.awaited_peer().into_iter().collect());
             c.suspicions.query_devices(&c.context, &delayed, is_fencing, &mut c.out);
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
@@ -287,7 +284,7 @@ impl Controller {
                 record.attributes = self.coordination.unfencing_attributes(cx, &record.target);
                 out.send(Body::Fenced(*record));
             }
-            Event::ReportedOff { .. } => {}
+            Event::ReportedOff { node } => authority::on_reported_off(&mut self.context, node, out),
             Event::LeaseStarted => self.coordination.release_hold(),
             Event::StopDue(operation) => self.execution.execute_unordered(cx, *operation, out),
         }
@@ -299,7 +296,6 @@ impl Controller {
         if others + self.commits.pending() + self.requests.deferred_reads() >= MAX_WAITING {
             return out.refuse(id, Refusal::NotNow, "too many requests are waiting");
         }
-        let Some(request) = self.listening.defer(id, request) else { return };
         if let Err(why) = self.commits.admit_status_change(cx, &request, others) {
             return out.refuse(id, Refusal::Invalid, why);
         }
@@ -362,10 +358,7 @@ impl Controller {
 
     /// How many requests of local clients are waiting for the cluster, apart from commits and tickets.
     fn pending_beside_commits(&self) -> usize {
-        self.requests.pending()
-            + self.attributes.pending()
-            + self.secrets.pending()
-            + self.listening.pending()
+        self.requests.pending() + self.attributes.pending() + self.secrets.pending()
     }
 
     /// Applies one ordered message. Every member does the same at the same position.

@@ -4,6 +4,7 @@ use crm_core::model::status;
 
 use super::chaos::Run;
 use super::scenario::{Arrival, Fencing, Quorum, Scenario};
+use super::world::Status;
 use super::*;
 
 const N1: NodeId = NodeId(1);
@@ -63,23 +64,59 @@ fn the_last_node_does_not_fence_a_peer_that_has_stopped_cleanly() {
     }
 }
 
-#[test]
-fn the_last_node_accepts_a_commit_at_once_and_still_waits_before_it_fences() {
+/// A pair whose fence device answers status queries.
+fn pair_with_status() -> Run {
     let mut run = Run::new(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1);
-    run.w.crash(N2);
-    run.w.run_for(10_000);
-    run.w.crash(N1);
-    run.w.boot(N1);
-    run.w.run_for(1_000);
-    assert!(!run.w.is_quorate(N1));
-    let (id, fencings) = (run.commit(N1), run.w.fencings);
-    let w = &mut run.w;
-    w.run_for(3_000);
-    assert!(w.acknowledged(id));
-    w.run_for(14_000);
-    assert_eq!((w.fencings, w.running("a")), (fencings, 0));
+    interruptions::use_agent_with_status(&mut run.w);
+    run
+}
+
+/// N2 has failed and is fenced. N1 has then rebooted, and its device answers like this.
+fn last_node_after_reboot(status: Status) -> World {
+    let mut w = pair_with_status().w;
+    w.crash(N2);
     w.run_for(10_000);
-    assert_eq!((w.fencings, w.running("a")), (fencings + 1, 1));
+    w.crash(N1);
+    w.power.status = status;
+    w.boot(N1);
+    w
+}
+
+#[test]
+fn the_last_node_continues_if_its_peer_is_reported_as_off_and_still_fences_it() {
+    let mut w = last_node_after_reboot(Status::Honest);
+    w.run_for(15_000);
+    assert_eq!((w.is_quorate(N1), w.fencings, w.running("a")), (true, 1, 0));
+    w.run_for(10_000);
+    assert_eq!((w.fencings, w.runs_where("a")), (2, vec![N1]));
+}
+
+#[test]
+fn the_last_node_waits_until_its_peer_is_reported_as_off() {
+    for status in [Status::AlwaysOn, Status::Failing] {
+        let mut w = last_node_after_reboot(status);
+        w.run_for(LONG);
+        assert_eq!((w.is_quorate(N1), w.fencings, w.running("a")), (false, 1, 0), "{status:?}");
+        let troubles = w.troubles_of(N1);
+        assert!(troubles.iter().any(|text| text.contains("clearstate n2")), "{troubles:?}");
+        w.power.status = Status::Honest;
+        w.run_to("n1 continues", |w| w.runs_where("a") == [N1]);
+    }
+}
+
+#[test]
+fn a_peer_that_is_off_may_have_newer_commits_or_have_stopped_cleanly() {
+    let histories: [fn(&mut World); 2] = [|w| w.crash(N1), |w| stop(w, N2)];
+    for history in histories {
+        let mut w = pair_with_status().w;
+        history(&mut w);
+        w.run_for(10_000);
+        [N1, N2].into_iter().for_each(|node| w.crash(node));
+        let fencings = w.fencings;
+        w.boot(N1);
+        w.run_for(LONG);
+        assert_eq!((w.is_quorate(N1), w.fencings, w.running("a")), (false, fencings, 0));
+    }
 }
 
 #[test]
@@ -102,7 +139,7 @@ fn a_node_that_fails_after_it_has_announced_a_restart_is_fenced_soon() {
 
 /// The first node is fenced. The second one fails later, after `before_failure`, and the first continues without it.
 fn continue_without_last_node(before_failure: fn(&mut World)) -> Run {
-    let mut run = Run::new(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1);
+    let mut run = pair_with_status();
     let w = &mut run.w;
     w.crash(N1);
     w.run_for(10_000);
@@ -157,7 +194,8 @@ fn a_forked_member_that_has_acted_alone_is_fenced() {
     let mut run = continue_without_last_node(|_| {});
     run.commit(N1);
     run.w.run_for(1_000);
-    // It starts behind a broken link, cannot fence, and accepts a commit.
+    // It starts behind a broken link, is misled by its device, cannot fence, and accepts a commit.
+    run.w.power.status = Status::AlwaysOff;
     run.w.fencing_works = false;
     run.w.safety.checks_stack = false;
     run.w.split(&[N2]);

@@ -467,12 +467,12 @@ fn continued_without_the_last_node() -> Run {
 }
 
 #[test]
-fn the_last_node_listens_for_longer_than_a_tolerated_interruption() {
+fn the_last_node_starts_nothing_behind_a_broken_link() {
     let w = &mut continued_without_the_last_node().w;
     let starts = w.starts("a");
     w.boot(N1);
     w.split(&[N1]);
-    w.run_for(5_000);
+    w.run_for(LONG);
     assert_eq!(w.starts("a"), starts);
     w.merge_all();
     w.run_for(LONG);

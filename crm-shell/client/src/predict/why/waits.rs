@@ -232,10 +232,6 @@ impl Reported<'_> {
             Trouble::NeedsDaemon { nodes } => {
                 wait(nodes, "the daemon of ", "it responds or is restarted: quorum needs its vote")
             }
-            Trouble::Listening { nodes, seconds } => Wait {
-                left_ms: Some(seconds.saturating_mul(1000)),
-                ..wait(nodes, "", "all nodes have joined, or this node continues alone")
-            },
             Trouble::NoQuorum { votes, expected } => {
                 let absent = self.state.members.iter().filter(|member| !member.online);
                 let absent: Vec<String> = absent.map(|member| member.name.clone()).collect();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crm_core::model::status::Standing;
 use crm_messaging::group::NodeId;
 
+use crate::controller::cib::configuration;
 use crate::controller::context::Context;
 use crate::controller::leases::{HUNG_MARGIN, longest_lease, stopped_within};
 use crate::controller::membership::Exchange;
@@ -13,6 +14,21 @@ use crate::controller::wire::ring_from_wire;
 
 /// How long a partition that regains quorum, or keeps its resources without it, waits for nodes that are still absent.
 const STRAGGLERS: Duration = Duration::from_millis(700);
+
+/// How long a cold start without fencing waits for absent nodes.
+const COLD_START: Duration = Duration::from_millis(1500);
+/// The same if absent nodes would be fenced: the default of `dc-deadtime`.
+const COLD_START_FENCING: Duration = Duration::from_secs(20);
+
+fn cold_start_wait(cx: &Context) -> Duration {
+    match cx.properties().cold_start_wait() {
+        Some(wait) => wait,
+        None if cx.fences_unknown_nodes() && configuration::has_resources(cx.document()) => {
+            COLD_START_FENCING
+        }
+        None => COLD_START,
+    }
+}
 
 /// Whether a partition without quorum keeps its resources running.
 fn keeps_resources(cx: &Context) -> bool {
@@ -71,9 +87,9 @@ impl Hold {
         if is_cold_start {
             // Nodes that were down before this daemon restarted are not about to start.
             let is_waiting = absent().any(|node| cx.standing(*node) != Some(Standing::Left));
-            self.until = is_waiting.then_some(now + cx.cold_start_wait());
+            self.until = is_waiting.then_some(now + cold_start_wait(cx));
         } else if gains_quorum {
-            // The last node may stop listening early. An unknown node still gets the whole time before it is fenced.
+            // The last node may gain quorum soon after its start. An unknown node still gets the whole time before it is fenced.
             let is_cold =
                 cx.replica().mark().is_last() && absent().any(|node| cx.standing(*node).is_none());
             // Links recover one after the other, so an absent node may be only a moment behind.

@@ -55,7 +55,6 @@ impl Suspicions {
     }
 
     /// Keeps asking about these absent nodes, at a low rate and also without quorum. Each proof raises [`Event::ReportedOff`].
-    #[allow(dead_code)]
     pub fn watch(&mut self, nodes: BTreeSet<NodeId>) {
         self.watched = nodes;
     }

@@ -7,6 +7,7 @@ use crm_core::cib::Element;
 use crm_messaging::group::{ListId, NodeId, RingId, View};
 
 use super::Controller;
+use super::context::Context;
 use crate::replication::Word;
 
 /// Read-only access to a controller.
@@ -49,6 +50,12 @@ impl<'a> Inspector<'a> {
     /// Whether that ring has quorum.
     pub fn has_quorum(&self) -> bool {
         self.0.context.has_quorum()
+    }
+
+    /// What decides whether it may act and commit without the other nodes. It has no times or counters.
+    pub fn authority(&self) -> String {
+        let Context { authority, cib, .. } = &self.0.context;
+        format!("{authority:?} {:?} {:?} {:?}", cib.closed(), cib.ruled_out(), cib.absent_nodes())
     }
 
     /// Whether it plans and gives orders.

@@ -35,7 +35,7 @@ mod tickets;
 mod two_nodes;
 mod watchdogs;
 mod whole;
-mod world;
+pub mod world;
 
 use crm_messaging::group::NodeId;
 use crm_sim::seeds;

@@ -57,7 +57,7 @@ pub use bmcs::Model;
 pub use corosync::Flaw;
 use crm_messaging::proto::peer::Finding;
 pub use devices::LOGIN_TIMEOUT;
-use disks::Disk;
+pub use disks::Disk;
 pub use node_lists::cluster_conf;
 pub use power::Status;
 pub use self_fencing::{MSGWAIT, WATCHDOG};

@@ -1,0 +1,302 @@
+//! Explores a cluster of two real controllers with one service: every order of faults, repairs, views, timeouts, steps of
+//! fence agents and actions of an operator, within [`Bounds`].
+//!
+//! A step includes all that follows from it at once: messages, writes, plans and resource agents. Their interleavings
+//! are left to [`log`](super::log) and to the random simulations. The model sees a controller only through its inputs, its
+//! effects and a [summary](daemon::Summary), so it does not depend on their internals.
+
+mod daemon;
+mod devices;
+mod hosts;
+mod properties;
+mod rings;
+mod setups;
+mod tests;
+
+use std::collections::VecDeque;
+use std::hash::{Hash, Hasher};
+use std::time::Duration;
+
+use crm_api::proto;
+use crm_core::cib::Element;
+use crm_messaging::group::{Departure, NodeId};
+
+use super::{Model, fingerprint};
+use crate::controller::{Input, Request, RequestId};
+use daemon::Stimulus;
+use hosts::Host;
+use properties::Ledger;
+use setups::{Bug, Setup};
+
+const N1: NodeId = NodeId(1);
+const N2: NodeId = NodeId(2);
+const NODES: [NodeId; 2] = [N1, N2];
+
+/// The duration of a step, so that no two have the same timestamp.
+const STEP: Duration = Duration::from_millis(10);
+/// Timers that expire within this time belong to the step that has set them.
+const MOMENT: Duration = Duration::from_millis(300);
+/// A cluster in which nothing changes for this long is at rest. It exceeds `dc-deadtime` and the time for a restart.
+const HORIZON: Duration = Duration::from_secs(30);
+const RESTART_WITHIN: Duration = Duration::from_secs(15);
+
+fn peer(node: NodeId) -> NodeId {
+    NodeId(3 - node.0)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    // The cluster's own progress.
+    /// The node's ring gives up on its peer.
+    Miss(NodeId),
+    /// The two form a ring.
+    Meet,
+    /// The witness gives its vote to a node that is alone.
+    Vote(NodeId),
+    /// The node's fence agent with this index cuts the power of its target.
+    AgentOff(NodeId, usize),
+    AgentOn(NodeId, usize),
+    AgentConfirms(NodeId, usize),
+    /// Time passes until something changes.
+    Wait,
+
+    // The operator.
+    /// Follows the advice in the node's status: powers its peer off, and confirms that.
+    Clearstate(NodeId),
+    Commit(NodeId),
+
+    // Repairs.
+    Reconnect,
+    PowerOn(NodeId),
+    /// The machine has booted, or its cluster was stopped. Its daemon starts.
+    Start(NodeId),
+
+    Fault(Fault),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fault {
+    Cut,
+    PowerLoss(NodeId),
+    /// The node has to be fenced although it is a member.
+    FenceRequest(NodeId),
+    /// The daemon dies, and its supervisor replaces it.
+    Crash(NodeId),
+    Restart(NodeId),
+    Stop(NodeId),
+    /// All writes fail until the machine has rebooted.
+    DiskFails(NodeId),
+    /// A machine has booted, and joins between the login of a fence agent and its power cut. Its loss then looks like one
+    /// that has followed the reset, so it has to be fenced again (R3).
+    JoinBeforeReset,
+}
+
+/// How many faults and commits a path may have. All other steps are unlimited.
+#[derive(Clone, Copy, Debug)]
+struct Bounds {
+    faults: u8,
+    commits: u8,
+}
+
+#[derive(Clone)]
+struct Pair {
+    setup: Setup,
+    now: Duration,
+    hosts: [Host; 2],
+    is_cut: bool,
+    /// The node that has the vote of the witness for itself.
+    vote: Option<NodeId>,
+    faults: u8,
+    ledger: Ledger,
+    /// Inputs that are due within the current step.
+    due: VecDeque<(NodeId, Stimulus)>,
+}
+
+/// Times, counters and ring numbers are left out, so that paths which lead to the same situation are merged.
+impl Hash for Pair {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let [first, second] = &self.hosts;
+        (&self.hosts, self.is_cut, self.vote, self.faults, &self.ledger).hash(state);
+        first.disk.mark().era.cmp(&second.disk.mark().era).hash(state);
+        first.last_ring.cmp(&second.last_ring).hash(state);
+    }
+}
+
+impl Model for Pair {
+    type Step = Step;
+    type Bounds = Bounds;
+
+    fn steps(&self, bounds: Bounds) -> Vec<Step> {
+        let mut steps = self.ring_steps();
+        // The ring is faster than timeouts and people.
+        let is_stable = steps.is_empty();
+        if self.has_overtaken_agent() && steps.contains(&Step::Meet) {
+            steps.retain(|step| *step != Step::Meet);
+            steps.extend(
+                (self.faults < bounds.faults).then_some(Step::Fault(Fault::JoinBeforeReset)),
+            );
+        }
+        steps.extend(self.agent_steps());
+        steps.extend(is_stable.then_some(Step::Wait));
+        steps.extend(self.is_cut.then_some(Step::Reconnect));
+        for node in NODES {
+            let Some(process) = &self.host(node).process else {
+                steps.push(if self.host(node).is_on {
+                    Step::Start(node)
+                } else {
+                    Step::PowerOn(node)
+                });
+                continue;
+            };
+            let needs_operator = process.daemon.summary().advises_clearstate && process.is_alone();
+            // An operator cannot promise that a machine stays off while an agent is switching it.
+            if is_stable && needs_operator && self.agents().next().is_none() {
+                steps.push(Step::Clearstate(node));
+            }
+            if self.ledger.commits < bounds.commits {
+                steps.push(Step::Commit(node));
+            }
+        }
+        if self.faults < bounds.faults {
+            steps.extend(self.possible_faults().into_iter().map(Step::Fault));
+        }
+        steps
+    }
+
+    fn take(&mut self, step: Step) {
+        self.now += STEP;
+        match step {
+            Step::Miss(node) | Step::Vote(node) => self.form(&[node], Departure::Lost),
+            Step::Meet => self.form(&NODES, Departure::Lost),
+            Step::AgentOff(node, at) => self.agent_cuts_power(node, at),
+            Step::AgentOn(node, at) => self.agent_restores_power(node, at),
+            Step::AgentConfirms(node, at) => self.agent_confirms(node, at),
+            Step::Wait => self.wait(),
+            Step::Clearstate(node) => {
+                self.power_off(peer(node));
+                self.note_clearstate(node);
+                self.request_fencing(node, true);
+            }
+            Step::Commit(node) => self.commit(node),
+            Step::Reconnect => self.is_cut = false,
+            Step::PowerOn(node) => self.host_mut(node).is_on = true,
+            Step::Start(node) => self.start_daemon(node),
+            Step::Fault(fault) => self.inject(fault),
+        }
+        self.settle();
+        let end = self.now + MOMENT;
+        while self.ring_steps().is_empty() && self.tick_until(end) {}
+        self.check_state();
+    }
+}
+
+impl Pair {
+    fn host(&self, node: NodeId) -> &Host {
+        &self.hosts[node.0 as usize - 1]
+    }
+
+    fn host_mut(&mut self, node: NodeId) -> &mut Host {
+        &mut self.hosts[node.0 as usize - 1]
+    }
+
+    fn possible_faults(&self) -> Vec<Fault> {
+        let mut faults = Vec::from_iter((!self.is_cut).then_some(Fault::Cut));
+        for node in NODES.into_iter().filter(|node| self.host(*node).process.is_some()) {
+            faults.extend(
+                [Fault::PowerLoss, Fault::Crash, Fault::Restart, Fault::Stop].map(|it| it(node)),
+            );
+            faults.extend((!self.host(node).has_failed_disk).then_some(Fault::DiskFails(node)));
+            if self.setup.has_fencing() && self.are_together() {
+                faults.push(Fault::FenceRequest(node));
+            }
+        }
+        faults
+    }
+
+    fn inject(&mut self, fault: Fault) {
+        self.faults += 1;
+        self.ledger.note_fault(fault);
+        match fault {
+            Fault::Cut => self.is_cut = true,
+            Fault::PowerLoss(node) => self.power_off(node),
+            Fault::FenceRequest(node) => self.request_fencing(peer(node), false),
+            Fault::Crash(node) => {
+                self.end_daemon(node);
+                self.start_daemon(node);
+            }
+            Fault::Restart(node) => self.post(node, || Input::Restart { within: RESTART_WITHIN }),
+            Fault::Stop(node) => self.post(node, || Input::Stop),
+            Fault::DiskFails(node) => self.host_mut(node).has_failed_disk = true,
+            Fault::JoinBeforeReset => self.form(&NODES, Departure::Lost),
+        }
+    }
+
+    fn request(&mut self, node: NodeId, id: RequestId, request: Request) {
+        self.post(node, move || Input::Client { id, request: request.clone() });
+    }
+
+    /// A client of `node` wants its peer fenced, or confirms that it is off.
+    fn request_fencing(&mut self, node: NodeId, confirm: bool) {
+        let id = RequestId(u64::try_from(self.now.as_millis()).unwrap());
+        let target = format!("n{}", peer(node));
+        self.request(
+            node,
+            id,
+            Request::Fence(proto::FenceRequest { node: target, confirm, ..Default::default() }),
+        );
+    }
+
+    /// A client of `node` adds a property, whose name has the number of the request.
+    fn commit(&mut self, node: NodeId) {
+        let number = self.ledger.commits;
+        self.ledger.commits += 1;
+        self.change(node, RequestId(number.into()), |configuration| {
+            let name = properties::property_of(number);
+            let set = configuration.child_or_insert("crm_config").children_mut().next().unwrap();
+            set.push(
+                Element::new("nvpair").with("id", &*name).with("name", &*name).with("value", "1"),
+            );
+        });
+    }
+
+    fn change(&mut self, node: NodeId, id: RequestId, edit: impl FnOnce(&mut Element)) {
+        let replica = self.process(node).daemon.replica();
+        let crm_core::cib::Version { admin_epoch, epoch, .. } = replica.version();
+        let mut configuration = replica.cib().child("configuration").unwrap().clone();
+        edit(&mut configuration);
+        let request = proto::CommitRequest {
+            base: Some(proto::Version { admin_epoch, epoch, num_updates: 0 }),
+            change: Some(proto::commit_request::Change::Configuration(configuration.to_string())),
+            author: "root".into(),
+            ..Default::default()
+        };
+        self.request(node, id, Request::Commit(Box::new(request)));
+    }
+
+    /// Lets time pass until the state changes, but not beyond the timeout of a fence agent.
+    fn wait(&mut self) {
+        let before = fingerprint(self);
+        let end = self.agents().map(|agent| agent.deadline).fold(self.now + HORIZON, Duration::min);
+        while self.tick_until(end) && fingerprint(self) == before {}
+    }
+
+    /// Advances to the next timer, unless that is later than `end`.
+    fn tick_until(&mut self, end: Duration) -> bool {
+        let wake_at = |node| self.host(node).process.as_ref()?.daemon.wake_at();
+        let timers = NODES.map(wake_at);
+        let delays = self.agents().filter_map(|agent| agent.delayed_until);
+        let Some(at) = timers.into_iter().flatten().chain(delays).min().filter(|at| *at < end)
+        else {
+            return false;
+        };
+        self.now = at.max(self.now + Duration::from_millis(1));
+        for (node, timer) in NODES.into_iter().zip(timers) {
+            if timer.is_some_and(|at| at <= self.now) {
+                self.post(node, || Input::Tick);
+            }
+        }
+        self.end_delays();
+        self.settle();
+        true
+    }
+}

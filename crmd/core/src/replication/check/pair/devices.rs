@@ -1,0 +1,161 @@
+//! The fence devices. An agent cuts the power, restores it and confirms in separate steps, and ends with its daemon.
+
+use std::hash::{Hash, Hasher};
+use std::time::Duration;
+
+use crm_lrm::PowerStatus;
+use crm_messaging::group::NodeId;
+
+use super::{Bug, NODES, Pair, Step, peer};
+use crate::controller::{FenceTask, FenceVerdict, Input, PowerQuery};
+
+#[derive(Clone, Copy, Hash)]
+enum Next {
+    Off,
+    On,
+    Confirm,
+}
+
+#[derive(Clone)]
+pub struct Agent {
+    task: FenceTask,
+    target: NodeId,
+    /// Until then it can be canceled.
+    pub delayed_until: Option<Duration>,
+    pub deadline: Duration,
+    next: Next,
+    /// The two nodes have formed a ring since the order.
+    has_met: bool,
+    /// The order names the present boot of the target.
+    names_present_boot: bool,
+}
+
+impl Hash for Agent {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.target, self.delayed_until.is_some(), self.next, self.has_met).hash(state);
+        self.names_present_boot.hash(state);
+    }
+}
+
+fn node_named(name: &str) -> NodeId {
+    NODES.into_iter().find(|node| format!("n{node}") == name).expect("the target is a node")
+}
+
+impl Pair {
+    pub(super) fn agents(&self) -> impl Iterator<Item = &Agent> {
+        self.hosts.iter().flat_map(|host| &host.process).flat_map(|process| &process.agents)
+    }
+
+    fn agents_mut(&mut self) -> impl Iterator<Item = &mut Agent> {
+        self.hosts.iter_mut().flat_map(|host| &mut host.process).flat_map(|it| &mut it.agents)
+    }
+
+    pub(super) fn agent_steps(&self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for node in NODES {
+            let agents = self.host(node).process.iter().flat_map(|process| &process.agents);
+            for (at, agent) in agents.enumerate().filter(|(_, it)| it.delayed_until.is_none()) {
+                steps.push(match agent.next {
+                    Next::Off => Step::AgentOff(node, at),
+                    Next::On => Step::AgentOn(node, at),
+                    Next::Confirm => Step::AgentConfirms(node, at),
+                });
+            }
+        }
+        steps
+    }
+
+    pub(super) fn start_agent(&mut self, node: NodeId, task: FenceTask) {
+        assert_eq!(task.action, "reboot");
+        let agent = Agent {
+            target: node_named(&task.target),
+            delayed_until: (!task.delay.is_zero()).then_some(self.now + task.delay),
+            deadline: self.now + task.delay + task.timeout,
+            next: Next::Off,
+            has_met: false,
+            names_present_boot: self.process(node).knows_boot_of_peer,
+            task,
+        };
+        self.process_mut(node).agents.push(agent);
+    }
+
+    pub(super) fn end_delays(&mut self) {
+        let now = self.now;
+        self.agents_mut().for_each(|agent| _ = agent.delayed_until.take_if(|at| *at <= now));
+    }
+
+    pub(super) fn end_delay(&mut self, node: NodeId, job: u64) {
+        let agents = self.process_mut(node).agents.iter_mut();
+        agents.filter(|agent| agent.task.job == job).for_each(|agent| agent.delayed_until = None);
+    }
+
+    pub(super) fn note_meeting(&mut self) {
+        self.agents_mut().for_each(|agent| agent.has_met = true);
+        NODES.into_iter().for_each(|node| self.process_mut(node).knows_boot_of_peer = true);
+    }
+
+    pub(super) fn note_power_loss(&mut self, node: NodeId) {
+        if let Some(process) = &mut self.host_mut(peer(node)).process {
+            process.knows_boot_of_peer = false;
+        }
+        let against = self.agents_mut().filter(|agent| agent.target == node);
+        against.for_each(|agent| agent.names_present_boot = false);
+    }
+
+    /// Whether an agent that can no longer be canceled is about to hit a boot that its order does not name.
+    pub(super) fn has_overtaken_agent(&self) -> bool {
+        self.agents().any(|agent| {
+            agent.delayed_until.is_none()
+                && matches!(agent.next, Next::Off)
+                && !agent.names_present_boot
+        })
+    }
+
+    pub(super) fn cancel_agent(&mut self, node: NodeId, job: u64) {
+        let is_waiting = |agent: &Agent| agent.task.job == job && agent.delayed_until.is_some();
+        if let Some(at) = self.process(node).agents.iter().position(is_waiting) {
+            self.end_agent(node, at, FenceVerdict::Canceled);
+        }
+    }
+
+    pub(super) fn agent_cuts_power(&mut self, node: NodeId, at: usize) {
+        let agent = &mut self.process_mut(node).agents[at];
+        agent.next = Next::On;
+        let target = agent.target;
+        self.note_reset(target);
+        self.power_off(target);
+    }
+
+    pub(super) fn agent_restores_power(&mut self, node: NodeId, at: usize) {
+        let agent = &mut self.process_mut(node).agents[at];
+        agent.next = Next::Confirm;
+        let target = agent.target;
+        self.host_mut(target).is_on = true;
+    }
+
+    pub(super) fn agent_confirms(&mut self, node: NodeId, at: usize) {
+        let verdict = match self.setup.bug {
+            Some(Bug::ConfirmationIsLost) => FenceVerdict::Failed("it did not answer".into()),
+            _ => FenceVerdict::Done,
+        };
+        self.end_agent(node, at, verdict);
+    }
+
+    fn end_agent(&mut self, node: NodeId, at: usize, verdict: FenceVerdict) {
+        let FenceTask { job, device, .. } = self.process_mut(node).agents.remove(at).task;
+        self.post(node, move || Input::FenceDone {
+            job,
+            device: device.clone(),
+            verdict: verdict.clone(),
+        });
+    }
+
+    pub(super) fn answer_query(&mut self, node: NodeId, query: PowerQuery) {
+        let is_on = self.host(node_named(&query.target)).is_on;
+        self.post(node, move || Input::PowerStatus {
+            round: query.round,
+            device: query.device.id.clone(),
+            status: if is_on { PowerStatus::On } else { PowerStatus::Off },
+        });
+    }
+}

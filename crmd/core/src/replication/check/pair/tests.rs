@@ -1,0 +1,103 @@
+use super::super::more;
+use super::Fault::*;
+use super::Step::*;
+use super::properties::{EXTRA_RESET, LOST_COMMIT, NO_SERVICE, RESET_CYCLE, TWO_OWNERS, check};
+use super::setups::{Bug, Fencing, Setup};
+use super::{Bounds, N1, N2, Step};
+
+/// The link has failed, n1 has won the fence race, and n2 is booting.
+const N1_IS_LAST: &[Step] =
+    &[Fault(Cut), Miss(N1), Miss(N2), AgentOff(N1, 0), AgentOn(N1, 0), AgentConfirms(N1, 0)];
+/// The operator then powers n1 off, and lets n2 continue.
+const THEN_N2_IS_LAST: &[Step] = &[Start(N2), Clearstate(N2)];
+
+/// Checks all properties on all paths that follow these steps.
+fn holds(setup: Setup, steps: &[Step], faults: u8, commits: u8) {
+    let bounds = Bounds { faults: faults + more(), commits };
+    let states = check(setup.after(steps), bounds).unwrap();
+    println!("{:?}, witness: {}, {bounds:?}: {states} states", setup.fencing, setup.has_witness);
+}
+
+/// Expects the violation of this property on a path that follows these steps without a further fault.
+fn violates(setup: Setup, steps: &[Step], commits: u8, property: &str) {
+    let found = check(setup.after(steps), Bounds { faults: 0, commits }).unwrap_err();
+    assert!(found.violation.starts_with(property), "{found:?}");
+    println!("{:?}: {found:?}", setup.bug);
+}
+
+fn planted(fencing: Fencing, bug: Bug) -> Setup {
+    Setup { bug: Some(bug), ..Setup::two_node(fencing) }
+}
+
+#[test]
+fn a_pair_with_a_fencing_delay() {
+    holds(Setup::two_node(Fencing::Delayed), &[], 1, more());
+}
+
+#[test]
+fn a_pair_with_a_fence_race() {
+    holds(Setup::two_node(Fencing::Racing), &[], 1, 1);
+}
+
+#[test]
+fn a_pair_without_fencing() {
+    holds(Setup::two_node(Fencing::Off), &[], 1, more());
+}
+
+#[test]
+fn a_pair_with_a_witness_and_fencing() {
+    holds(Setup::witness(Fencing::Racing), &[], 1, 1);
+}
+
+#[test]
+fn a_pair_with_a_witness_and_leases() {
+    holds(Setup::witness(Fencing::Off), &[], 1, more());
+}
+
+#[test]
+fn a_pair_whose_last_node_loses_power() {
+    let steps = [N1_IS_LAST, &[Fault(PowerLoss(N1))]].concat();
+    holds(Setup::two_node(Fencing::Racing), &steps, 0, 1);
+}
+
+#[test]
+fn a_last_node_that_does_not_wait_is_found_to_be_a_second_owner() {
+    violates(planted(Fencing::Off, Bug::LastNodeDoesNotWait), &[Fault(Cut)], 0, TWO_OWNERS);
+}
+
+#[test]
+fn two_last_nodes_that_do_not_wait_are_found_to_fence_each_other() {
+    let setup =
+        Setup { counts_resets: false, ..planted(Fencing::Racing, Bug::LastNodeDoesNotWait) };
+    violates(setup, &[N1_IS_LAST, THEN_N2_IS_LAST].concat(), 0, RESET_CYCLE);
+}
+
+#[test]
+fn a_repeated_fencing_is_found() {
+    violates(planted(Fencing::Racing, Bug::ConfirmationIsLost), &[Fault(Cut)], 0, EXTRA_RESET);
+}
+
+#[test]
+fn a_commit_that_is_on_no_disk_is_found() {
+    violates(planted(Fencing::Racing, Bug::WritesAreLost), &[], 1, LOST_COMMIT);
+}
+
+#[test]
+fn a_node_that_waits_in_spite_of_the_operator_is_found() {
+    violates(planted(Fencing::Off, Bug::WaitsForever), &[Fault(Cut)], 0, NO_SERVICE);
+}
+
+/// A report of the peer as off says nothing about its commits, so only the last node may continue on it.
+#[test]
+fn a_node_that_continues_although_it_was_not_the_last_is_found() {
+    let steps = [N1_IS_LAST, &[Commit(N1), Fault(PowerLoss(N1))]].concat();
+    violates(planted(Fencing::Racing, Bug::AllAreLast), &steps, 1, LOST_COMMIT);
+}
+
+/// The exception to C1 is needed: the disk of n1 is the same as if n2 had never returned.
+#[test]
+fn a_last_node_that_was_confirmed_as_off_cannot_know_of_later_commits() {
+    let steps = [N1_IS_LAST, THEN_N2_IS_LAST, &[Commit(N2), Fault(PowerLoss(N2))]].concat();
+    let setup = Setup::two_node(Fencing::Racing);
+    violates(Setup { excuses_overruled: false, ..setup }, &steps, 1, LOST_COMMIT);
+}

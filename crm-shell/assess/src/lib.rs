@@ -32,6 +32,7 @@ mod words;
 
 pub use baseline::Baseline;
 pub use cause::explain;
+pub use crmd_core::controller::rules::{Busy, Rule, Situation};
 pub use fault::Fault;
 pub use prediction::{Place, Prediction, Question, placement, predict, replay};
 pub use published::{Attribute, healthy_attributes};

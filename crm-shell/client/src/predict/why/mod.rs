@@ -1,6 +1,7 @@
 //! Why a resource is where it is, or a node in its state, and what the cluster is waiting for.
 
 mod fenced;
+mod held;
 #[cfg(test)]
 mod tests;
 mod waits;
@@ -10,6 +11,7 @@ use std::collections::BTreeMap;
 
 use crm_api::proto::{Event, EventQuery, StateReply};
 use crm_api::trouble::Trouble;
+use crm_assess::Busy;
 use crm_core::cib::Element;
 use crm_core::explain::{self, NodeReport, Origin, Reason, ResourceReport};
 use crm_core::model::properties::Properties;
@@ -19,6 +21,7 @@ use crm_core::scheduler::{self, Input, Plan, Schedule};
 use serde_json::{Value, json};
 
 use self::fenced::Fenced;
+use self::held::Held;
 use self::waits::{Kind, Reported, Wait};
 use self::work::{Subject, Work};
 use super::document::upgraded;
@@ -119,10 +122,18 @@ impl Predictor<'_> {
                 )));
             }
         };
-        let (waits, awaited) = self.waits(&Work::new(&schedule, subject), &past.recent);
+        let work = Work::new(&schedule, subject);
+        let (waits, awaited) = self.waits(&work, &past.recent);
         let fenced = node.and_then(|_| self.last_fencing(name, &past.fencing));
         let mut explanation = match subject {
-            Subject::Resource(rsc) => self.of_resource(&schedule, rsc, on, &waits)?,
+            Subject::Resource(rsc) => {
+                // A start that has been ordered, or that waits for its turn in a transition, is not omitted.
+                let is_under_way =
+                    waits.iter().any(|wait| matches!(wait.kind, Kind::Operation | Kind::Limit));
+                let busy = if is_under_way { Busy::default() } else { work.busy() };
+                let held = self.held(&cib, &schedule, rsc, busy);
+                self.of_resource(&schedule, rsc, on, &waits, held.as_ref())?
+            }
             Subject::Node(node) => self.of_node(plan, node, &waits, fenced.as_ref()),
         };
         explanation.awaited = awaited;
@@ -242,6 +253,7 @@ impl Predictor<'_> {
         rsc: RscIx,
         on: Option<&str>,
         waits: &[Wait],
+        held: Option<&Held>,
     ) -> Result<Explanation, Error> {
         let plan = &schedule.plan;
         let mut report = explain::resource(plan, rsc);
@@ -261,7 +273,7 @@ impl Predictor<'_> {
         }
         let is_unfenced = !plan.options.fencing && replaces_fencing(waits);
         problems.retain(|problem| !(is_unfenced && problem.code == Code::ResourceUnclean));
-        explanation.lead_with(&problems, waits);
+        explanation.lead_with(&problems, waits, held);
         let is_affected = |leaf: &RscIx| {
             let resource = &plan[*leaf];
             resource.role != resource.next_role
@@ -329,8 +341,8 @@ impl Explanation {
         Explanation { text, json, awaited: Vec::new() }
     }
 
-    fn lead_with(&mut self, problems: &[Problem], waits: &[Wait]) {
-        if problems.is_empty() && waits.is_empty() {
+    fn lead_with(&mut self, problems: &[Problem], waits: &[Wait], held: Option<&Held>) {
+        if problems.is_empty() && waits.is_empty() && held.is_none() {
             return;
         }
         let mut lead = String::new();
@@ -341,6 +353,10 @@ impl Explanation {
             }
         }
         lead.extend(waits.iter().map(|wait| format!("{wait}\n")));
+        if let Some(held) = held {
+            lead.push_str(&format!("{held}\n"));
+            self.json["rule"] = json!(held);
+        }
         self.text = format!("{lead}The scheduler's plan:\n{}", self.text);
         if !problems.is_empty() {
             self.json["problems"] = json!(problems);

@@ -80,6 +80,10 @@ impl Scene {
         assert!(text.contains(words), "{text}");
     }
 
+    fn rule(&self, name: &str) -> Option<String> {
+        self.why(name).json["rule"]["name"].as_str().map(String::from)
+    }
+
     fn waits(&self, name: &str) -> Vec<String> {
         let waits = self.why(name).json["waits"].as_array().cloned().unwrap_or_default();
         waits.iter().map(|wait| wait["kind"].as_str().unwrap().to_string()).collect()
@@ -113,6 +117,23 @@ fn a_lease_holds_up_what_ran_there_and_its_dependents() {
         assert!(!text.contains("fenc"), "{text}");
     }
     assert!(["other", "idle", "n1"].iter().all(|name| scene.waits(name).is_empty()));
+}
+
+#[test]
+fn a_rewrite_of_the_input_that_holds_a_start_back_is_named() {
+    let leased = without_fencing().with(&Trouble::Leased { node: "n2".into() });
+    leased.says("db", "Held back by the rule absent-in-maintenance: resources stay on a node");
+    assert_eq!((leased.rule("other"), leased.rule("idle")), (None, None));
+    let unconfirmed = without_fencing().with(&Trouble::Unconfirmed { node: "n2".into() });
+    assert_eq!(unconfirmed.rule("other").as_deref(), Some("frozen-partition"));
+}
+
+#[test]
+fn a_related_operation_is_named_unless_the_start_is_ordered_after_it() {
+    let scene = |resource| Scene { starts: vec![(resource, -1)], ..Scene::default() };
+    assert_eq!(scene("app").rule("db").as_deref(), Some("related-operation"));
+    assert_eq!(scene("app").rule("other"), None);
+    assert_eq!((scene("db").rule("db"), scene("db").rule("app")), (None, None));
 }
 
 #[test]

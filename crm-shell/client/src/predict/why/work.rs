@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_assess::Busy;
 use crm_core::explain::{self, place};
 use crm_core::model::properties::{ActionLimits, name};
 use crm_core::model::status::history::base;
@@ -119,6 +120,15 @@ impl<'a> Work<'a> {
         let plan = &self.schedule.plan;
         action.owner.as_deref().is_some_and(|id| base(id) == base(&plan[running.rsc].id))
             && action.node.as_ref().is_some_and(|node| *node.name == *plan[running.node].name)
+    }
+
+    /// The running operations of the whole cluster.
+    pub(super) fn busy(&self) -> Busy {
+        let (plan, mut busy) = (&self.schedule.plan, Busy::default());
+        for running in self.running.iter().filter(|running| running.op.interval == 0) {
+            busy.add(&plan[running.rsc].id, &plan[running.node].name);
+        }
+        busy
     }
 
     /// The running operations of the subject, and those that it waits for.

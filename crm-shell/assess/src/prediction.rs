@@ -213,7 +213,7 @@ fn change_members(cib: &mut Element, question: &Question) -> Result<bool, Error>
         }
         // A node that was lost has been rebooted, and runs nothing.
         let is_lost =
-            status::node_named(cib, node).is_some_and(|it| it.standing() == Standing::Lost);
+            status::node_named(cib, node).is_some_and(|it| it.standing() == Some(Standing::Lost));
         if is_lost {
             StatusEditor::new(cib).node_down(node, Missing::default())?;
         }

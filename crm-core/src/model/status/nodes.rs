@@ -152,19 +152,20 @@ impl<'a> NodeState<'a> {
         }
     }
 
-    /// The standing of a member.
-    pub fn standing(self) -> Standing {
+    /// The standing of a member. None if the cluster has never seen it, and has only recorded something else about it,
+    /// such as a failed fencing. It may then run anything.
+    pub fn standing(self) -> Option<Standing> {
         if self.0.attr(AWAY).is_some() {
-            return Standing::Away;
+            return Some(Standing::Away);
         }
         let Membership { is_present, has_daemon, join, expected, .. } = self.membership();
-        match (is_present == Some(true), has_daemon) {
+        Some(match (is_present?, has_daemon) {
             (true, true) if join == Join::Member => Standing::Member,
             (true, true) => Standing::Pending,
             (true, false) => Standing::Leased,
             (false, _) if expected == Some(Join::Member) => Standing::Lost,
             (false, _) => Standing::Left,
-        }
+        })
     }
 
     /// Whether it is a member, or was expected to be one when it departed.
@@ -203,9 +204,9 @@ pub fn node_named<'a>(cib: &'a Element, name: &str) -> Option<NodeState<'a>> {
     node_states(cib).find(|state| state.name() == Some(name))
 }
 
-/// The standing of a member, if it has a state.
+/// The standing of a member. None if the cluster has never seen it.
 pub fn standing(cib: &Element, id: impl StateId) -> Option<Standing> {
-    node_state(cib, id).map(NodeState::standing)
+    node_state(cib, id)?.standing()
 }
 
 /// See [`NodeState::is_expected`].

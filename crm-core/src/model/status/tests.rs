@@ -29,7 +29,7 @@ fn a_node_state_has_pacemakers_attributes() {
 fn the_times_of_newer_pacemaker_releases_count_as_membership() {
     let state = parse("<node_state in_ccm='1700' crmd='1701' join='Member'/>").unwrap();
     let state = NodeState::from_xml(&state);
-    assert_eq!((state.standing(), state.membership().since), (Standing::Member, Some(1700)));
+    assert_eq!((state.standing(), state.membership().since), (Some(Standing::Member), Some(1700)));
 }
 
 #[test]
@@ -75,4 +75,11 @@ fn private_attributes_and_facts_are_not_published() {
     let known = node_state(&cib, 1).unwrap().known_attributes();
     assert_eq!([known["key"], known["old"], known["pingd"]], ["1", "", "2"]);
     assert_eq!(published(&cib), member());
+}
+
+#[test]
+fn a_node_that_has_never_been_seen_has_not_left() {
+    let mut cib = Element::new("cib");
+    StatusMut::new(&mut cib).node(1, "n1").set_fence_error(Some("no route"));
+    assert_eq!(standing(&cib, 1), None);
 }

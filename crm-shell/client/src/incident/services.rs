@@ -238,7 +238,7 @@ impl Catalog {
     }
 
     fn read_status(&mut self, cib: &Element) {
-        for state in status::node_states(cib).filter(|it| it.standing() == Standing::Member) {
+        for state in status::node_states(cib).filter(|it| it.standing() == Some(Standing::Member)) {
             let Some(node) = state.name() else { continue };
             for history in state.resources() {
                 let is_settled = history.last().is_some_and(|op| {

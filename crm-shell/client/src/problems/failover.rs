@@ -30,7 +30,7 @@ pub fn failover_advice(cib: &Element, daemon: &Daemon) -> Option<String> {
 fn for_last_node(cib: &Element, conf: &ClusterConf, peer: &str) -> Option<String> {
     let properties = Properties::in_force(cib);
     let has_stopped = status::node_named(cib, peer)
-        .is_some_and(|it| it.standing() == Standing::Left && !it.was_fenced());
+        .is_some_and(|it| it.standing() == Some(Standing::Left) && !it.was_fenced());
     let waits = conf.quorum.wait_for_all && !properties.ignores_quorum();
     (has_stopped && properties.fences_unknown_nodes() && waits).then(|| {
         format!(

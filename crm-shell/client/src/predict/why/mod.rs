@@ -239,9 +239,11 @@ impl Predictor<'_> {
             }
             Some((true, _)) => "it was fenced, and has not rejoined",
             _ if !report.because.is_empty() => return,
-            Some((_, Standing::Lost | Standing::Leased)) => "contact with it was lost",
-            Some((_, Standing::Away)) => "its daemon is restarting",
-            Some((_, Standing::Pending)) => "its daemon has not synchronized with the cluster yet",
+            Some((_, Some(Standing::Lost | Standing::Leased))) => "contact with it was lost",
+            Some((_, Some(Standing::Away))) => "its daemon is restarting",
+            Some((_, Some(Standing::Pending))) => {
+                "its daemon has not synchronized with the cluster yet"
+            }
             _ => "its daemon was stopped, or has not reached this node since it started",
         };
         report.because = vec![Reason::new(text, Origin::Node { node: report.node.clone() })];

@@ -12,6 +12,7 @@ use crm_core::model::status;
 use crm_core::scheduler::{Input, schedule};
 use crm_core::transition::{Action, Ending, Graph};
 use crm_messaging::group::ListId;
+use crm_messaging::invariant;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Result as OpResult, Step};
 
@@ -418,8 +419,13 @@ impl Coordinator {
         lineage: &mut Lineage,
         out: &mut Outbox,
     ) {
-        let is_blocked =
-            || self.transitions.has_current() || hold.is_active(cx) || misses_a_member(cx);
+        let coordinates = cx.is_in_sync() && cx.is_coordinator();
+        let is_blocked = || {
+            !invariant!(coordinates, "D1: a member plans that is not the synchronized coordinator")
+                || self.transitions.has_current()
+                || hold.is_active(cx)
+                || misses_a_member(cx)
+        };
         if self.planner.start(cx, is_blocked, must_stop, lineage.plan + 1) {
             lineage.plan += 1;
             lineage.causes.start_plan();

@@ -472,7 +472,8 @@ fn own_key(cx: &Context, key: &str) -> Option<TransitionKey> {
 fn cleanup(action: &Action, key: &TransitionKey, counts_only: bool) -> Option<Forget> {
     Some(Forget {
         resource: action.resource.as_ref()?.id.clone(),
-        node: action.node.as_ref().map(|node| node.name.clone()).unwrap_or_default(),
+        // An empty name would erase it on all nodes.
+        node: action.node.as_ref()?.name.clone(),
         counts_only,
         history_only: !counts_only,
         key: key.to_string(),

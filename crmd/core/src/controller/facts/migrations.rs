@@ -19,8 +19,8 @@ use super::{Fact, Migration, edit, edit_in_memory};
 use crate::controller::cib::calls::{self, Host};
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::Event;
+use crate::controller::membership::{self, Occupancy, agreed_standing, has_outlived_lease};
 use crate::controller::outbox::Outbox;
-use crate::controller::roster::removed::may_run_resources;
 
 /// The migrations in progress.
 pub fn all(cib: &Element) -> impl Iterator<Item = Migration> + '_ {
@@ -201,8 +201,7 @@ fn next_step(cx: &Context, migration: &Migration) -> Step {
     // A source that has left with the resource unmanaged still has the history from before.
     let is_gone = || on_source.is_some_and(|history| !history.is_active()) || is_down(cx, source);
     // A target in maintenance keeps its resources when it goes offline, and returns with the history from before.
-    let may_keep_it =
-        matches!(target, Host::Member(node) if may_run_resources(cx.document(), *node));
+    let may_keep_it = matches!(target, Host::Member(node) if membership::occupancy(cx, *node) == Occupancy::MayRun);
     if on_target.is_some_and(|history| history.operations().any(is_arrival)) || is_deleted() {
         Step::End
     } else if on_target.is_some_and(ResourceHistory::is_busy) || !(*has_left_source || is_gone()) {
@@ -232,11 +231,9 @@ fn is_arrival(op: Operation<'_>) -> bool {
 /// Whether a node runs nothing: it has stopped or was fenced, or without fencing, it has been given up.
 fn is_down(cx: &Context, node: &Host) -> bool {
     match node {
-        Host::Member(node) => match cx.standing(*node) {
+        Host::Member(node) => match agreed_standing(cx, *node, membership::Capability::Release04) {
             Some(Standing::Left | Standing::Fenced) => true,
-            Some(Standing::Lost) => {
-                !cx.is_fencing_enabled() && !status::is_known_to_run(cx.document(), *node)
-            }
+            Some(Standing::Lost) => !cx.is_fencing_enabled() && has_outlived_lease(cx, *node),
             Some(_) => false,
             None => !cx.is_fencing_enabled(),
         },

@@ -14,8 +14,9 @@ use crate::controller::Listing;
 use crate::controller::cib::configuration;
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::FencedNode;
+use crate::controller::membership::{Capability, Occupancy, agreed_standing, occupancy};
 use crate::controller::outbox::Outbox;
-use crate::controller::roster::removed::{in_status, may_run_resources};
+use crate::controller::roster::removed::in_status;
 use crate::controller::wire::ring_from_wire;
 
 /// A node list has been delivered. The nodes that it removes are recorded before it can take effect.
@@ -25,7 +26,7 @@ pub fn on_node_list(cx: &mut StatusWriter<'_>, list: &Listing, out: &mut Outbox)
     }
     let cib = cx.document();
     let removed: Vec<Fact> = in_status(cib)
-        .filter(|(node, _)| !list.contains(*node) && may_run_resources(cib, *node))
+        .filter(|(node, _)| !list.contains(*node) && occupancy(cx, *node) == Occupancy::MayRun)
         .map(|(node, name)| Fact::Removed { node, name: name.into() })
         .collect();
     edit(cx, out, |facts| {
@@ -40,7 +41,11 @@ pub fn on_node_list(cx: &mut StatusWriter<'_>, list: &Listing, out: &mut Outbox)
 
 /// Forgets the removed nodes that run nothing any more.
 pub(super) fn forget_stopped(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
-    let is_stopped = |fact: &Fact| matches!(fact, Fact::Removed { node, .. } if !may_run_resources(cx.document(), *node));
+    let is_stopped = |fact: &Fact| match fact {
+        // A removed node is unknown only if its state has been dropped for being idle: a cold start recalls the others.
+        Fact::Removed { node, .. } => occupancy(cx, *node) != Occupancy::MayRun,
+        _ => false,
+    };
     let stopped: Vec<Fact> = all(cx.document()).filter(is_stopped).collect();
     edit(cx, out, |facts| facts.retain(|fact| !stopped.contains(fact)));
 }
@@ -53,8 +58,9 @@ pub fn forgotten(cx: &Context, hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<Nod
     let current = hellos.values().filter(|hello| Some(era(hello)) == latest);
     let memories: Vec<Memory> = current.filter_map(|hello| Memory::parse(&hello.memory)).collect();
     let facts = all(cx.document()).chain(memories.iter().flat_map(Memory::facts));
+    let is_unseen = |node| agreed_standing(cx, node, Capability::Release04).is_none();
     let forgotten = |fact| match fact {
-        Fact::Removed { node, name } if cx.standing(node).is_none() => Some((node, name)),
+        Fact::Removed { node, name } if is_unseen(node) => Some((node, name)),
         _ => None,
     };
     facts.filter(|_| super::are_kept(cx)).filter_map(forgotten).collect()

@@ -9,6 +9,7 @@ use crm_api::trouble::Trouble;
 use crm_core::model::status::history::base;
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::{Departure, NodeId, View};
+use crm_messaging::invariant;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Forget, LeaseOver};
 
@@ -106,9 +107,9 @@ impl Expiry {
             // Under `no-quorum-policy=ignore` an unreachable node stops nothing, so there is nothing to wait for.
             Standing::Leased if !cx.is_member(node) && cx.ignores_quorum() => Some(Duration::ZERO),
             Standing::Leased if !cx.membership.is_active(node) => Some(stopped_within(cx, [&node])),
-            Standing::Away if self.lost.contains(&node) && cx.is_fencing_enabled() => Some(
-                Duration::from_secs(status::away_seconds(cx.document(), node)?).min(LOST_RESTART),
-            ),
+            Standing::Away if self.lost.contains(&node) && cx.is_fencing_enabled() => {
+                Some(announced_restart(cx, node)?.min(LOST_RESTART))
+            }
             // While its daemon is still a member, it finishes its operations and monitors its resources.
             Standing::Away if is_silent || !cx.membership.is_active(node) => {
                 // If the daemon does not return, its supervisor begins to stop the resources at the announced time.
@@ -118,12 +119,18 @@ impl Expiry {
                 let since = self.departed_at.get(&node).filter(|_| cx.is_fencing_enabled());
                 let elapsed =
                     since.map_or(Duration::ZERO, |since| cx.now.mono.saturating_sub(*since));
-                let announced = Duration::from_secs(status::away_seconds(cx.document(), node)?);
-                Some(announced.saturating_sub(elapsed) + stopping)
+                Some(announced_restart(cx, node)?.saturating_sub(elapsed) + stopping)
             }
             _ => None,
         }
     }
+}
+
+/// The time that a restarting node has announced. If that is unknown, it never expires.
+fn announced_restart(cx: &Context, node: NodeId) -> Option<Duration> {
+    let seconds = status::away_seconds(cx.document(), node);
+    _ = invariant!(seconds.is_some(), "node {node} restarts without an announced time");
+    seconds.map(Duration::from_secs)
 }
 
 /// How soon these absent nodes have stopped their resources. A lease begins only when the failure timeout of its node has
@@ -150,6 +157,16 @@ pub fn on_expiry(cx: &mut StatusWriter<'_>, from: NodeId, expiry: &LeaseOver, ou
     let (name, standing) = (cx.name_of(node), cx.standing(node));
     if !cx.is_from_coordinator(from, expiry.ring.as_ref())
         || !matches!(standing, Some(Standing::Leased | Standing::Away))
+    {
+        return;
+    }
+    // Either would let the resources start beside those of a node that has no reason to stop them.
+    if standing == Some(Standing::Leased)
+        && !(invariant!(cx.has_quorum(), "R2: the lease of {name} expires without quorum")
+            && invariant!(
+                !cx.membership.is_active(node),
+                "R2: the lease of the member {name} expires"
+            ))
     {
         return;
     }

@@ -13,8 +13,9 @@ use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_messaging::group::NodeId;
 
+/// An entry that cannot be read may stand for the longest lease.
 fn lease_in(entry: &Lease) -> Duration {
-    entry.duration().unwrap_or(lease::DEFAULT).min(lease::MAX)
+    entry.duration().map_or(lease::MAX, |duration| duration.min(lease::MAX))
 }
 
 pub(super) fn is_default(entry: &Lease) -> bool {

@@ -7,6 +7,7 @@ mod capabilities;
 mod hello;
 mod log;
 mod node_states;
+mod occupancy;
 mod resolution;
 mod silence;
 mod sync;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use crm_api::trouble::Trouble;
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::{Departure, NodeId, RingId, View};
+use crm_messaging::invariant;
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::proto::peer::envelope::Body;
 
@@ -29,6 +31,7 @@ pub use capabilities::{Capabilities, Capability};
 pub use hello::{Introduction, fits_hello, hello};
 pub use log::{log_view, loss};
 pub use node_states::{merge_node_states, write_node_states};
+pub use occupancy::{Occupancy, agreed_standing, has_outlived_lease, occupancy};
 pub use resolution::claims;
 pub use sync::Exchange;
 #[cfg(test)]
@@ -288,6 +291,9 @@ impl Membership {
         coordinator: Option<NodeId>,
         out: &mut Outbox,
     ) {
+        let is_member = |node: &NodeId| view.members.contains(node);
+        let coordinator = coordinator
+            .filter(|dc| invariant!(is_member(dc), "D1: the coordinator {dc} is not in the view"));
         if let Some(name) =
             coordinator.filter(|_| coordinator != self.coordinator).map(|dc| roster.name_of(dc))
         {

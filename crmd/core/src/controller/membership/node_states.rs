@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crm_core::model::status::{self, NodeState, Standing};
 use crm_messaging::group::{NodeId, View};
+use crm_messaging::invariant;
 
-use super::{Agreement, Capability, Exchange};
+use super::{Agreement, Capability, Exchange, agreed_standing, has_outlived_lease};
 use crate::controller::context::StatusWriter;
 use crate::controller::roster::removed;
 
@@ -24,6 +25,12 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
             status.node(node, &names[node]).set_boot(&hello.boot);
         }
         for (node, sent) in exchange.node_states.iter().filter(|(node, _)| !is_fresh(node)) {
+            if !invariant!(
+                names.contains_key(node),
+                "node {node} has sent its state without a Hello"
+            ) {
+                continue;
+            }
             let mut state = status.node(node, &names[node]);
             match sent {
                 Some(sent) => state.adopt_contents(NodeState::from_xml(sent)),
@@ -56,21 +63,23 @@ pub fn write_node_states(
     let (excluded, silent) =
         (cx.membership.excluded.clone(), cx.membership.silent_members().clone());
     let uniform = cx.all_support(Capability::UniformStatus);
-    let is_release_03 = cx.all_support(Capability::Release03);
     let is_leased = view.quorate && !cx.is_fencing_enabled() && !cx.lacks_required_fencing();
     let gone = if is_leased { Standing::Leased } else { Standing::Lost };
     let has_leases = uniform && cx.relies_on_leases() && !cx.needs_confirmation();
     let leases_begin =
         has_leases && view.quorate && status::has_quorum(cx.document()) == Some(false);
+    let marks_leases = has_leases && cx.all_support(Capability::Release04);
+    let before = |(&node, name)| {
+        let standing = agreed_standing(cx, node, Capability::Release03);
+        (node, name, standing, has_outlived_lease(cx, node))
+    };
+    let before: Vec<(NodeId, &String, _, _)> = nodes.iter().map(before).collect();
     cx.update(|status| {
         status.set_quorum(view.quorate);
         status.set_coordinator(agreement.coordinator);
-        for (&node, name) in &nodes {
+        for (node, name, before, is_expired) in before {
             let is_excluded = excluded.contains(&node);
-            let has_history = status::is_known_to_run(status.document(), node);
-            // A failed fencing also gives a state to a node that has never been seen.
-            let is_unseen = is_release_03 && removed::is_unseen(status.document(), node);
-            let standing = match status::standing(status.document(), node).filter(|_| !is_unseen) {
+            let standing = match before {
                 None if uniform && silent.contains(&node) => {
                     // All daemons that knew what it runs have restarted.
                     status.set_standing(node, name, Standing::Member);
@@ -84,7 +93,7 @@ pub fn write_node_states(
                     gone
                 }
                 // Its lease had expired before it reappeared.
-                Some(Standing::Lost) if uniform && is_excluded && !has_history => {
+                Some(Standing::Lost) if uniform && is_excluded && is_expired => {
                     continue;
                 }
                 // It takes no orders, so its resources cannot be stopped.
@@ -101,11 +110,18 @@ pub fn write_node_states(
                 Some(Standing::Member) => gone,
                 Some(Standing::Pending) => Standing::Lost,
                 Some(Standing::Leased) if !view.quorate => Standing::Lost,
-                // It was lost while there was no quorum. Only the expiry of a lease erases its history.
-                Some(Standing::Lost) if leases_begin && has_history => Standing::Leased,
+                // It was lost while there was no quorum.
+                Some(Standing::Lost) if leases_begin && !is_expired => Standing::Leased,
                 _ => continue,
             };
             status.set_standing(node, name, standing);
+            let is_newly_gone = matches!(standing, Standing::Lost | Standing::Leased)
+                && before != Some(Standing::Lost)
+                && status::is_expected(status.document(), node);
+            if marks_leases && is_newly_gone {
+                // It may not have been probed yet. Without a history, its lease would count as expired.
+                status.node(node, name).assume_history();
+            }
         }
     });
     left

@@ -60,6 +60,26 @@ fn a_silent_member_that_not_all_node_lists_have_gets_the_same_state_everywhere()
     }
 }
 
+/// n3 has no history, as after a restart of its daemon, and is lost while there is no quorum.
+#[test]
+fn a_node_that_was_lost_before_its_probes_gets_its_lease() {
+    let mut cx = context_after_loss(1, NO_FENCING);
+    assert_eq!((cx.standing(N3), occupancy(&cx, N3)), (Some(Standing::Lost), Occupancy::MayRun));
+    let view = view(3, 2);
+    let (membership, env) = cx.membership_mut();
+    membership.install(view.clone());
+    let agreement = membership.agree_without_exchange(env);
+    write_node_states(&mut cx.status(), &view, &agreement);
+    assert_eq!(cx.standing(N3), Some(Standing::Leased));
+}
+
+#[test]
+fn a_failed_fencing_does_not_make_an_unseen_node_idle() {
+    let (mut cx, unseen) = (context(&[]), NodeId(4));
+    cx.status().update(|status| status.node(unseen, "n4").set_fence_error(Some("no route")));
+    assert_eq!((cx.standing(unseen), occupancy(&cx, unseen)), (None, Occupancy::Unknown));
+}
+
 #[test]
 fn capabilities_are_those_of_the_oldest_member() {
     let new = Hello {

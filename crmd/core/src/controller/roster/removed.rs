@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
 use crm_core::cib::attributes::value_of;
-use crm_core::model::properties::Properties;
 use crm_core::model::status::{self, Standing, StatusMut};
 use crm_core::scalar::is_true;
 use crm_messaging::group::NodeId;
@@ -16,20 +15,7 @@ use crm_messaging::proto::peer::Hello;
 
 use crate::controller::cib::configuration::{self, has_entry, node_entries};
 use crate::controller::context::Context;
-use crate::controller::leases::holds;
-use crate::controller::membership::Capability;
-
-/// Whether, by the status, resources may be running on a node.
-pub fn may_run_resources(cib: &Element, node: NodeId) -> bool {
-    match status::standing(cib, node) {
-        _ if !holds::in_force(cib, node).is_empty() => true,
-        Some(Standing::Member | Standing::Pending | Standing::Leased | Standing::Away) => true,
-        Some(Standing::Lost) => {
-            Properties::in_force(cib).is_fencing_enabled() || status::is_known_to_run(cib, node)
-        }
-        Some(Standing::Left | Standing::Fenced) | None => false,
-    }
-}
+use crate::controller::membership::{Capability, Occupancy, occupancy};
 
 /// The ID and name of a `<node>`.
 fn identity(element: &Element) -> Option<(NodeId, &str)> {
@@ -60,7 +46,7 @@ pub fn find_node(cx: &Context, name: &str) -> Option<(NodeId, String)> {
 
 /// Whether a removed node has to stay known.
 pub fn must_keep(cx: &Context, node: NodeId) -> bool {
-    cx.all_support(Capability::Release02) && may_run_resources(cx.document(), node)
+    cx.all_support(Capability::Release02) && occupancy(cx, node) == Occupancy::MayRun
 }
 
 /// The removed nodes that the roster lacks, and that have to stay known: by the status, by its stored facts, or as members
@@ -78,17 +64,12 @@ pub fn still_active(
     all.filter(|(node, _)| !cx.nodes().contains_key(node)).collect()
 }
 
-/// Whether nothing is known of a node. Its state may exist only to record that its fencing has failed.
-pub fn is_unseen(cib: &Element, node: NodeId) -> bool {
-    status::node_state(cib, node).is_none_or(|state| state.membership().is_present.is_none())
-}
-
 /// Why a node cannot be removed now: it is not available to hand over what it may run.
 pub fn removal_obstacle(cx: &Context, node: NodeId) -> Option<String> {
     let (cib, standing) = (cx.document(), cx.standing(node));
     let name = name_in_cib(cib, node).map_or_else(|| cx.name_of(node), str::to_string);
     let hands_over = cx.membership.is_active(node) && standing != Some(Standing::Away);
-    let awaits_startup_fencing = is_unseen(cib, node)
+    let awaits_startup_fencing = standing.is_none()
         && (cx.nodes().contains_key(&node) || is_unlisted_and_unfenced(cx, node))
         && has_entry(cib, node)
         && cx.fences_unknown_nodes()
@@ -110,7 +91,7 @@ pub fn removal_obstacle(cx: &Context, node: NodeId) -> Option<String> {
             return Some(obstacle(&format!("crm node status-attr {name} delete maintenance")));
         }
     }
-    if hands_over || !(may_run_resources(cib, node) || awaits_startup_fencing) {
+    if hands_over || !(occupancy(cx, node) == Occupancy::MayRun || awaits_startup_fencing) {
         return None;
     }
     Some(format!(
@@ -138,20 +119,20 @@ pub fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
 /// Whether a lost node was deleted from cluster.conf by hand, and all daemons have restarted since.
 fn is_unlisted_and_unfenced(cx: &Context, node: NodeId) -> bool {
     !cx.nodes().contains_key(&node)
-        && is_unseen(cx.document(), node)
+        && cx.standing(node).is_none()
         && status::facts::is_unfenced(cx.document(), node.0)
 }
 
 /// Gives the scheduler's input an entry for each node that may run resources, if the configuration has lost it.
 pub fn restore_entries(cx: &Context, input: &mut Element) {
-    // Nothing is known of a node without a state, and a partition that may not commit cannot restore its entry.
-    let is_unknown = |node| {
-        cx.standing(node).is_none()
-            && !cx.may_commit()
-            && configuration::has_resources(cx.document())
+    let matters = |node| match occupancy(cx, node) {
+        Occupancy::MayRun => true,
+        Occupancy::Idle => false,
+        // A partition that may commit restores the entry in the configuration.
+        Occupancy::Unknown => !cx.may_commit() && configuration::has_resources(cx.document()),
     };
     for (&node, name) in cx.nodes() {
-        if !has_entry(input, node) && (may_run_resources(cx.document(), node) || is_unknown(node)) {
+        if !has_entry(input, node) && matters(node) {
             let entry = Element::new("node").with("id", node.to_string()).with("uname", name);
             input.child_or_insert("configuration").child_or_insert("nodes").push(entry);
         }

@@ -62,7 +62,7 @@ pub(super) fn hide_unreachable_resources(situation: &Situation<'_>, view: &mut E
     let mut unreachable = BTreeSet::new();
     for state in status::node_states(cib).filter(|state| state.remote().is_none()) {
         let Some((node, name)) = state.number().zip(state.name()) else { continue };
-        if state.standing() == Standing::Away {
+        if state.standing() == Some(Standing::Away) {
             // As a member in maintenance, it would make a resource unmanaged that has been migrating to or from it.
             StatusMut::new(view).set_standing(node, name, Standing::Lost);
         }

@@ -10,16 +10,19 @@ use std::collections::BTreeMap;
 use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
 use crm_core::cib::Element;
+use crm_core::cib::attributes::value_of;
 use crm_core::model::status::failures::Count;
 use crm_core::model::status::history::{self, Cleanup, TransitionKey};
 use crm_core::model::status::remote_state::{self, Phase};
-use crm_core::model::status::{Standing, StatusMut};
+use crm_core::model::status::{self, Standing, StatusMut};
+use crm_core::scalar::parse_bool;
 use crm_lrm::operation::ExecutionStatus;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Failure, Forget, Order, Result as OpResult};
 
 use super::cib::calls::{self, Host};
+use super::cib::configuration::node_entries;
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
 use super::facts::migrations;
@@ -28,6 +31,8 @@ use super::outbox::Outbox;
 use super::roster::removed;
 use super::{alerts, recorder};
 
+/// The node attribute that turns off the probes on a remote or guest node.
+const DISCOVERY: &str = "resource-discovery-enabled";
 /// Why a cleanup aborts a transition.
 const CLEANED_UP: &str = "the history has been cleaned up";
 /// Pacemaker's `op-status` of an operation on a remote node whose connection has failed.
@@ -75,12 +80,12 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
     }
 }
 
-/// Closes the record of an operation that will have no result, so that the resource is probed (D3). If probes are
-/// disabled, the resource counts as failed instead, and is stopped before it is started anywhere.
+/// Closes the record of an operation that will have no result, so that the resource is probed (D3). If no probe may
+/// follow, the resource counts as failed instead, and is stopped before it is started anywhere.
 pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &mut Outbox) {
     out.warn(reason.clone());
     let (node, resource) = (cx.name_of_host(node), resource.to_string());
-    out.send(match cx.properties().probes_at_startup() {
+    out.send(match is_probed(cx, &node) {
         true => Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }),
         false => Body::Failure(Failure {
             resource,
@@ -90,6 +95,25 @@ pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &
             ..Failure::default()
         }),
     });
+}
+
+/// Whether every resource that has no history on a node is sure to be probed there. Otherwise it would count as stopped.
+fn is_probed(cx: &Context, node: &str) -> bool {
+    let cib = cx.document();
+    let mut constraints =
+        cib.at(&["configuration", "constraints"]).into_iter().flat_map(Element::children);
+    let forbids = |constraint: &Element| {
+        constraint.attr("resource-discovery").is_some_and(|it| it.eq_ignore_ascii_case("never"))
+            && constraint.attr("node").is_none_or(|it| it.eq_ignore_ascii_case(node))
+    };
+    let entry = node_entries(cib).find(|entry| entry.attr("uname") == Some(node));
+    let switches = [
+        entry.and_then(|entry| value_of(entry, DISCOVERY)),
+        status::node_named(cib, node).and_then(|state| state.attribute(DISCOVERY)),
+    ];
+    cx.properties().probes_at_startup()
+        && !constraints.any(forbids)
+        && !switches.into_iter().flatten().any(|value| parse_bool(value) == Some(false))
 }
 
 /// Whether an order for another member migrates a resource to this one, which has to stop it if it loses quorum.

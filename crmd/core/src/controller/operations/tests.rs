@@ -34,6 +34,19 @@ fn orders_of_the_coordinator_are_recorded_everywhere_and_executed_on_their_node(
     );
 }
 
+/// Without a probe, the erased history would let the resource start elsewhere while it may still run.
+#[test]
+fn a_missing_result_is_a_failure_where_no_probe_may_follow() {
+    let mut cx = context(&[]);
+    let ban = [("id", "l"), ("rsc", "a"), ("node", "n2"), ("resource-discovery", "never")];
+    let ban = ban.into_iter().fold(Element::new("rsc_location"), |it, (k, v)| it.with(k, v));
+    cx.cib.tamper(|cib| cib.at_mut(&["configuration", "constraints"]).unwrap().push(ban));
+    let sent =
+        |node| output(|out| abandon(&cx, &Host::Member(node), "a", String::new(), out)).sent();
+    assert!(matches!(sent(N2)[..], [Body::Failure(_)]));
+    assert!(matches!(sent(N3)[..], [Body::Forget(_)]));
+}
+
 #[test]
 fn a_cleanup_keeps_the_history_of_a_node_that_is_not_fenced_yet() {
     let mut cx = context_after_loss(2, &[]);

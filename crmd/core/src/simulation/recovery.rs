@@ -603,7 +603,7 @@ fn pair(seed: u64) -> World {
 }
 
 #[test]
-fn the_last_of_two_nodes_goes_on_after_a_restart() {
+fn the_last_of_two_nodes_resumes_after_a_restart_and_waits_after_a_boot() {
     for seed in 151..154 {
         let mut w = pair(seed);
         w.crash(N2);
@@ -615,7 +615,10 @@ fn the_last_of_two_nodes_goes_on_after_a_restart() {
         assert_eq!(w.starts("a"), starts, "seed {seed}: it has not been stopped");
         w.crash(N1);
         w.boot(N1);
-        w.rest();
+        w.run_for(60_000);
+        assert_eq!(w.running("a"), 0, "seed {seed}: its device reports no power status");
+        w.confirm_off(N2);
+        w.run_for(5_000);
         w.all_run_once(&["a", "b", "c", "d"]);
         // The other one knows that it is not the last.
         w.crash(N1);

@@ -754,6 +754,9 @@ pub struct Failure {
     /// The transition key of a pending stop that has failed. It counts only if every member has feature level 4.
     #[prost(string, tag = "6")]
     pub stop_key: ::prost::alloc::string::String,
+    /// The pending operations of the resource will have no result, and are erased. This needs feature level 4, too.
+    #[prost(bool, tag = "7")]
+    pub ends_pending: bool,
 }
 /// The coordinator asks one node to fence another.
 #[derive(Clone, PartialEq, ::prost::Message)]

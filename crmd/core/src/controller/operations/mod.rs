@@ -92,6 +92,7 @@ pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &
             node,
             reason,
             time_s: cx.now.wall_ms / 1000,
+            ends_pending: true,
             ..Failure::default()
         }),
     });
@@ -111,9 +112,10 @@ fn is_probed(cx: &Context, node: &str) -> bool {
         entry.and_then(|entry| value_of(entry, DISCOVERY)),
         status::node_named(cib, node).and_then(|state| state.attribute(DISCOVERY)),
     ];
-    cx.properties().probes_at_startup()
-        && !constraints.any(forbids)
-        && !switches.into_iter().flatten().any(|value| parse_bool(value) == Some(false))
+    let is_excluded = constraints.any(forbids)
+        || switches.into_iter().flatten().any(|value| parse_bool(value) == Some(false));
+    // An older member would keep the operation pending after the failure, which blocks every recovery.
+    cx.properties().probes_at_startup() && !(is_excluded && cx.all_support(Capability::Release04))
 }
 
 /// Whether an order for another member migrates a resource to this one, which has to stop it if it loses quorum.
@@ -348,6 +350,9 @@ pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, ou
     if let Some((node, result)) = &found {
         let name = cx.name_of_host(node);
         let is_release_03 = cx.all_support(Capability::Release03);
+        if failure.ends_pending && cx.all_support(Capability::Release04) {
+            cx.update(|status| status.forget_operations(node, resource, |op| op.is_pending()));
+        }
         cx.update(|status| _ = calls::record_result(status, node, &name, result, is_release_03));
         let is_own =
             *node == Host::Member(cx.local()) || cx.holder_of_node(&name) == Some(cx.local());

@@ -47,6 +47,20 @@ fn a_missing_result_is_a_failure_where_no_probe_may_follow() {
     assert!(matches!(sent(N3)[..], [Body::Forget(_)]));
 }
 
+/// A pending operation would hold back the stop that follows the failure.
+#[test]
+fn the_failure_for_a_missing_result_ends_its_operation() {
+    let mut cx = context(&[("enable-startup-probes", "false")]);
+    let order = Order { operation: "migrate_from".into(), ..start(&cx, N2) };
+    output(|out| on_order(&mut cx.status(), N1, order, out));
+    assert_eq!(history::pending(cx.document(), N2).count(), 1);
+    let sent = output(|out| abandon(&cx, &Host::Member(N2), "a", String::new(), out)).sent();
+    let [Body::Failure(failure)] = &sent[..] else { panic!("{sent:?}") };
+    output(|out| on_failure(&mut cx.status(), N1, failure, out));
+    assert_eq!(history::pending(cx.document(), N2).count(), 0);
+    assert!(history::resource(cx.document(), N2, "a").unwrap().last_failure().is_some());
+}
+
 #[test]
 fn a_cleanup_keeps_the_history_of_a_node_that_is_not_fenced_yet() {
     let mut cx = context_after_loss(2, &[]);

@@ -307,7 +307,11 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
 fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     let word = |name| context.meta(name).unwrap_or_default();
     let moment = (word("notify_type"), word("notify_operation"));
-    if server.process().is_none() || !matches!(moment, ("post", _) | ("pre", "promote")) {
+    // If this server is a primary too, its score decides which of the two is demoted.
+    let is_other_demoted =
+        moment == ("pre", "demote") && context.other_nodes("demote").next().is_some();
+    let matters = is_other_demoted || matches!(moment, ("post", _) | ("pre", "promote"));
+    if server.process().is_none() || !matters {
         return Ok(());
     }
     let replication = Replication::new(context, server)?;
@@ -317,6 +321,7 @@ fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     match (moment, replication.is_primary()) {
         (("post", "promote" | "start"), true) => replication.expect_replica(),
         (("pre", "promote"), false) => replication.prepare_promotion(),
+        (("pre", "demote"), false) => Ok(()),
         (("post", "demote"), false) => replication.drain(),
         _ => replication.announce(),
     }

@@ -62,6 +62,12 @@ impl Primary {
     pub fn is_active(&self) -> bool {
         matches!(self.mode, Mode::Async | Mode::SemiSync | Mode::Alone)
     }
+
+    /// Whether this server has transactions that a writable one at `own` lacks. `published` is its current position. A
+    /// record that was restored with an older configuration names a replica, which has none.
+    pub fn is_ahead_of(&self, own: &Position, published: Option<&Position>) -> bool {
+        !own.holds(&self.position) || published.is_some_and(|position| !own.holds(position))
+    }
 }
 
 impl fmt::Display for Primary {
@@ -77,6 +83,17 @@ impl fmt::Display for Primary {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_successor_is_ahead_and_a_replica_in_an_old_record_is_not() {
+        let is_ahead = |record: &str, published: &str| {
+            let [own, published] = ["0-1-292", published].map(|it| Position::read(it).unwrap());
+            Primary::read(record).unwrap().is_ahead_of(&own, Some(&published))
+        };
+        assert!(is_ahead("n2 alone 2 0-1-291", "0-1-291,0-2-353"));
+        assert!(is_ahead("n2 demoted 2 0-1-291,0-2-355", "0-1-291"));
+        assert!(!is_ahead("n2 semi-sync 2 0-2-100", "0-1-290"));
+    }
 
     #[test]
     fn records_are_printed_as_they_are_read() {

@@ -300,15 +300,34 @@ impl<'a> Replication<'a> {
         self.judge(self.facts(None).and_then(attach))
     }
 
-    fn publish_primary(&self, position: &Position) {
+    /// The node that was promoted while this primary hung or was cut off, which only a cluster without fencing allows.
+    fn successor(&self) -> Option<String> {
+        // The other checks report a record that cannot be read.
+        let recorded = self.recorded_primary().ok()?.filter(|it| it.node != self.node)?;
+        // The others first: a replica then never has more than this server.
+        let (others, own) = (self.other_positions().ok()?, self.database.executed().ok()?);
+        let has_taken_over = recorded.is_ahead_of(&own, others.get(&recorded.node))
+            || attribute::is_promoted_elsewhere(self.context);
+        has_taken_over.then_some(recorded.node)
+    }
+
+    /// Publishes the position and the score of a writable server. One with a successor has itself demoted, and returns it.
+    fn publish_primary(&self, position: &Position) -> Option<String> {
+        let successor = self.successor();
         self.publish_position(position);
-        attribute::promotion(self.context, Some(PROMOTED));
+        match successor {
+            None => attribute::promotion(self.context, Some(PROMOTED)),
+            Some(_) => attribute::forbid_promotion(self.context),
+        }
+        successor
     }
 
     /// The periodic check of the primary. Returns why it is degraded.
     pub fn check_primary(&self) -> Result<Option<String>, Failure> {
         let (position, is_blocked) = self.committed()?;
-        self.publish_primary(&position);
+        if let Some(node) = self.publish_primary(&position) {
+            return Ok(Some(format!("{node} has become the primary, so this server is demoted")));
+        }
         let problem = self.check_semi_sync(&position)?;
         Ok(is_blocked.then(|| DISK_FULL.to_owned()).or(problem))
     }
@@ -489,7 +508,8 @@ impl<'a> Replication<'a> {
         warn_of_channels("start these replication channels if the primary needs them", &stopped);
         self.database.accept_writes()?;
         warn_unless("cannot start the event scheduler", self.scheduler().release());
-        self.publish_primary(&self.database.executed()?);
+        self.publish_position(&self.database.executed()?);
+        attribute::promotion(self.context, Some(PROMOTED));
         Ok(())
     }
 

@@ -455,7 +455,7 @@ impl Controller {
         let outcome = cib.apply_commit(env, from, &mut commit, &mut self.out);
         if let Ok(version) = outcome {
             self.housekeeping.on_commit(&self.context, version, commit.trial_s);
-            self.fencing.on_commit(&self.context, &self.watchdogs);
+            self.fencing.on_commit(&self.context, &self.watchdogs, &mut self.out);
         }
         let others = self.pending_beside_commits();
         self.commits.on_delivered(&self.context, from, commit, outcome, others, &mut self.out);

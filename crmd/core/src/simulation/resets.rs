@@ -93,6 +93,22 @@ fn only_a_node_that_is_off_is_fenced_without_the_delay() {
 }
 
 #[test]
+fn a_device_that_is_replaced_during_its_delay_is_not_run_and_the_delay_continues() {
+    let mut w = cluster(3, Model::HYPERVISOR, true);
+    w.crash(NodeId(3));
+    w.run_to("the order", |w| w.fencer_of(NodeId(3)).is_some());
+    let ends = w.time() + u64::try_from(w.fence_delays[0].as_millis()).unwrap();
+    w.run_for(1_000);
+    w.change(NodeId(1), |configuration| {
+        configuration.find_id_mut("fence").unwrap().set_attr("id", "corrected");
+    });
+    w.run_to("the device", |w| !w.fence_calls.is_empty());
+    assert!((ends - 100..ends + 600).contains(&w.time()), "{} ms, not {ends}", w.time());
+    w.rest();
+    assert_eq!(calls(&w), ["corrected reboot"]);
+}
+
+#[test]
 fn a_stuttering_node_does_not_use_up_the_sessions_of_its_device() {
     let mut w = cluster(2, Model { login: 3_500, ..Model::IPMI }, false);
     use_agent_with_status(&mut w);

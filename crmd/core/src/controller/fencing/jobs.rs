@@ -53,6 +53,8 @@ pub(super) struct Job {
     pub(super) is_outdated: bool,
     /// The delay that the plan or the client asks for. None also disables the delays of the devices.
     pub(super) delay: Option<Duration>,
+    /// The next order replaces one that was canceled in a delay, which would have ended at this time.
+    pub(super) delay_ends: Option<Duration>,
     /// The longest timeout for a device that the clients ask for; 0 if one of them leaves it to `stonith-timeout`.
     device_timeout_ms: u64,
     unfencing: Unfencing,
@@ -87,6 +89,7 @@ impl Job {
             is_planned: false,
             is_outdated: false,
             delay,
+            delay_ends: None,
             device_timeout_ms: 0,
             unfencing: Unfencing::default(),
             is_other_host: false,
@@ -288,6 +291,9 @@ impl Job {
             Some(_) if has_delayed => device.delay,
             Some(own) => device.delay + own,
         };
+        if let Some(end) = self.delay_ends.take() {
+            delay = delay.min(end.saturating_sub(cx.now.mono));
+        }
         let quorum_left = self.quorum_left(cx);
         if device.is_self_fencing() && !device.wait_longer(quorum_left) {
             delay = delay.max(quorum_left);

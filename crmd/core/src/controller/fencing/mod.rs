@@ -228,7 +228,8 @@ impl Fencing {
     }
 
     /// The configuration has changed, which may have repaired a device.
-    pub fn on_commit(&mut self, cx: &Context, watchdogs: &Watchdogs) {
+    pub fn on_commit(&mut self, cx: &Context, watchdogs: &Watchdogs, out: &mut Outbox) {
+        self.tasks.on_commit(cx, out);
         for job in &mut self.jobs {
             job.retry_soon_if(cx.now.mono, |job| job.has_other_devices(cx, watchdogs));
         }

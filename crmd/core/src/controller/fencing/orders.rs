@@ -68,7 +68,7 @@ pub(super) struct Order {
     pub(super) client: String,
     pub(super) outcome: Outcome,
     /// When its delay ends.
-    begins: Duration,
+    pub(super) begins: Duration,
     /// When the outcome is overdue.
     pub(super) deadline: Duration,
     /// The target's boot ID; none if it has never been seen.
@@ -96,7 +96,7 @@ impl Order {
         cx.membership.coordinator().is_some_and(|node| self.newcomers.contains(&node))
     }
 
-    fn has_returned(&self) -> bool {
+    pub(super) fn has_returned(&self) -> bool {
         self.returned != Return::Never
     }
 

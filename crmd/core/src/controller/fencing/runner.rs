@@ -130,6 +130,9 @@ impl Runner<'_> {
             && job.is_permitted(self.cx)
             && !(job.askers.is_empty() && self.orders.has_rejoined(self.cx, id))
         {
+            // Unless the target has been back, this is still the same race.
+            let order = self.orders.get(id).filter(|order| !order.has_returned());
+            job.delay_ends = order.map(|order| order.begins);
             return self.start_over(id);
         }
         // An unfencing device that does not know the target has nothing to do.

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crm_lrm::FenceDevice;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::FenceOrder;
 
 use super::WATCHDOG;
-use super::devices::is_self_fencing;
+use super::devices::{is_self_fencing, local_devices};
 use super::orders::Orders;
 use super::power::ReportedOff;
 use crate::controller::context::Context;
@@ -23,6 +24,8 @@ struct Task {
     job: u64,
     device: String,
     target: String,
+    /// How the device was configured for this member when the order came.
+    configured: Option<FenceDevice>,
     /// The end of a delay that a report of the target as off would make unnecessary.
     delayed_until: Option<Duration>,
     is_canceled: bool,
@@ -35,6 +38,10 @@ impl Task {
         }
         self.delayed_until = None;
     }
+}
+
+fn configured(cx: &Context, id: &str) -> Option<FenceDevice> {
+    local_devices(cx).into_iter().find(|device| device.id == id)
 }
 
 /// Oldest first. Powering on and waiting for a watchdog need no check, and are not listed.
@@ -68,11 +75,19 @@ impl Tasks {
                 job: task.job,
                 device: task.device.clone(),
                 target: task.target.clone(),
+                configured: configured(cx, &task.device),
                 delayed_until: may_end_early.then(|| cx.now.mono + task.delay),
                 is_canceled: false,
             });
         }
         out.push(Effect::Fence(task));
+    }
+
+    /// Cancels the tasks whose device has been changed, so that it is ordered again as it is now.
+    pub(super) fn on_commit(&mut self, cx: &Context, out: &mut Outbox) {
+        for task in self.0.iter_mut().filter(|it| it.configured != configured(cx, &it.device)) {
+            task.cancel(out);
+        }
     }
 
     /// Cancels the tasks that are no longer needed, and ends the delay of those whose target is off.

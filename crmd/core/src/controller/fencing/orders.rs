@@ -240,7 +240,10 @@ impl Orders {
     /// The jobs whose order has completed them, or still can.
     pub(super) fn decisive(&self, cx: &Context) -> impl Iterator<Item = u64> {
         let is_decisive = move |order: &Order| {
-            let is_awaited = order.is_running(cx) && cx.now.mono < order.deadline;
+            // A later boot may have resources by now, which waiting for the order would move away for nothing.
+            let is_awaited = order.is_running(cx)
+                && cx.now.mono < order.deadline
+                && order.returned != Return::Other;
             order.is_last && (is_awaited || order.outcome == Outcome::Succeeded)
         };
         self.0.iter().filter(move |(_, order)| is_decisive(order)).map(|(job, _)| *job)

@@ -232,6 +232,18 @@ fn a_successor_waits_for_a_running_order_and_gives_its_own_only_after_a_failure(
 }
 
 #[test]
+fn a_successor_does_not_wait_for_an_order_whose_target_has_rebooted() {
+    for (boot, is_adopted) in [("first", true), ("second", false)] {
+        let (cx, _, order) = ordered_for_boot();
+        let mut successor = Fencing::new("other");
+        successor.on_order(&cx, N1, order, &mut Outbox::default());
+        rejoin(&cx, &mut successor, hello(boot, false));
+        take_over(&cx, &mut successor);
+        assert_eq!(successor.has_jobs(), is_adopted, "{boot}");
+    }
+}
+
+#[test]
 fn a_round_starts_over_when_the_devices_have_been_replaced() {
     let (mut cx, mut fencing, order) = ordered();
     set_device(&mut cx, "new");

@@ -355,7 +355,6 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
         // Left by `cluster start --wait-for-all`, for this start only.
         let waits_for_all = std::fs::remove_file(places.run.join("wait-for-all")).is_ok();
         ring.list.config.wait_for_all |= waits_for_all;
-        let controller = if waits_for_all { controller.waiting_for_all() } else { controller };
         let controller = match &next_nodes {
             Some(next) => controller.with_next_nodes(next),
             None => controller,

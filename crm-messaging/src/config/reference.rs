@@ -75,8 +75,7 @@ const QUORUM: &str = "
 
 - `two_node` is ignored with more than two nodes, and with `auto_tie_breaker`.
 - `wait_for_all` applies again after every boot or clean stop, so that a fenced node cannot act alone.
-  `crm node clearstate` of all absent nodes ends the wait. For the last surviving node of a pair, so does a fence
-  device that reports the other one as off. With a quorum device, a node that
+  `crm node clearstate` of all absent nodes ends the wait. With a quorum device, a node that
   [starts alone](../guide/two-nodes.md#continue-with-one-node) also waits unless `wait_for_all` is set to 0.
 - With `last_man_standing`, nodes that boot without a majority start nothing until the absent ones are back or confirmed with
   `crm node clearstate`: their configuration may be outdated.

@@ -11,7 +11,7 @@ use crm_messaging::group::NodeId;
 enum Stage {
     #[default]
     Idle,
-    /// The controller has stopped waiting. It also does so unasked, if a fence device reports its peer as off.
+    /// The controller has stopped waiting.
     Announced,
     /// Corosync has been told to stop waiting.
     AwaitingVerdict,

@@ -2,7 +2,7 @@
 
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
-use crm_core::model::status::{self, Standing};
+use crm_core::model::status::{self, NodeState, Standing};
 use crm_messaging::config::ClusterConf;
 
 use super::Daemon;
@@ -26,17 +26,15 @@ pub fn failover_advice(cib: &Element, daemon: &Daemon) -> Option<String> {
     }
 }
 
-/// A peer that has stopped cleanly is not fenced at the next start, so the last node waits for it.
+/// `wait_for_all` applies again after a reboot, also to the node that has continued alone.
 fn for_last_node(cib: &Element, conf: &ClusterConf, peer: &str) -> Option<String> {
-    let properties = Properties::in_force(cib);
-    let has_stopped = status::node_named(cib, peer)
-        .is_some_and(|it| it.standing() == Some(Standing::Left) && !it.was_fenced());
-    let waits = conf.quorum.wait_for_all && !properties.ignores_quorum();
-    (has_stopped && properties.fences_unknown_nodes() && waits).then(|| {
+    let standing = status::node_named(cib, peer).and_then(NodeState::standing);
+    let is_down = matches!(standing, Some(Standing::Left | Standing::Fenced));
+    let waits = conf.quorum.wait_for_all && !Properties::in_force(cib).ignores_quorum();
+    (is_down && waits).then(|| {
         format!(
-            "while {peer} is stopped, the other node starts no services after a reboot, and waits for 'crm cluster \
-             continue'. If {peer} stays off and its fence device can report that, confirm it now: 'crm node \
-             clearstate {peer}'"
+            "while {peer} is offline, the other node starts no services after a reboot, and waits for 'crm cluster \
+             continue'"
         )
     })
 }
@@ -90,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_node_is_told_that_it_will_wait_for_a_stopped_peer() {
+    fn the_last_node_is_told_that_it_will_wait_for_its_peer() {
         let node =
             |n| format!("node {{\n name: n{n}\n nodeid: {n}\n ring0_addr: 127.0.0.{n}\n}}\n");
         let advice = |quorum: &str, standing| {
@@ -103,10 +101,10 @@ mod tests {
             status::StatusMut::new(&mut cib).set_standing(2u32, "n2", standing);
             for_last_node(&cib, &ClusterConf::parse("cluster.conf", &text).unwrap(), "n2")
         };
-        assert!(
-            advice("two_node: 1", Standing::Left).unwrap().contains("'crm node clearstate n2'")
-        );
-        assert_eq!(advice("two_node: 1", Standing::Fenced), None);
+        for standing in [Standing::Left, Standing::Fenced] {
+            assert!(advice("two_node: 1", standing).unwrap().contains("'crm cluster continue'"));
+        }
+        assert_eq!(advice("two_node: 1", Standing::Lost), None);
         assert_eq!(advice("two_node: 1\nwait_for_all: 0", Standing::Left), None);
     }
 

@@ -90,10 +90,6 @@ pub enum Event {
     /// A node has been unfenced. The record still lacks the attributes that the plan provides.
     Unfenced(Box<Fenced>),
 
-    // Suspicions.
-    /// All devices of a fencing level report a watched node as off.
-    ReportedOff { node: NodeId },
-
     // Leases.
     /// This node has lost quorum without fencing, and must stop its resources in time.
     LeaseStarted,

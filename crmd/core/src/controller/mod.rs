@@ -192,13 +192,6 @@ impl Controller {
         self
     }
 
-    /// Keeps `wait_for_all` in force even if a fence device reports the peer as off.
-    #[must_use]
-    pub fn waiting_for_all(mut self) -> Controller {
-        self.context.authority.ignore_power_status();
-        self
-    }
-
     /// Sets the state in which this node joins.
     #[must_use]
     pub fn with_start_state(mut self, state: Option<StartState>) -> Controller {

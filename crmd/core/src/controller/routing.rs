@@ -15,8 +15,8 @@ use super::membership::Capability;
 use super::remotes::{self, Remotes};
 use super::requests::{self, Answered};
 use super::{
-    Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, authority,
-    facts, fencing, housekeeping, leases, operations, wire,
+    Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, facts,
+    fencing, housekeeping, leases, operations, wire,
 };
 
 /// Requests of local clients that may be in progress.
@@ -134,7 +134,6 @@ impl Controller {
             c.fencing.check_tasks(&c.context, &mut c.out);
             let is_fencing = |device: &str| c.fencing.uses_device(&c.context, device);
             let delayed = c.fencing.delayed_targets(&c.context);
-            c.suspicions.watch(c.context.awaited_peer().into_iter().collect());
             c.suspicions.query_devices(&c.context, &delayed, is_fencing, &mut c.out);
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
@@ -284,7 +283,6 @@ impl Controller {
                 record.attributes = self.coordination.unfencing_attributes(cx, &record.target);
                 out.send(Body::Fenced(*record));
             }
-            Event::ReportedOff { node } => authority::on_reported_off(&mut self.context, node, out),
             Event::LeaseStarted => self.coordination.release_hold(),
             Event::StopDue(operation) => self.execution.execute_unordered(cx, *operation, out),
         }

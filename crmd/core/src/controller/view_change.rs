@@ -220,7 +220,7 @@ impl Controller {
         let Some(view) = self.context.view().cloned() else { return };
         let (cx, out) = (&mut self.context, &mut self.out);
         let had_quorum = cx.has_quorum();
-        // The last node gains its first quorum only from a witness, a fence device or an operator.
+        // The last node gains its first quorum only from a witness or an operator.
         let is_resumed = cx.membership.last_quorate() == 0 && cx.replica().mark().is_last();
         let left = membership::write_node_states(&mut cx.status(), &view, agreement);
         cx.membership.enter_sync(&cx.roster, &view, agreement.coordinator, out);

@@ -4,7 +4,6 @@ use crm_core::model::status;
 
 use super::chaos::Run;
 use super::scenario::{Arrival, Fencing, Quorum, Scenario};
-use super::world::Status;
 use super::*;
 
 const N1: NodeId = NodeId(1);
@@ -71,42 +70,9 @@ fn pair_with_status() -> Run {
     run
 }
 
-/// N2 has failed and is fenced. N1 has then rebooted, and its device answers like this.
-fn last_node_after_reboot(status: Status) -> World {
-    let mut w = pair_with_status().w;
-    w.crash(N2);
-    w.run_for(10_000);
-    w.crash(N1);
-    w.power.status = status;
-    w.boot(N1);
-    w
-}
-
 #[test]
-fn the_last_node_continues_if_its_peer_is_reported_as_off_and_still_fences_it() {
-    let mut w = last_node_after_reboot(Status::Honest);
-    w.run_for(15_000);
-    assert_eq!((w.is_quorate(N1), w.fencings, w.running("a")), (true, 1, 0));
-    w.run_for(10_000);
-    assert_eq!((w.fencings, w.runs_where("a")), (2, vec![N1]));
-}
-
-#[test]
-fn the_last_node_waits_until_its_peer_is_reported_as_off() {
-    for status in [Status::AlwaysOn, Status::Failing] {
-        let mut w = last_node_after_reboot(status);
-        w.run_for(LONG);
-        assert_eq!((w.is_quorate(N1), w.fencings, w.running("a")), (false, 1, 0), "{status:?}");
-        let troubles = w.troubles_of(N1);
-        assert!(troubles.iter().any(|text| text.contains("clearstate n2")), "{troubles:?}");
-        w.power.status = Status::Honest;
-        w.run_to("n1 continues", |w| w.runs_where("a") == [N1]);
-    }
-}
-
-#[test]
-fn a_peer_that_is_off_may_have_newer_commits_or_have_stopped_cleanly() {
-    let histories: [fn(&mut World); 2] = [|w| w.crash(N1), |w| stop(w, N2)];
+fn a_node_that_boots_alone_waits_even_if_its_peer_is_off() {
+    let histories: [fn(&mut World); 3] = [|w| w.crash(N1), |w| w.crash(N2), |w| stop(w, N2)];
     for history in histories {
         let mut w = pair_with_status().w;
         history(&mut w);
@@ -116,6 +82,8 @@ fn a_peer_that_is_off_may_have_newer_commits_or_have_stopped_cleanly() {
         w.boot(N1);
         w.run_for(LONG);
         assert_eq!((w.is_quorate(N1), w.fencings, w.running("a")), (false, fencings, 0));
+        let troubles = w.troubles_of(N1);
+        assert!(troubles.iter().any(|text| text.contains("clearstate n2")), "{troubles:?}");
     }
 }
 
@@ -167,7 +135,9 @@ fn the_last_node_rejoins_a_peer_that_has_continued_without_it() {
             for _ in 0..3 {
                 w.crash(N2);
                 w.boot(N2);
-                w.run_for(LONG);
+                w.run_for(3_000);
+                w.confirm_off(N1);
+                w.run_for(5_000);
                 assert_eq!(w.runs_where("a"), [N2]);
             }
         },
@@ -194,12 +164,13 @@ fn a_forked_member_that_has_acted_alone_is_fenced() {
     let mut run = continue_without_last_node(|_| {});
     run.commit(N1);
     run.w.run_for(1_000);
-    // It starts behind a broken link, is misled by its device, cannot fence, and accepts a commit.
-    run.w.power.status = Status::AlwaysOff;
+    // It starts behind a broken link, does not wait, as in release 0.3, cannot fence, and accepts a commit.
     run.w.fencing_works = false;
     run.w.safety.checks_stack = false;
     run.w.split(&[N2]);
     run.w.boot(N2);
+    run.w.run_for(3_000);
+    run.w.stop_waiting(N2);
     run.w.run_for(25_000);
     let id = run.commit(N2);
     let w = &mut run.w;

@@ -616,7 +616,7 @@ fn the_last_of_two_nodes_resumes_after_a_restart_and_waits_after_a_boot() {
         w.crash(N1);
         w.boot(N1);
         w.run_for(60_000);
-        assert_eq!(w.running("a"), 0, "seed {seed}: its device reports no power status");
+        assert_eq!(w.running("a"), 0, "seed {seed}");
         w.confirm_off(N2);
         w.run_for(5_000);
         w.all_run_once(&["a", "b", "c", "d"]);

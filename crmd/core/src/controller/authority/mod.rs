@@ -6,8 +6,8 @@
 //! - With `two_node` or a quorum device, a node that starts alone can get quorum although the other node has committed
 //!   changes without it. It is *outdated* until it meets that node: it neither fences nor starts anything.
 //!
-//! A node's own disk never lets it act after a boot. It needs its peer, the vote of a quorum device, an operator's
-//! confirmation, or a fence device that reports the peer as off.
+//! A node's own disk never lets it act after a boot. It needs its peer, the vote of a quorum device, or an operator's
+//! confirmation. A fence device that reports the peer as off is not enough: that peer may have committed before it went off.
 
 mod commits;
 
@@ -20,7 +20,6 @@ use crm_core::model::status::{Standing, facts};
 use crm_core::scheduler::model::QuorumPolicy;
 use crm_messaging::config::EngineKind;
 use crm_messaging::group::{NodeId, View};
-use crm_messaging::invariant;
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::quorum::QuorumConfig;
 
@@ -45,8 +44,6 @@ pub struct Authority {
     recorded: LastRun,
     /// The members that were [newcomers](Authority::is_newcomer) when they synchronized, until the partition may act.
     newcomers: BTreeSet<NodeId>,
-    /// The power status of the peer is of no use: `wait_for_all` has been ended, or was requested for this start.
-    ignores_power_status: bool,
 }
 
 impl Authority {
@@ -128,11 +125,6 @@ impl Authority {
         }
     }
 
-    /// Only the other nodes or an operator can end `wait_for_all` for this daemon.
-    pub fn ignore_power_status(&mut self) {
-        self.ignores_power_status = true;
-    }
-
     /// No node is waited for once an operator has confirmed all absent ones as off.
     pub fn on_fenced(
         &mut self,
@@ -142,33 +134,12 @@ impl Authority {
         out: &mut Outbox,
     ) {
         if cib.was_last_unconfirmed(target) {
-            self.stop_waiting(has_quorum, out);
+            self.is_forked = false;
+            if !has_quorum {
+                out.push(Effect::StopWaiting);
+            }
         }
     }
-
-    /// An operator has confirmed that all absent nodes are off, which ends `wait_for_all`.
-    fn stop_waiting(&mut self, has_quorum: bool, out: &mut Outbox) {
-        (self.is_forked, self.ignores_power_status) = (false, true);
-        if !has_quorum {
-            out.push(Effect::StopWaiting);
-        }
-    }
-}
-
-/// A fence device reports a node as off. If that is the [awaited peer](Context::awaited_peer), this node gains quorum.
-/// The report may be wrong, so the peer is still fenced before anything starts.
-pub fn on_reported_off(cx: &mut Context, node: NodeId, out: &mut Outbox) {
-    if cx.awaited_peer() != Some(node)
-        || !invariant!(cx.cib.ruled_out().contains(&node), "{node} may have newer commits")
-    {
-        return;
-    }
-    let name = cx.name_of(node);
-    let text = format!(
-        "{name} is off according to its fence device, and this node was the last one in the cluster: it stops waiting"
-    );
-    out.log("quorum", &name, "", text);
-    cx.authority.stop_waiting(false, out);
 }
 
 /// Whether a node whose disk says that it was the last one has to wait like any other.
@@ -305,21 +276,6 @@ impl Context {
         let resumes = self.authority.recorded != LastRun::Left;
         let configured = self.settings().conf.quorum;
         QuorumConfig { wait_for_all: configured.wait_for_all && !resumes, ..configured }
-    }
-
-    /// The absent node of a pair, if this one was the last in the cluster and may continue once that node is reported as off.
-    ///
-    /// Each of two nodes asks only after it has booted itself, so they cannot both get that answer. Any other node
-    /// may lack commits that only its peer has, and needs an operator.
-    pub fn awaited_peer(&self) -> Option<NodeId> {
-        let Authority { is_forked, ignores_power_status, .. } = self.authority;
-        let waits = !self.has_quorum() && self.is_in_sync() && self.initial_quorum().wait_for_all;
-        let may_continue = waits
-            && !(is_forked || ignores_power_status)
-            && self.replica().mark().is_last()
-            && self.nodes().len() == 2
-            && self.is_fencing_enabled();
-        self.nodes().keys().copied().find(|node| may_continue && !self.is_member(*node))
     }
 
     /// How recently this replica had quorum, by which members choose between equal configurations.

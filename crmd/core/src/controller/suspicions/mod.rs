@@ -8,7 +8,7 @@ mod queries;
 mod records;
 mod searches;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::event::Code;
@@ -20,7 +20,6 @@ use crm_messaging::totem::Timing;
 
 use super::Effect;
 use super::context::Context;
-use super::events::Event;
 use super::outbox::Outbox;
 use records::Record;
 use searches::{Searches, Wait};
@@ -37,7 +36,6 @@ struct Suspect {
 #[derive(Debug, Default)]
 pub struct Suspicions {
     suspects: BTreeMap<NodeId, Suspect>,
-    watched: BTreeSet<NodeId>,
     searches: Searches,
     records: BTreeMap<NodeId, Record>,
     /// The failure timeout that the ring reported last. A reload may have raised it.
@@ -52,11 +50,6 @@ impl Suspicions {
     /// Whether a suspected node has been reported as off.
     pub fn has_proof(&self) -> bool {
         self.searches.has_ended_a_timeout()
-    }
-
-    /// Keeps asking about these absent nodes, at a low rate and also without quorum. Each proof raises [`Event::ReportedOff`].
-    pub fn watch(&mut self, nodes: BTreeSet<NodeId>) {
-        self.watched = nodes;
     }
 
     /// The ring reports a silence.
@@ -135,10 +128,8 @@ impl Suspicions {
         is_fencing: impl Fn(&str) -> bool,
         out: &mut Outbox,
     ) {
-        let watched = self.watched.iter().filter(|node| !cx.is_member(**node));
         let suspects = self.suspects.iter().filter(|(_, suspect)| suspect.may_end_early);
         let waits = (delayed.iter().map(|(node, until)| (*node, Wait::Delay(*until))))
-            .chain(watched.map(|node| (*node, Wait::Unlimited)))
             .chain(suspects.map(|(node, suspect)| (*node, Wait::Timeout(suspect.expires_at))));
         self.searches.set_waits(&waits.collect(), cx.now.mono);
         if self.wake_at().is_some_and(|at| cx.now.mono >= at) {
@@ -157,10 +148,8 @@ impl Suspicions {
         out: &mut Outbox,
     ) -> Option<NodeId> {
         let proof = self.searches.on_status(cx, round, device, status, out)?;
-        match proof.wait {
-            Some(Wait::Timeout(_)) => out.push(Effect::PresumeDead(proof.node)),
-            Some(Wait::Unlimited) => out.raise(Event::ReportedOff { node: proof.node }),
-            Some(Wait::Delay(_)) | None => {}
+        if matches!(proof.wait, Some(Wait::Timeout(_))) {
+            out.push(Effect::PresumeDead(proof.node));
         }
         Some(proof.node)
     }

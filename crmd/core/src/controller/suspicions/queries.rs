@@ -43,10 +43,6 @@ impl Round {
         self.is_complete() && self.levels.iter().all(|level| level.iter().any(cannot))
     }
 
-    pub(super) fn has_failure(&self) -> bool {
-        self.answers.values().any(|answer| !matches!(answer, PowerStatus::On | PowerStatus::Off))
-    }
-
     pub(super) fn is_complete(&self) -> bool {
         self.levels.iter().flatten().all(|device| self.answers.contains_key(device))
     }

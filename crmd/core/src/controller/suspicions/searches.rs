@@ -22,9 +22,6 @@ use crate::controller::{Effect, PowerQuery};
 const LEAST_GAIN: Duration = Duration::from_millis(250);
 /// The wait between an answer and the next query. A device may need a moment to notice a power loss.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
-/// The same for a node that is waited for without a limit, and after a query about it has failed.
-const WATCH_INTERVAL: Duration = Duration::from_secs(10);
-const WATCH_BACKOFF: Duration = Duration::from_secs(60);
 
 /// The wait that proof would end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,17 +30,13 @@ pub(super) enum Wait {
     Timeout(Duration),
     /// The delay of a fencing.
     Delay(Duration),
-    /// The wait for an absent node, which has no end.
-    Unlimited,
 }
 
 impl Wait {
     /// Whether an answer at this time still shortens it.
     fn outlasts(self, answer: Duration) -> bool {
-        match self {
-            Wait::Timeout(end) | Wait::Delay(end) => answer + LEAST_GAIN <= end,
-            Wait::Unlimited => true,
-        }
+        let (Wait::Timeout(end) | Wait::Delay(end)) = self;
+        answer + LEAST_GAIN <= end
     }
 }
 
@@ -170,10 +163,7 @@ impl Searches {
             };
             levels.retain(|level| level.iter().all(may_ask));
             if levels.is_empty() {
-                search.phase = match wait {
-                    Wait::Unlimited => Phase::Due(now + WATCH_INTERVAL),
-                    Wait::Timeout(_) | Wait::Delay(_) => Phase::Idle,
-                };
+                search.phase = Phase::Idle;
                 continue;
             }
             limit.spend(now);
@@ -223,13 +213,11 @@ impl Searches {
         }
         round.note(device, status);
         let proof = round.proof().map(|devices| devices.join(" and "));
-        search.phase = match (&proof, search.wait) {
-            (None, _) if !round.is_complete() => return None,
-            (_, Some(Wait::Unlimited)) if round.has_failure() => Phase::Due(now + WATCH_BACKOFF),
-            (_, Some(Wait::Unlimited)) => Phase::Due(now + WATCH_INTERVAL),
-            (Some(_), _) => Phase::Proven,
-            (None, _) if round.is_unsupported() => Phase::Over,
-            (None, _) => Phase::Due(now + REPEAT_AFTER),
+        search.phase = match proof {
+            Some(_) => Phase::Proven,
+            None if !round.is_complete() => return None,
+            None if round.is_unsupported() => Phase::Over,
+            None => Phase::Due(now + REPEAT_AFTER),
         };
         search.was_queried = true;
         let devices = proof?;

@@ -207,22 +207,14 @@ fn a_device_whose_monitor_is_too_slow_is_not_asked() {
 }
 
 #[test]
-fn an_absent_node_is_asked_about_during_a_fencing_delay_or_while_it_is_watched() {
+fn an_absent_node_is_asked_about_during_a_fencing_delay() {
     let mut bench = Bench::on(context_after_loss(1, &[]), &power("a"), "");
     assert!(bench.pass(0).is_empty());
     bench.delayed.insert(N3, bench.cx.now.mono + MS(10_000));
     let queries = bench.pass(0);
     assert!(!bench.answer(&queries[0], PowerStatus::Off), "the ring is not waiting");
     bench.delayed.clear();
-    bench.suspicions.watch([N3].into());
-    let mut queries = 0;
-    for _ in 0..60 {
-        for query in bench.pass(1_000) {
-            bench.answer(&query, PowerStatus::On);
-            queries += 1;
-        }
-    }
-    assert_eq!(queries, 6);
+    assert!(bench.pass(60_000).is_empty());
 }
 
 #[test]

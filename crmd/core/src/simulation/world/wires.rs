@@ -55,7 +55,7 @@ impl World {
     }
 
     /// The ring of a node no longer waits for all nodes.
-    pub(super) fn stop_waiting(&mut self, node: NodeId) {
+    pub fn stop_waiting(&mut self, node: NodeId) {
         if let Some(model) = self.model() {
             model.corosync.stop_waiting(node);
             return model.with(node, |adapter| adapter.stop_waiting());

@@ -19,7 +19,6 @@ use crate::controller::replica::Replica;
 use crate::controller::{
     Controller, Effect, Input, LastRun, Now, Planned, Saved, Service, Settings,
 };
-use crate::replication::Mark;
 use crate::simulation::world::Disk;
 use crate::storage::{self, Job, Writer};
 
@@ -116,11 +115,13 @@ impl Pair {
             last_run: host.runtime.last_run,
             ..Settings::new(&self.setup.conf(), node)
         };
-        let (mut replica, runtime) = (read_back(&host.disk), host.runtime.clone());
-        if self.setup.bug == Some(Bug::AllAreLast) {
-            replica.set_mark(Mark { alone: true, ..replica.mark() });
-        }
-        let is_last = replica.mark().is_last();
+        let (replica, runtime) = (read_back(&host.disk), host.runtime.clone());
+        let skips_wait = replica.mark().is_last()
+            && match self.setup.bug {
+                Some(Bug::LastNodeDoesNotWait) => true,
+                Some(Bug::LastNodeTrustsPowerStatus) => !self.host(peer(node)).is_on,
+                _ => false,
+            };
         let create = move || {
             let read = |name: &str| {
                 let (text, at) = runtime.saved.get(name)?;
@@ -133,7 +134,7 @@ impl Pair {
         };
         let controller = create();
         let mut quorum = controller.initial_quorum();
-        quorum.wait_for_all &= !(is_last && self.setup.bug == Some(Bug::LastNodeDoesNotWait));
+        quorum.wait_for_all &= !skips_wait;
         self.host_mut(node).process = Some(Process {
             daemon: Daemon::new(create, controller),
             ring: Ring::new(node, quorum),

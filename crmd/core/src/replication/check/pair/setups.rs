@@ -32,8 +32,8 @@ pub enum Bug {
     ConfirmationIsLost,
     /// A disk reports writes that it has not made.
     WritesAreLost,
-    /// Every disk names its node as the last one.
-    AllAreLast,
+    /// `wait_for_all` does not apply to the last node if its peer is powered off.
+    LastNodeTrustsPowerStatus,
     /// The ring ignores the end of `wait_for_all`.
     WaitsForever,
 }
@@ -44,6 +44,7 @@ pub struct Setup {
     pub has_witness: bool,
     pub bug: Option<Bug>,
     /// Whether a node that an operator has confirmed as off may later act without the commits that were made since.
+    /// With a witness it is a majority, and neither of them knows of the confirmation.
     pub excuses_overruled: bool,
     /// Whether a reset without a fault ends the search. A cycle of resets is found only if it does not.
     pub counts_resets: bool,
@@ -55,13 +56,13 @@ impl Setup {
             fencing,
             has_witness: false,
             bug: None,
-            excuses_overruled: true,
+            excuses_overruled: false,
             counts_resets: true,
         }
     }
 
     pub fn witness(fencing: Fencing) -> Setup {
-        Setup { has_witness: true, ..Setup::two_node(fencing) }
+        Setup { has_witness: true, excuses_overruled: true, ..Setup::two_node(fencing) }
     }
 
     pub fn has_fencing(self) -> bool {

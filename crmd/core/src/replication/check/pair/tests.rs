@@ -87,17 +87,10 @@ fn a_node_that_waits_in_spite_of_the_operator_is_found() {
     violates(planted(Fencing::Off, Bug::WaitsForever), &[Fault(Cut)], 0, NO_SERVICE);
 }
 
-/// A report of the peer as off says nothing about its commits, so only the last node may continue on it.
+/// The disk of n1 is the same as if n2 had never returned, and the power status of n2 says nothing about its commits.
 #[test]
-fn a_node_that_continues_although_it_was_not_the_last_is_found() {
-    let steps = [N1_IS_LAST, &[Commit(N1), Fault(PowerLoss(N1))]].concat();
-    violates(planted(Fencing::Racing, Bug::AllAreLast), &steps, 1, LOST_COMMIT);
-}
-
-/// The exception to C1 is needed: the disk of n1 is the same as if n2 had never returned.
-#[test]
-fn a_last_node_that_was_confirmed_as_off_cannot_know_of_later_commits() {
+fn a_last_node_must_wait_even_if_its_peer_is_off() {
     let steps = [N1_IS_LAST, THEN_N2_IS_LAST, &[Commit(N2), Fault(PowerLoss(N2))]].concat();
-    let setup = Setup::two_node(Fencing::Racing);
-    violates(Setup { excuses_overruled: false, ..setup }, &steps, 1, LOST_COMMIT);
+    holds(Setup::two_node(Fencing::Racing), &steps, 0, 1);
+    violates(planted(Fencing::Racing, Bug::LastNodeTrustsPowerStatus), &steps, 1, LOST_COMMIT);
 }

@@ -191,6 +191,9 @@ pub struct Hello {
     /// The node has not been in a partition that may act since it booted or stopped cleanly.
     #[prost(bool, tag = "162")]
     pub is_newcomer: bool,
+    /// The machine has been running for at least this long. Absent: unknown, or an older release.
+    #[prost(uint64, optional, tag = "163")]
+    pub uptime_ms: ::core::option::Option<u64>,
 }
 /// What a machine says to a member over TCP, sealed by a secret that both have.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -826,6 +829,9 @@ pub struct FenceOutcome {
     /// After a slow failure: the device's retries and timeout allow another try.
     #[prost(bool, tag = "111")]
     pub may_repeat: bool,
+    /// With a success: the number of the ring in which the target last joined, if that boot began before the agent started.
+    #[prost(uint64, optional, tag = "112")]
+    pub covers_join: ::core::option::Option<u64>,
 }
 /// A node is off, or has been, for sure.
 #[derive(Clone, PartialEq, ::prost::Message)]

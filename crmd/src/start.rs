@@ -307,9 +307,12 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
     // A node that takes over running resources, after a restart or an import, has not left the cluster.
     let is_imported = std::fs::remove_file(places.run.join(IMPORT_FLAG)).is_ok();
     let start_state = start_state.filter(|_| !is_imported && running.last_run() == LastRun::Left);
+    let boot_age_ms =
+        crate::clock::age_of_boot().and_then(|age| i64::try_from(age.as_millis()).ok());
     let settings = Settings {
         incarnation: kernel_text("/proc/sys/kernel/random/uuid")?,
         boot,
+        booted_by_ms: boot_age_ms.map(|age| -age),
         version: env!("CARGO_PKG_VERSION").to_string(),
         utc_offset_s: crate::clock::utc_offset_s(),
         last_input: journal.last_input(),

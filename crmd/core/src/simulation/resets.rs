@@ -54,6 +54,22 @@ fn a_node_that_rejoins_just_before_the_power_cut_is_reset_once() {
     }
 }
 
+/// As after a kernel panic: the machine reboots by itself, and its daemon starts during the login of the fence agent.
+#[test]
+fn a_new_boot_that_joins_just_before_the_power_cut_is_reset_once() {
+    for (nodes, bmc) in [2, 3].into_iter().flat_map(|nodes| MODELS.map(|bmc| (nodes, bmc))) {
+        let mut w = cluster(nodes, Model { login: 4_500, ..bmc }, false);
+        let target = other_than(w.coordinator_id());
+        w.crash(target);
+        w.switch_on(target);
+        w.run_to("the new boot joins", |w| w.is_up(target) && w.is_quorate(target));
+        assert_eq!((w.fence_calls.len(), w.fencings), (1, 0), "{nodes} nodes, {bmc:?}");
+        w.run_for(60_000);
+        assert_eq!((w.fencings, w.is_up(target)), (1, true), "{nodes} nodes, {bmc:?}");
+        w.all_run_once(&["a", "b", "c", "d"]);
+    }
+}
+
 #[test]
 fn the_successor_of_a_fenced_coordinator_powers_it_on_again() {
     let mut w = world(3, 74, true);

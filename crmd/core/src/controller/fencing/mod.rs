@@ -448,6 +448,8 @@ impl Fencing {
         verdict: FenceVerdict,
         out: &mut Outbox,
     ) {
+        let agent_start = self.tasks.earliest_start(job, &device);
+        let covers_join = agent_start.and_then(|start| self.orders.covered_join(job, start));
         if !self.tasks.finish(job, &device, &verdict) {
             return;
         }
@@ -457,7 +459,7 @@ impl Fencing {
         let verdict = doubt.map_or(verdict, |why| FenceVerdict::Failed(why.into()));
         let failed = FenceOutcome { job, device, ..FenceOutcome::default() };
         out.send(Body::FenceOutcome(match verdict {
-            FenceVerdict::Done => FenceOutcome { success: true, ..failed },
+            FenceVerdict::Done => FenceOutcome { success: true, covers_join, ..failed },
             FenceVerdict::NotMine => FenceOutcome { not_mine: true, ..failed },
             FenceVerdict::Failed(message) => FenceOutcome { message, ..failed },
             FenceVerdict::FailedSlowly { reason, may_repeat } => {

@@ -2,6 +2,7 @@
 //! new coordinator can complete what its predecessor began.
 //!
 //! An order is for one boot of its target: the one in the status when the order is delivered, which is the same on all members.
+//! An agent that has started cannot be recalled, so its success also covers a later boot that began before that start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -48,10 +49,18 @@ enum Return {
     Never,
     /// It has not reported its boot yet.
     Unidentified,
-    /// The boot that the order is for. The device had not cut the power by then, so its success still ends that boot.
-    SameBoot,
-    /// Another boot, or one that the device's success does not cover for another reason. This is final.
+    /// A boot that is older than the agent. The device had not cut the power by then, so its success still ends that boot.
+    Covered,
+    /// Another boot, or one that the device's success does not cover for another reason. Only the outcome can revise this.
     Other,
+}
+
+/// The last time that the target of an order has joined a view.
+#[derive(Clone, Copy, Debug)]
+struct Join {
+    ring: u64,
+    /// The latest time at which it can have booted, if it has reported another boot than the order's.
+    booted_by: Option<Duration>,
 }
 
 /// One order, and its outcome so far.
@@ -74,6 +83,7 @@ pub(super) struct Order {
     /// The target's boot ID; none if it has never been seen.
     boot: Option<String>,
     returned: Return,
+    join: Option<Join>,
     /// Only a reboot undoes what the device does. That excludes sbd, whose message a new daemon erases, and unfenced nodes.
     lasts_for_boot: bool,
     /// The device leaves a message on an sbd disk.
@@ -156,6 +166,7 @@ impl Orders {
             deadline: cx.now.mono + time_allowed(order),
             boot: boot_of(cx, &order.target).map(str::to_string),
             returned: Return::Never,
+            join: None,
             lasts_for_boot: order.purpose != "on" && !is_unfencing && !is_self_fencing(kind),
             is_sbd: is_sbd(kind),
             is_last: order.last,
@@ -175,6 +186,10 @@ impl Orders {
             && order.outcome != Outcome::Succeeded
         {
             order.outcome = if outcome.success { Outcome::Succeeded } else { Outcome::Failed };
+            let is_covered = order.join.is_some_and(|join| outcome.covers_join == Some(join.ring));
+            if outcome.success && is_covered && order.lasts_for_boot {
+                order.returned = Return::Covered;
+            }
         }
     }
 
@@ -184,6 +199,9 @@ impl Orders {
             let target = cx.node_named(&order.target);
             let is_in = |nodes: &BTreeSet<NodeId>| target.is_some_and(|node| nodes.contains(&node));
             order.is_forbidden |= !view.quorate && !cx.ignores_quorum() && !is_in(&view.members);
+            if is_in(&view.joined) {
+                order.join = Some(Join { ring: view.ring.seq, booted_by: None });
+            }
             if is_in(&view.joined) && order.returned != Return::Other {
                 let may_be_covered = order.lasts_for_boot && order.outcome != Outcome::Succeeded;
                 order.returned = if may_be_covered { Return::Unidentified } else { Return::Other };
@@ -197,13 +215,24 @@ impl Orders {
 
     /// The members have reported their boots.
     pub(super) fn identify_targets(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>) {
-        for order in self.0.values_mut().filter(|it| it.returned == Return::Unidentified) {
-            if let Some(hello) = cx.node_named(&order.target).and_then(|node| hellos.get(&node)) {
+        for order in self.0.values_mut() {
+            let hello = cx.node_named(&order.target).and_then(|node| hellos.get(&node));
+            let (Some(hello), Some(join)) = (hello, &mut order.join) else { continue };
+            let has_same_id = order.boot.as_ref() == Some(&hello.boot);
+            let uptime = hello.uptime_ms.filter(|_| !has_same_id).map(Duration::from_millis);
+            join.booted_by = uptime.map(|uptime| cx.now.mono.saturating_sub(uptime));
+            if order.returned == Return::Unidentified {
                 // A container can keep its boot ID, but not its runtime directory, without which it is a newcomer.
-                let is_same = order.boot.as_ref() == Some(&hello.boot) && !hello.is_newcomer;
-                order.returned = if is_same { Return::SameBoot } else { Return::Other };
+                let is_same = has_same_id && !hello.is_newcomer;
+                order.returned = if is_same { Return::Covered } else { Return::Other };
             }
         }
+    }
+
+    /// The ring in which the target of a job has last joined, if that boot began before `agent_start`.
+    pub(super) fn covered_join(&self, job: u64, agent_start: Duration) -> Option<u64> {
+        let join = self.get(job)?.join?;
+        (join.booted_by? < agent_start).then_some(join.ring)
     }
 
     /// Whether an agent may be started for the order of a job that takes a node down.

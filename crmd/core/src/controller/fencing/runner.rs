@@ -8,7 +8,7 @@ use crm_messaging::proto::peer::{FenceOutcome, Fenced};
 
 use super::Answered;
 use super::jobs::{Job, State};
-use super::orders::{Orders, Outcome};
+use super::orders::{Order, Orders, Outcome};
 use super::power::ReportedOff;
 use super::round::Failure;
 use crate::controller::context::Context;
@@ -137,6 +137,9 @@ impl Runner<'_> {
         }
         // An unfencing device that does not know the target has nothing to do.
         let is_unconcerned = outcome.not_mine && job.action == "on" && step.device.unfences;
+        if outcome.covers_join.is_some() {
+            job.is_outdated &= self.orders.get(id).is_none_or(Order::is_superseded);
+        }
         job.round.has_progress |= outcome.success;
         job.round.has_acted |= !outcome.not_mine && !outcome.unusable;
         if outcome.success || (is_unconcerned && (job.round.has_progress || !job.round.is_last())) {

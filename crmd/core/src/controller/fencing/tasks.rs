@@ -28,6 +28,8 @@ struct Task {
     configured: Option<FenceDevice>,
     /// The end of a delay that a report of the target as off would make unnecessary.
     delayed_until: Option<Duration>,
+    /// The earliest time at which the agent starts.
+    starts_at: Duration,
     is_canceled: bool,
 }
 
@@ -77,6 +79,7 @@ impl Tasks {
                 target: task.target.clone(),
                 configured: configured(cx, &task.device),
                 delayed_until: may_end_early.then(|| cx.now.mono + task.delay),
+                starts_at: cx.now.mono + task.delay,
                 is_canceled: false,
             });
         }
@@ -104,7 +107,7 @@ impl Tasks {
             }
             let is_delayed = task.delayed_until.is_some_and(|until| cx.now.mono < until);
             if is_delayed && reported_off.contains(cx, &task.target) {
-                task.delayed_until = None;
+                (task.delayed_until, task.starts_at) = (None, cx.now.mono);
                 let text = format!("{} is off, so the fencing delay ends early", task.target);
                 out.log("fencing", &task.target, &task.device, text);
                 out.push(Effect::EndFenceDelay(task.job));
@@ -121,12 +124,22 @@ impl Tasks {
         self.0.iter().filter_map(delayed).collect()
     }
 
+    /// The earliest time at which an agent of this job and device has started.
+    pub(super) fn earliest_start(&self, job: u64, device: &str) -> Option<Duration> {
+        let tasks = self.0.iter().filter(|task| task.job == job && task.device == device);
+        tasks.map(|task| task.starts_at).min()
+    }
+
     /// A task has ended. Returns false if its verdict must not be sent, because it would be taken for that of the task
     /// which has replaced it.
     pub(super) fn finish(&mut self, job: u64, device: &str, verdict: &FenceVerdict) -> bool {
         let is_it = |task: &Task| task.job == job && task.device == device;
         let Some(at) = self.0.iter().position(is_it) else { return true };
-        self.0.remove(at);
+        let finished = self.0.remove(at);
+        // The verdict may be that of a later task, so the first agent may still be running.
+        for task in self.0.iter_mut().filter(|task| is_it(task)) {
+            task.starts_at = task.starts_at.min(finished.starts_at);
+        }
         *verdict != FenceVerdict::Canceled || !self.0.iter().any(is_it)
     }
 }

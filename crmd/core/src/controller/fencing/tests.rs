@@ -77,6 +77,7 @@ fn hello(boot: &str, is_newcomer: bool) -> Option<Hello> {
 fn ordered_for_boot() -> (Context, Fencing, FenceOrder) {
     let mut cx = context_after_loss(2, &[]);
     cx.status().update(|status| status.node(N3, "n3").set_boot("first"));
+    pass(&mut cx, 60_000);
     ordered_by(cx, &AskFence { node: "n3".into(), ..AskFence::default() })
 }
 
@@ -157,6 +158,33 @@ fn a_success_counts_only_for_the_boot_that_the_order_is_for() {
             [Body::FenceOrder(_)] => assert!(!counts, "{hello:?}"),
             sent => panic!("{sent:?}"),
         }
+    }
+}
+
+/// The target joins 2 s after the start of the agent, and is lost again before the device confirms.
+#[test]
+fn a_success_counts_for_a_later_boot_only_if_that_began_before_the_agent() {
+    for (boot, uptime_ms, joins_again, counts) in [
+        ("second", Some(2_100), false, true),
+        ("second", Some(2_100), true, false),
+        ("second", Some(1_900), false, false),
+        ("second", None, false, false),
+        ("first", Some(2_100), false, false),
+    ] {
+        let (mut cx, mut fencing, order) = ordered_for_boot();
+        pass(&mut cx, 2_000);
+        rejoin(&cx, &mut fencing, hello(boot, true).map(|it| Hello { uptime_ms, ..it }));
+        let (watchdogs, FenceOrder { job, device, .. }) = (Watchdogs::default(), order);
+        let done = FenceVerdict::Done;
+        let sent =
+            output(|out| fencing.on_device_result(&cx, &watchdogs, job, device, done, out)).sent();
+        let [Body::FenceOutcome(outcome)] = &sent[..] else { panic!("{sent:?}") };
+        if joins_again {
+            fencing.begin_view(&cx, &View { joined: [N3].into(), ..view(4, 3) });
+        }
+        let sent = output(|out| fencing.on_outcome(&cx, &watchdogs, N1, outcome, out)).sent();
+        let is_recorded = matches!(&sent[..], [Body::Fenced(record)] if !record.returned);
+        assert_eq!(is_recorded, counts, "{boot}, {uptime_ms:?}: {sent:?}");
     }
 }
 

@@ -74,5 +74,11 @@ pub fn hello(cx: &Context, own: Introduction) -> Hello {
         effective_list: cx.roster.changed_list().map(Into::into),
         tie_breaker: cx.tie_breaker().into(),
         is_newcomer: cx.authority.is_newcomer(),
+        uptime_ms: uptime_ms(cx),
     }
+}
+
+fn uptime_ms(cx: &Context) -> Option<u64> {
+    let now = i64::try_from(cx.now.mono.as_millis()).ok()?;
+    u64::try_from(now.checked_sub(cx.settings().booted_by_ms?)?).ok()
 }

@@ -30,6 +30,8 @@ pub struct Settings {
     pub incarnation: String,
     /// The kernel's boot id.
     pub boot: String,
+    /// The latest time at which this boot can have begun, on the controller's monotonic clock, which may start later.
+    pub booted_by_ms: Option<i64>,
     /// Version of the daemon.
     pub version: String,
     /// Seconds east of UTC, for rules with dates.
@@ -52,6 +54,7 @@ impl Settings {
             votes: conf.nodes.iter().map(|node| (node.id, node.votes)).collect(),
             incarnation: String::new(),
             boot: String::new(),
+            booted_by_ms: None,
             version: String::new(),
             utc_offset_s: 0,
             last_input: 0,

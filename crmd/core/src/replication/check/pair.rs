@@ -86,8 +86,8 @@ enum Fault {
     Stop(NodeId),
     /// All writes fail until the machine has rebooted.
     DiskFails(NodeId),
-    /// A machine has booted, and joins between the login of a fence agent and its power cut. Its loss then looks like one
-    /// that has followed the reset, so it has to be fenced again (R3).
+    /// A fence agent stalls before its power cut for as long as its target needs to power on, boot and join. That boot looks
+    /// like one that has followed the reset, so its loss needs another fencing (R3).
     JoinBeforeReset,
 }
 
@@ -179,7 +179,7 @@ impl Model for Pair {
             }
             Step::Commit(node) => self.commit(node),
             Step::Reconnect => self.is_cut = false,
-            Step::PowerOn(node) => self.host_mut(node).is_on = true,
+            Step::PowerOn(node) => self.power_on(node),
             Step::Start(node) => self.start_daemon(node),
             Step::Fault(fault) => self.inject(fault),
         }

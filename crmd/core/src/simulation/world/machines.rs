@@ -31,6 +31,7 @@ impl World {
             utc_offset_s,
             incarnation: format!("{:08}-0000-0000-0000-{:012}", node.0, self.number),
             boot: format!("boot-{boot}"),
+            booted_by_ms: i64::try_from(*self.power.on_since.entry(node).or_insert(self.now)).ok(),
             version: "sim".into(),
             last_run: self.files[&node].last_run,
             ..Settings::new(&conf, node)
@@ -94,6 +95,7 @@ impl World {
         self.trace(node, format_args!("it loses its power"));
         *self.boots.entry(node).or_default() += 1;
         self.power.booting.remove(&node);
+        self.power.on_since.remove(&node);
         self.disk_loses_power(node);
         self.model().into_iter().for_each(|model| model.power_off(node));
         self.active.retain(|(n, _)| *n != node);

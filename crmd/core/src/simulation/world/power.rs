@@ -32,6 +32,8 @@ pub struct Power {
     pub(super) bmcs: Bmcs,
     /// When the machines that are booting start their daemons.
     pub(super) booting: BTreeMap<NodeId, Ms>,
+    /// When each running machine began to boot.
+    pub(super) on_since: BTreeMap<NodeId, Ms>,
 }
 
 impl World {
@@ -43,9 +45,10 @@ impl World {
     }
 
     /// A machine that is off begins to boot, if the surroundings have such hosts.
-    pub(super) fn switch_on(&mut self, node: NodeId) {
+    pub fn switch_on(&mut self, node: NodeId) {
         if let Some(time) = self.surroundings.boot_time.filter(|_| !self.has_power(node)) {
             self.power.booting.insert(node, self.now + time);
+            self.power.on_since.entry(node).or_insert(self.now);
         }
     }
 

@@ -26,14 +26,14 @@ pub struct Agent {
     next: Next,
     /// The two nodes have formed a ring since the order.
     has_met: bool,
-    /// The order names the present boot of the target.
-    names_present_boot: bool,
+    /// The present boot of the target began before the agent.
+    follows_boot: bool,
 }
 
 impl Hash for Agent {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.target, self.delayed_until.is_some(), self.next, self.has_met).hash(state);
-        self.names_present_boot.hash(state);
+        self.follows_boot.hash(state);
     }
 }
 
@@ -73,7 +73,7 @@ impl Pair {
             deadline: self.now + task.delay + task.timeout,
             next: Next::Off,
             has_met: false,
-            names_present_boot: self.process(node).knows_boot_of_peer,
+            follows_boot: self.host(peer(node)).is_on,
             task,
         };
         self.process_mut(node).agents.push(agent);
@@ -81,33 +81,36 @@ impl Pair {
 
     pub(super) fn end_delays(&mut self) {
         let now = self.now;
-        self.agents_mut().for_each(|agent| _ = agent.delayed_until.take_if(|at| *at <= now));
+        for node in NODES {
+            self.end_delay_if(node, |agent| agent.delayed_until.is_some_and(|at| at <= now));
+        }
     }
 
     pub(super) fn end_delay(&mut self, node: NodeId, job: u64) {
-        let agents = self.process_mut(node).agents.iter_mut();
-        agents.filter(|agent| agent.task.job == job).for_each(|agent| agent.delayed_until = None);
+        self.end_delay_if(node, |agent| agent.task.job == job && agent.delayed_until.is_some());
+    }
+
+    fn end_delay_if(&mut self, node: NodeId, is_due: impl Fn(&Agent) -> bool) {
+        let is_on = self.host(peer(node)).is_on;
+        let agents = self.host_mut(node).process.iter_mut().flat_map(|it| &mut it.agents);
+        for agent in agents.filter(|agent| is_due(agent)) {
+            (agent.delayed_until, agent.follows_boot) = (None, is_on);
+        }
     }
 
     pub(super) fn note_meeting(&mut self) {
         self.agents_mut().for_each(|agent| agent.has_met = true);
-        NODES.into_iter().for_each(|node| self.process_mut(node).knows_boot_of_peer = true);
     }
 
     pub(super) fn note_power_loss(&mut self, node: NodeId) {
-        if let Some(process) = &mut self.host_mut(peer(node)).process {
-            process.knows_boot_of_peer = false;
-        }
         let against = self.agents_mut().filter(|agent| agent.target == node);
-        against.for_each(|agent| agent.names_present_boot = false);
+        against.for_each(|agent| agent.follows_boot = false);
     }
 
-    /// Whether an agent that can no longer be canceled is about to hit a boot that its order does not name.
+    /// Whether an agent that can no longer be canceled is about to hit a boot that began after its start.
     pub(super) fn has_overtaken_agent(&self) -> bool {
         self.agents().any(|agent| {
-            agent.delayed_until.is_none()
-                && matches!(agent.next, Next::Off)
-                && !agent.names_present_boot
+            agent.delayed_until.is_none() && matches!(agent.next, Next::Off) && !agent.follows_boot
         })
     }
 
@@ -130,7 +133,7 @@ impl Pair {
         let agent = &mut self.process_mut(node).agents[at];
         agent.next = Next::Confirm;
         let target = agent.target;
-        self.host_mut(target).is_on = true;
+        self.power_on(target);
     }
 
     pub(super) fn agent_confirms(&mut self, node: NodeId, at: usize) {

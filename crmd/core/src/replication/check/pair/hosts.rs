@@ -29,6 +29,7 @@ const INHERITED_LEASE: Duration = Duration::from_millis(500);
 #[derive(Clone)]
 pub struct Host {
     pub is_on: bool,
+    on_since: Duration,
     pub boots: u32,
     /// The replica at the last write that succeeded.
     pub disk: Arc<Replica>,
@@ -54,8 +55,6 @@ pub struct Process {
     pub daemon: Daemon,
     pub ring: Ring,
     pub agents: Vec<Agent>,
-    /// It has met its peer since that one booted.
-    pub knows_boot_of_peer: bool,
     calls: u64,
     is_leaving: bool,
 }
@@ -70,7 +69,6 @@ impl Hash for Host {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.is_on, self.has_failed_disk, self.serves, self.runtime.last_run as u8).hash(state);
         durable_part(&self.disk).hash(state);
-        self.process.as_ref().map(|it| it.knows_boot_of_peer).hash(state);
         self.process.as_ref().map(|it| (it.daemon.summary(), &it.ring, &it.agents)).hash(state);
     }
 }
@@ -80,6 +78,7 @@ impl Host {
     pub fn new(disk: Arc<Replica>) -> Host {
         Host {
             is_on: true,
+            on_since: Duration::ZERO,
             boots: 0,
             last_ring: disk.mark().era.seq,
             disk,
@@ -112,6 +111,7 @@ impl Pair {
         let settings = Settings {
             incarnation: format!("{:08}-0000-0000-0000-{:012}", node.0, now.as_millis()),
             boot: format!("boot-{node}-{}", host.boots),
+            booted_by_ms: i64::try_from(host.on_since.as_millis()).ok(),
             last_run: host.runtime.last_run,
             ..Settings::new(&self.setup.conf(), node)
         };
@@ -139,7 +139,6 @@ impl Pair {
             daemon: Daemon::new(create, controller),
             ring: Ring::new(node, quorum),
             agents: Vec::new(),
-            knows_boot_of_peer: false,
             calls: 0,
             is_leaving: false,
         });
@@ -150,6 +149,12 @@ impl Pair {
         self.host_mut(node).process = None;
         self.due.retain(|(to, _)| *to != node);
         self.vote.take_if(|holder| *holder == node);
+    }
+
+    pub(super) fn power_on(&mut self, node: NodeId) {
+        if !std::mem::replace(&mut self.host_mut(node).is_on, true) {
+            self.host_mut(node).on_since = self.now;
+        }
     }
 
     pub(super) fn power_off(&mut self, node: NodeId) {

@@ -47,6 +47,11 @@ impl<'a> Inspector<'a> {
         self.0.context.membership.position()
     }
 
+    /// Whether it may have missed a message of its ring.
+    pub fn has_gap(&self) -> bool {
+        self.position() != self.0.context.membership.shared_position()
+    }
+
     /// Whether that ring has quorum.
     pub fn has_quorum(&self) -> bool {
         self.0.context.has_quorum()

@@ -138,10 +138,7 @@ impl World {
         let Some(n) = self.nodes.get(&node).filter(|_| self.safety.checks_stack) else { return };
         let (replica, safety) = (n.controller.replica(), &mut self.safety);
         if safety.examined.insert(node, replica.chain()) != Some(replica.chain()) {
-            let name = World::name(node);
-            let own = node_entries(replica.cib()).find(|it| it.attr("uname") == Some(&name));
-            let is_on = own.and_then(|entry| value_of(entry, "maintenance")) == Some("true");
-            match is_on || Properties::in_force(replica.cib()).is_in_maintenance() {
+            match configures_maintenance(replica.cib(), node) {
                 true => _ = safety.maintenance_since.entry(node).or_insert(self.now),
                 false => _ = safety.maintenance_since.remove(&node),
             }
@@ -230,12 +227,24 @@ impl World {
         rivals.into_iter().for_each(|other| self.check_overlap(node, other, resource));
     }
 
+    /// Whether a commit has ended the maintenance of a node, and lies in a gap before the order that the node is executing.
+    fn has_missed_end_of_maintenance(&self, node: NodeId) -> bool {
+        let Some(own) = self.nodes.get(&node).filter(|it| it.inspect().has_gap()) else {
+            return false;
+        };
+        let replicas = self.nodes.values().map(|it| it.controller.replica());
+        let mut later =
+            replicas.filter(|it| it.version().epoch > own.controller.replica().version().epoch);
+        later.any(|replica| !configures_maintenance(replica.cib(), node))
+    }
+
     /// R4 to R7: an agent is about to change a resource.
     pub(super) fn check_operation(&mut self, node: NodeId, action: &str, resource: &str) {
         if !self.safety.checks_stack || self.isolated.contains(&node) {
             return;
         }
         let since = self.safety.maintenance_since.get(&node);
+        let since = since.filter(|_| !self.has_missed_end_of_maintenance(node));
         // Without fencing a node leaves a resource running only once the others have confirmed that they will hold it.
         let is_promised = (self.is_up(node) && self.has_fencing(node))
             || self.stop_rules(node).exempt.contains(resource);
@@ -313,4 +322,12 @@ impl World {
         let is_true = is_off || was_off || self.isolated.contains(&target);
         assert!(!claimed || is_true, "R3: {target} is reported as fenced, and was not");
     }
+}
+
+/// Whether the cluster or this node is in maintenance.
+fn configures_maintenance(cib: &Element, node: NodeId) -> bool {
+    let name = World::name(node);
+    let own = node_entries(cib).find(|it| it.attr("uname") == Some(&name));
+    own.and_then(|entry| value_of(entry, "maintenance")) == Some("true")
+        || Properties::in_force(cib).is_in_maintenance()
 }

@@ -26,13 +26,12 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crm_assess::Situation;
 use crm_core::cib::{Element, upgrade};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
-use crm_core::model::properties::{Properties, clock, name, override_value};
+use crm_core::model::properties::{Properties, name, override_value};
 use crm_core::model::status;
-use crm_core::model::status::planning::{
-    self, forget_devices_of_stopped_nodes, hold_on_remote_node, remove_remote_nodes,
-};
+use crm_core::model::status::planning::{self, hold_on_remote_node, remove_remote_nodes};
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Schedule};
@@ -267,12 +266,9 @@ impl Assessment {
     }
 }
 
-/// The document with the adjustments that the coordinator makes before it plans.
+/// The corrected document, with the restrictions that the daemon has reported.
 pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
-    let mut planned = cib.clone();
-    clock::pin(cib, &mut planned);
-    planning::remove_abandoned_restarts(&mut planned);
-    forget_devices_of_stopped_nodes(&mut planned);
+    let mut planned = Situation::corrected(cib);
     let properties = Properties::in_force(cib);
     if daemon.manages_nothing() && !properties.is_fencing_enabled() {
         override_value(&mut planned, name::MAINTENANCE, "true");

@@ -6,7 +6,7 @@ use crm_core::cib::Element;
 use crm_core::model::status;
 use crm_core::transition::{Action, ActionId, Graph};
 
-use super::{RULES, Rule, Situation, Stage};
+use super::{RULES, Rule, Situation};
 
 impl Situation<'_> {
     /// The rule that keeps the selected actions out of the plan, or one of them from starting. `unruled` is the scheduler's
@@ -45,9 +45,8 @@ impl Situation<'_> {
     fn removing_rule(&self, is_planned: impl Fn(&Element) -> bool) -> Option<&'static Rule> {
         let mut input = status::published(self.cib);
         RULES.iter().find(|rule| {
-            let Stage::Input(code) = rule.stage else { return false };
             let before = input.clone();
-            code.apply(self, &mut input);
+            self.rewrite(rule, &mut input);
             input != before && !is_planned(&input)
         })
     }

@@ -4,7 +4,7 @@ use crm_core::model::properties::{clock, name, override_value};
 use crm_core::model::status::{StatusMut, planning};
 
 use super::Code::{Daemon, Shared};
-use super::Stage::{self, Input, Omit, Order, Revise};
+use super::Stage::{self, Input, Omit, Order, Revise, State};
 use super::{Rule, absent, busy, maintenance, migrations, probes, quorum, remote, unseen};
 use crate::controller::roster::removed;
 
@@ -16,12 +16,17 @@ pub(super) static RULES: &[Rule] = &[
     rule(
         "pinned-properties",
         "properties with date rules have the values that are in force in the cluster",
-        Input(Shared(|it, input| clock::pin(it.cib, input))),
+        State(clock::pin),
     ),
     rule(
         "stopped-devices",
         "fence devices end with the daemon of their node",
-        Input(Shared(|_, input| planning::forget_devices_of_stopped_nodes(input))),
+        State(|_, input| planning::forget_devices_of_stopped_nodes(input)),
+    ),
+    rule(
+        "abandoned-restarts",
+        "restart requests that the cluster has abandoned have no effect",
+        State(|_, input| planning::remove_abandoned_restarts(input)),
     ),
     rule(
         "held-resources",
@@ -47,11 +52,6 @@ pub(super) static RULES: &[Rule] = &[
         "lease-policy",
         "a partition that relies on leases stops its resources when it has no quorum",
         Input(Shared(quorum::stop_within_lease)),
-    ),
-    rule(
-        "abandoned-restarts",
-        "restart requests that the cluster has abandoned have no effect",
-        Input(Shared(|_, input| planning::remove_abandoned_restarts(input))),
     ),
     rule(
         "hidden-remote-nodes",

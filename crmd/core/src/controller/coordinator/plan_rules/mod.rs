@@ -42,6 +42,8 @@ pub struct Rule {
 /// When a rule applies, and what it changes. The stages run in this order.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
+    /// Corrects a copy of the document for every reader, including the status display.
+    State(fn(&Element, &mut Element)),
     /// Rewrites the scheduler's input.
     Input(Code<Element, ()>),
     /// Changes the plan, before it is reported.
@@ -117,15 +119,32 @@ impl Selection {
 }
 
 impl Situation<'_> {
+    /// A document after the rules of the first stage. Unlike the later ones, those show nothing that is not so.
+    pub fn corrected(cib: &Element) -> Element {
+        let mut corrected = cib.clone();
+        for rule in RULES {
+            if let Stage::State(correct) = rule.stage {
+                correct(cib, &mut corrected);
+            }
+        }
+        corrected
+    }
+
     /// The document that the scheduler gets.
     pub fn scheduler_input(&self) -> Element {
         let mut input = status::published(self.cib);
         for rule in RULES {
-            if let Stage::Input(code) = rule.stage {
-                code.apply(self, &mut input);
-            }
+            self.rewrite(rule, &mut input);
         }
         input
+    }
+
+    fn rewrite(&self, rule: &Rule, input: &mut Element) {
+        match rule.stage {
+            Stage::State(correct) => correct(self.cib, input),
+            Stage::Input(code) => code.apply(self, input),
+            Stage::Revise(_) | Stage::Order(_) | Stage::Omit(_) => {}
+        }
     }
 
     /// Turns the scheduler's graph into the plan that is reported.
@@ -155,7 +174,7 @@ impl Situation<'_> {
         let mut selection = Selection { graph, omitted: BTreeSet::new() };
         for rule in RULES {
             match rule.stage {
-                Stage::Input(_) | Stage::Revise(_) => {}
+                Stage::State(_) | Stage::Input(_) | Stage::Revise(_) => {}
                 Stage::Order(code) => code.apply(self, &mut selection.graph),
                 Stage::Omit(code) => {
                     let verdict = code.apply(self, &mut selection);

@@ -32,7 +32,7 @@ pub struct Situation<'a> {
 /// What only the coordinator knows.
 pub(in crate::controller::coordinator) struct Live<'a> {
     pub cx: &'a Context,
-    /// The members that have rejoined while they are being fenced.
+    /// The nodes that have rejoined while they are being fenced.
     pub to_evacuate: &'a [&'a str],
     /// The nodes that have just joined, while stops wait for their probes.
     pub unprobed: Option<&'a BTreeSet<Host>>,

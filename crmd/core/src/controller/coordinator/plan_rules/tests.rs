@@ -5,10 +5,11 @@ fn stage(rule: &Rule) -> (u8, &'static str, bool) {
         matches!(code, Code::Shared(_))
     }
     match rule.stage {
-        Stage::Input(code) => (0, "input", is_shared(code)),
-        Stage::Revise(code) => (1, "revise", is_shared(code)),
-        Stage::Order(code) => (2, "order", is_shared(code)),
-        Stage::Omit(code) => (3, "omit", is_shared(code)),
+        Stage::State(_) => (0, "state", true),
+        Stage::Input(code) => (1, "input", is_shared(code)),
+        Stage::Revise(code) => (2, "revise", is_shared(code)),
+        Stage::Order(code) => (3, "order", is_shared(code)),
+        Stage::Omit(code) => (4, "omit", is_shared(code)),
     }
 }
 

@@ -164,11 +164,12 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
     if result.call_id == 0 && (is_connection || !result.remote.is_empty()) {
         result.call_id = history::next_call_id(cx.document(), node, &result.resource);
     }
+    let is_failed_connect = is_connection && failed && result.operation == "start";
     // The scheduler fences the node behind a connection that has failed and is not stopped yet.
-    let spares_node = is_connection
-        && failed
-        && result.operation == "start"
-        && remote_state::is_accounted_for(cx.document(), &result.resource);
+    let spares_node =
+        is_failed_connect && remote_state::is_accounted_for(cx.document(), &result.resource);
+    // The start has replaced the entry of the stop. Once its failure expires, an older arrival would show it as running.
+    let forgets_arrival = is_failed_connect && cx.all_support(Capability::Release04);
     let (mut is_current, is_release_03) = (true, cx.all_support(Capability::Release03));
     let is_first_run = calls::is_first_run(cx.document(), node, &result);
     let keeps_time = is_release_03 && calls::is_ignored_failure(&result, is_first_run);
@@ -190,6 +191,9 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
                     Count::Keep,
                     result.last_change,
                 );
+            }
+            if forgets_arrival {
+                status.forget_operations(node, &result.resource, |op| op.name() == "migrate_from");
             }
             if spares_node {
                 status.record_connection_stop(&result.resource, |n| n == name, result.last_change);

@@ -391,6 +391,7 @@ impl Controller {
             Body::Order(order) => operations::on_order(&mut cx.status(), from, order, out),
             Body::Result(result) => operations::on_result(&mut cx.status(), from, result, out),
             Body::Remote(change) => {
+                self.fencing.on_remote_change(cx, &change);
                 self.remotes.on_change(&mut cx.status(), from, &change, out);
                 facts::nodes::on_remote_change(&mut cx.status(), &change.node, out);
             }

@@ -442,6 +442,15 @@ fn remote_nodes_survive_whatever_happens() {
     }
 }
 
+/// Each of these has found a fault that depends on the exact order of several others.
+#[test]
+fn seeds_that_have_found_faults() {
+    // A member that has joined since the order connects to a host before its device confirms.
+    life(70_100_145);
+    // The failed start of a connection expires before the connection is stopped.
+    life(70_100_359);
+}
+
 const PLAIN: Layout = Layout {
     has_monitors: true,
     has_reconnect_interval: false,

@@ -21,9 +21,11 @@ use crm_core::model::status::{self, NodeState, remote_state};
 use crm_core::scalar::milliseconds;
 use crm_core::transition::Action;
 use crm_messaging::group::{Departure, NodeId, Silence, View};
+use crm_messaging::invariant;
 use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{
-    AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay, Hello,
+    AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay, Hello, RemoteChange,
 };
 
 use super::FenceVerdict;
@@ -162,7 +164,7 @@ impl Fencing {
         self.orders.targets_this_node(cx)
     }
 
-    /// The members that have rejoined while a device is fencing them. They may lose power at any moment. The end of the
+    /// The nodes that have rejoined while a device is fencing them. They may lose power at any moment. The end of the
     /// job leads to a new plan.
     pub fn rejoined_targets(&self, cx: &Context) -> Vec<&str> {
         let has_rejoined = |job: &&Job| job.is_fencing() && self.orders.has_rejoined(cx, job.id);
@@ -197,6 +199,16 @@ impl Fencing {
     /// The members of a view have introduced themselves.
     pub fn on_hellos(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>) {
         self.orders.identify_targets(cx, hellos);
+    }
+
+    /// A member has announced a change of a remote node. One that has joined since an order does not know that it should wait
+    /// with a connection, and an attempt to connect may be older than the order.
+    pub fn on_remote_change(&mut self, cx: &Context, change: &RemoteChange) {
+        let is_new_link = matches!(change.kind(), Kind::Connected | Kind::Moved);
+        // Older members would mark the node as off, whatever the record says.
+        if is_new_link && cx.all_support(Capability::Release04) {
+            self.orders.note_connection(&change.node);
+        }
     }
 
     /// All devices of a level have reported a node as off.
@@ -277,7 +289,15 @@ impl Fencing {
         action: &Action,
         out: &mut Outbox,
     ) {
-        let Some(target) = action.node.as_ref().map(|node| node.name.as_str()) else { return };
+        let target = action.node.as_ref().map_or("", |node| node.name.as_str());
+        if !invariant!(!target.is_empty(), "the fencing action {} has no target", action.key)
+            || !invariant!(
+                self.is_coordinator,
+                "D1: a member that does not coordinate fences {target}"
+            )
+        {
+            return;
+        }
         let what = action.meta("stonith_action").unwrap_or("reboot");
         let delay = action.meta("priority_fencing_delay").and_then(milliseconds).unwrap_or(0);
         let is_overtaken = |job: &Job| {
@@ -320,6 +340,12 @@ impl Fencing {
     ) {
         if self.answered.0.contains(&asker) {
             return;
+        }
+        if !invariant!(
+            self.is_coordinator,
+            "D1: a member that does not coordinate answers a fence request"
+        ) {
+            return answer(asker, false, "the coordinator has changed; try again".into(), out);
         }
         let is_other_host = !ask.confirm && is_other_host(cx, &ask.node);
         let (name, is_present) = match find_target(cx, ask) {

@@ -117,12 +117,17 @@ impl Order {
 
     /// Whether such an incarnation has departed, and needs a fencing of its own.
     pub(super) fn is_lost_again(&self, cx: &Context) -> bool {
-        self.is_superseded() && !cx.is_member_named(&self.target)
+        self.is_superseded() && !is_present(cx, &self.target)
     }
 
     fn is_running(&self, cx: &Context) -> bool {
         self.outcome == Outcome::Pending && cx.is_member(self.executor)
     }
+}
+
+/// Whether a node is a member, or a remote node to which a member is connected.
+fn is_present(cx: &Context, name: &str) -> bool {
+    cx.is_member_named(name) || cx.holder_of_node(name).is_some()
 }
 
 fn boot_of<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
@@ -210,6 +215,13 @@ impl Orders {
                 order.outcome = Outcome::Failed;
             }
             order.newcomers.extend(view.joined.iter().filter(|node| **node != cx.local()));
+        }
+    }
+
+    /// A member has connected to a remote node. It reports no boot, so the device may have reset it already.
+    pub(super) fn note_connection(&mut self, node: &str) {
+        for order in self.0.values_mut().filter(|it| it.target == node && it.purpose != "on") {
+            order.returned = Return::Other;
         }
     }
 
@@ -312,9 +324,9 @@ impl Orders {
         self.fencing().any(|order| order.target == target && !order.is_superseded())
     }
 
-    /// Whether the target of a job is a member again, so the loss for which it is being fenced is over.
+    /// Whether the target of a job is in the cluster again, so the loss for which it is being fenced is over.
     pub(super) fn has_rejoined(&self, cx: &Context, job: u64) -> bool {
-        self.get(job).is_some_and(|order| order.has_returned() && cx.is_member_named(&order.target))
+        self.get(job).is_some_and(|order| order.has_returned() && is_present(cx, &order.target))
     }
 
     /// Why a node may not have been reset although its message has been on the sbd disk for long enough.

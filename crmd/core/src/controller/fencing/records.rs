@@ -114,7 +114,7 @@ fn write_remote(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
     Recorded::Node(FencedNode {
         host: Host::Remote(fenced.target.clone()),
         name: fenced.target.clone(),
-        is_off: attempt(fenced).has_fenced(),
+        is_off: attempt(fenced).has_fenced() && !fenced.returned,
         confirmed_down: None,
         is_off_in_view: false,
         may_keep_running: false,

@@ -593,9 +593,10 @@ fn remote(stage: &Stage) -> Result<(), Failed> {
         "primitive far ocf:pacemaker:remote params server=127.0.0.1 port=1 op start timeout=1s";
     stage.configure("i1", connection)?;
     let said = |command: &str| stage.sh("i2", &format!("{command}; true")).unwrap_or_default();
-    stage.until("the failure is reported", || {
-        said("crm why far").contains("its connection has failed")
-    })?;
+    // Both members try to connect, one after the other.
+    stage.rest(&["i1", "i2"])?;
+    let why = said("crm why far");
+    check(why.contains("its connection has failed"), &why)?;
     let status = said("crm status");
     check(status.contains("Remote nodes:") && status.contains("far is offline: "), &status)?;
     stage.sh("i1", "crm node standby far && crm node utilization far set cpu 2")?;

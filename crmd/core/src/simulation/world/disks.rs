@@ -278,6 +278,13 @@ impl World {
         Some(storage::open(&self.disks.get(&node)?.copy()).ok()?.0)
     }
 
+    /// The same after a power loss that takes everything which was not synced.
+    pub(super) fn synced(&self, node: NodeId) -> Option<Replica> {
+        let disk = self.disks.get(&node)?.copy();
+        disk.lose_power(|_| 0);
+        Some(storage::open(&disk).ok()?.0)
+    }
+
     /// Whose disk has this attribute.
     pub fn whose_disk_has(&self, name: &str) -> Vec<NodeId> {
         let quoted = format!("name=\"{name}\"");

@@ -301,7 +301,7 @@ impl World {
         let Some(n) = self.nodes.get(&node) else { return };
         let link = n.controller.replica().links().iter().find(|link| link.0 == version);
         let has_it = |other: &NodeId| {
-            self.stored(*other).zip(link).is_some_and(|(copy, link)| copy.links().contains(link))
+            self.synced(*other).zip(link).is_some_and(|(copy, link)| copy.links().contains(link))
         };
         let disks: Vec<NodeId> = self.disks.keys().copied().filter(has_it).collect();
         let is_stored = disks.contains(&node) || n.inspect().knows_failed_disk();

@@ -123,6 +123,13 @@ impl Host {
         self.resets_at.take_if(|at| now >= *at).is_some()
     }
 
+    /// A member has connected, and probes the host. The watchdog of a boot that has crashed cannot reset this one.
+    pub(super) fn forget_crash(&mut self) {
+        if !std::mem::take(&mut self.unconfirmed).is_empty() {
+            self.resets_at = None;
+        }
+    }
+
     /// Ends every fault.
     pub fn repair(&mut self, now: Ms) {
         (self.frozen_until, self.has_wrong_key, self.is_slow, self.cannot_stop) =

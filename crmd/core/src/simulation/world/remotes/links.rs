@@ -175,7 +175,7 @@ impl World {
             host.renewed = now;
             link.target.watchdog.iter().for_each(|value| host.arm(value));
             host.cancel(|_| true);
-            host.unconfirmed.clear();
+            host.forget_crash();
         });
         (link.daemon, link.deadline) = (daemon, now + supervisors::ms(link.target.dead_after));
         events.push(Event::Connected { uptime: Some(Duration::from_millis(now - since)) });

@@ -601,7 +601,17 @@ fn remote(stage: &Stage) -> Result<(), Failed> {
     check(status.contains("Remote nodes:") && status.contains("far is offline: "), &status)?;
     stage.sh("i1", "crm node standby far && crm node utilization far set cpu 2")?;
     let entry = stage.sh("i1", "crm cibadmin -Q -o nodes")?;
-    check(entry.contains("type=\"remote\"") && entry.contains("name=\"cpu\""), &entry)
+    check(entry.contains("type=\"remote\"") && entry.contains("name=\"cpu\""), &entry)?;
+
+    stage.configure(
+        "i1",
+        &connection.replace("far", "slow").replace("=1s", "=1h").replace("port=1", "port=2"),
+    )?;
+    stage.until("a node that is being connected is not shown as online", || {
+        said("crm status")
+            .lines()
+            .any(|row| row.split_whitespace().take(3).eq(["slow", "remote", "pending"]))
+    })
 }
 
 fn wrong_key(stage: &Stage) -> Result<(), Failed> {

@@ -19,15 +19,21 @@ pub(super) fn rows(
             node.running.iter().map(|r| printable_id(&cluster[*r]).to_string()).collect();
         runs.sort();
         let since = since(node, seen);
+        // The scheduler takes a remote node for online as soon as the start of its connection is ordered.
+        let is_connecting = node.online
+            && !node.unclean
+            && node.connection.is_some_and(|it| cluster[it].start_pending);
         NodeRow {
             name: node.name.to_string(),
-            state: node_state_words(cluster, ix).to_string(),
+            state: if is_connecting { "pending" } else { node_state_words(cluster, ix) }
+                .to_string(),
             why: assessment.why_unclean(ix).map(str::to_string),
             coordinator: coordinator == Some(&*node.name),
             version: version(&node.name, seen),
             since: since.map(|(time, _)| time),
             found: since.is_some_and(|(_, found)| found),
-            available: node.online && !node.standby && !node.pending && !node.unclean,
+            available: node.online
+                && !(node.standby || node.pending || node.unclean || is_connecting),
             unclean: node.unclean,
             runs,
             remote: Attachment::of(cluster, ix),

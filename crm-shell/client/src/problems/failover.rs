@@ -29,7 +29,7 @@ pub fn failover_advice(cib: &Element, daemon: &Daemon) -> Option<String> {
 /// `wait_for_all` applies again after a reboot, also to the node that has continued alone.
 fn for_last_node(cib: &Element, conf: &ClusterConf, peer: &str) -> Option<String> {
     let standing = status::node_named(cib, peer).and_then(NodeState::standing);
-    let is_down = matches!(standing, Some(Standing::Left | Standing::Fenced));
+    let is_down = standing == Some(Standing::Left);
     let waits = conf.quorum.wait_for_all && !Properties::in_force(cib).ignores_quorum();
     (is_down && waits).then(|| {
         format!(
@@ -98,7 +98,9 @@ mod tests {
                 node(2)
             );
             let mut cib = Element::new("cib");
-            status::StatusMut::new(&mut cib).set_standing(2u32, "n2", standing);
+            for standing in [Standing::Member, standing] {
+                status::StatusMut::new(&mut cib).set_standing(2u32, "n2", standing);
+            }
             for_last_node(&cib, &ClusterConf::parse("cluster.conf", &text).unwrap(), "n2")
         };
         for standing in [Standing::Left, Standing::Fenced] {

@@ -238,6 +238,7 @@ pub fn outcome(interface: Interface, operation: &Operation, finished: Finished) 
         stderr,
         metadata: None,
         implementation: None,
+        conditions: Vec::new(),
         exec_time: elapsed,
     }
 }
@@ -264,6 +265,7 @@ pub fn immediate(status: ExecutionStatus, exit: ExitCode, exit_reason: String) -
         stderr: Vec::new(),
         metadata: None,
         implementation: None,
+        conditions: Vec::new(),
         exec_time: Duration::ZERO,
     }
 }

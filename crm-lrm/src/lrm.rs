@@ -15,6 +15,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crm_scalar::condition::Condition;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
@@ -205,6 +206,11 @@ impl Lrm {
     /// The calls whose agent runs now.
     pub fn running(&self) -> Vec<CallInfo> {
         self.calls().into_iter().filter(|call| call.state == CallState::Running).collect()
+    }
+
+    /// What the recurring monitors have last reported beside their results, each with its resource instance.
+    pub fn conditions(&self) -> Vec<(String, Condition)> {
+        self.shared.state().schedule.conditions()
     }
 
     /// The recurring calls.
@@ -507,6 +513,10 @@ async fn perform(
     let is_own_text = end.status == ExecutionStatus::Done && !end.exit_reason.is_empty();
     if is_own_text && secrets::are_in(&operation.params) {
         end.exit_reason = secrets::mask(&end.exit_reason, &shared.secrets, operation, |_| false);
+    }
+    if is_recurring_monitor(operation) {
+        let mask = |text: &str| secrets::mask(text, &shared.secrets, operation, |_| false);
+        end.conditions = crate::output::conditions(&end.stderr, mask);
     }
     // Other agents log for themselves, and a recurring operation would repeat its warnings.
     if agent.built_in && operation.interval.is_zero() {

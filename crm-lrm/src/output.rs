@@ -1,6 +1,9 @@
 //! What an agent prints, kept within bounds.
 
+use std::cmp::Reverse;
 use std::collections::VecDeque;
+
+use crm_scalar::condition::Condition;
 
 /// How much of the beginning and of the end of each stream is kept.
 pub const KEPT: usize = 64 * 1024;
@@ -10,6 +13,9 @@ const EXIT_REASON: &str = "ocf-exit-reason:";
 
 /// The longest reason kept, in bytes: it goes into the replicated status.
 const REASON_MAX: usize = 256;
+
+/// How many conditions of one monitor are kept.
+const MAX_CONDITIONS: usize = 16;
 
 /// The first and the last [`KEPT`] bytes of a stream.
 #[derive(Debug, Default)]
@@ -78,6 +84,25 @@ pub fn warnings(stderr: &[u8]) -> Vec<String> {
     lines.take(MOST).map(|line| line_after(line, PREFIX)).collect()
 }
 
+/// The conditions that a monitor wrote to standard error, the worst first. Their texts pass through `mask`, and then have the
+/// form of [`exit_reason`].
+pub fn conditions(stderr: &[u8], mask: impl Fn(&str) -> String) -> Vec<Condition> {
+    let text = String::from_utf8_lossy(stderr);
+    let read = text.lines().filter_map(Condition::from_line);
+    let mut all: Vec<_> =
+        read.map(|it| it.unwrap_or_else(|error| Condition::invalid(&error))).collect();
+    all.sort_by_key(|condition| Reverse(condition.severity));
+    let omitted = all.split_off(all.len().min(MAX_CONDITIONS));
+    for text in all.iter_mut().flat_map(|it| [&mut it.text, &mut it.advice]) {
+        *text = as_reason(&mask(text));
+    }
+    all.extend(omitted.first().map(|worst| {
+        let text = format!("its agent has reported {} further conditions", omitted.len());
+        Condition::omitted(worst.severity, text)
+    }));
+    all
+}
+
 fn line_after(text: &str, prefix: &str) -> String {
     let Some((_, reason)) = text.rsplit_once(prefix) else { return String::new() };
     as_reason(reason.lines().next().unwrap_or_default())
@@ -98,6 +123,18 @@ fn as_reason(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn conditions_are_masked_and_bounded_and_the_worst_stay() {
+        let printed = "crm-condition:notice\tdrained\t\tx\n".repeat(20)
+            + "crm-condition:oops\r\ncrm-condition:critical\tlogin\t\thush is \x1brefused\r\n";
+        let all = conditions(printed.as_bytes(), |text| text.replace("hush", "***"));
+        assert_eq!((&*all[0].text, &*all[1].code), ("*** is refused", "invalid-condition"));
+        assert_eq!(
+            (all.len(), &*all[16].text),
+            (17, "its agent has reported 6 further conditions")
+        );
+    }
 
     #[test]
     fn short_output_is_kept_as_it_is() {

@@ -13,10 +13,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crm_scalar::condition::{Condition, Severity};
+
 use crate::metadata::Metadata;
 use crate::operation::{
     CallId, ExecutionStatus, ExitCode, Implementation, Operation, OperationResult,
 };
+
+/// A monitor that has reported a warning or worse runs again after this time, so that its end is noticed soon.
+const RECHECK: Duration = Duration::from_secs(2);
+/// Or after this multiple of its own duration, if that is longer.
+const RECHECK_FACTOR: u32 = 10;
 
 /// A point in time, counted from the start of the executor by a clock that never jumps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +48,8 @@ pub struct RunEnd {
     pub exit: ExitCode,
     /// Why, in one line.
     pub exit_reason: String,
+    /// What a recurring monitor has reported beside its result.
+    pub conditions: Vec<Condition>,
     /// Standard output, capped.
     pub stdout: Vec<u8>,
     /// Standard error, capped.
@@ -117,6 +126,8 @@ struct Call {
     runs: u64,
     /// The last report, with its [`degradation`].
     reported: Option<(ExecutionStatus, ExitCode, String, Option<Implementation>)>,
+    /// Those of the last run.
+    conditions: Vec<Condition>,
     /// Taken back while in flight: the end of the run is not news, the end of the call is.
     cancelled: bool,
     /// Expedited while in flight: this run may have seen the resource before it failed.
@@ -193,6 +204,7 @@ impl Schedule {
                 started: now,
                 runs: 0,
                 reported: None,
+                conditions: Vec::new(),
                 cancelled: false,
                 repeat: false,
             },
@@ -271,7 +283,7 @@ impl Schedule {
     }
 
     /// A run has ended. Unknown calls are ignored: they cannot be ours.
-    pub fn finished(&mut self, id: CallId, end: RunEnd, now: Moment) {
+    pub fn finished(&mut self, id: CallId, mut end: RunEnd, now: Moment) {
         let Some(call) = self.calls.get_mut(&id) else { return };
         if call.state != CallState::Running {
             return;
@@ -297,6 +309,13 @@ impl Schedule {
             }
             let repeat = std::mem::take(&mut call.repeat) && call.last_saw_it_running();
             call.due = if repeat { now } else { next_due(call, now) };
+            call.conditions = std::mem::take(&mut end.conditions);
+            if call.last_saw_it_running()
+                && call.conditions.iter().any(|it| it.severity > Severity::Notice)
+            {
+                let pause = RECHECK.max(end.exec_time.saturating_mul(RECHECK_FACTOR));
+                call.due = call.due.min(now.after(pause));
+            }
             call.state = CallState::Waiting;
             self.timers.insert((call.due, id));
             if news {
@@ -375,6 +394,16 @@ impl Schedule {
             .collect()
     }
 
+    /// What the recurring monitors have last reported, each with its resource instance.
+    pub fn conditions(&self) -> Vec<(String, Condition)> {
+        let calls = self.calls.values().filter(|call| !call.cancelled);
+        calls
+            .flat_map(|call| {
+                call.conditions.iter().map(|it| (call.operation.resource.clone(), it.clone()))
+            })
+            .collect()
+    }
+
     /// Nothing runs and nothing is due.
     pub fn is_idle(&self) -> bool {
         self.busy.is_empty() && self.queue.is_empty()
@@ -422,6 +451,7 @@ impl Schedule {
             stderr: Vec::new(),
             metadata: None,
             implementation: None,
+            conditions: Vec::new(),
             exec_time,
         };
         let started = if call.state == CallState::Running { call.started } else { now };

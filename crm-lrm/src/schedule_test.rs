@@ -31,6 +31,7 @@ fn end(exit: i32) -> RunEnd {
         metadata: None,
         exec_time: Duration::from_millis(1),
         implementation: None,
+        conditions: Vec::new(),
     }
 }
 
@@ -109,6 +110,31 @@ fn a_recurring_call_reports_first_changes_and_failures() {
     }
     let exits: Vec<_> = reports.iter().map(|r| r.rsplit(' ').next().unwrap_or("")).collect();
     assert_eq!(exits, ["0", "190", "1", "1", "7", "0"]);
+}
+
+#[test]
+fn a_condition_is_no_result_is_checked_soon_and_ends_with_its_monitor() {
+    let mut schedule = Schedule::new(4);
+    schedule.execute(operation("a", "monitor", 60_000), ms(0));
+    schedule.finished(CallId(1), end(0), ms(0));
+    effects(&mut schedule);
+    for (severity, took, pause) in [
+        (Some(Severity::Warning), 1, 2_000),
+        (None, 1, 60_000),
+        (Some(Severity::Critical), 900, 9_000),
+        (Some(Severity::Notice), 1, 60_000),
+    ] {
+        let now = schedule.next_wakeup().unwrap();
+        schedule.advance(now);
+        let conditions =
+            Vec::from_iter(severity.map(|it| Condition::new(it, "lag", "it lags", "")));
+        schedule.finished(CallId(1), RunEnd { conditions, exec_time: ms(took).0, ..end(0) }, now);
+        assert_eq!(effects(&mut schedule), ["start 1 a monitor"]);
+        assert_eq!(schedule.conditions().first().map(|(_, it)| it.severity), severity);
+        assert_eq!(schedule.next_wakeup(), Some(now.after(ms(pause).0)));
+    }
+    schedule.execute(operation("a", "stop", 0), ms(140_000));
+    assert_eq!(schedule.conditions(), []);
 }
 
 #[test]

@@ -55,6 +55,14 @@ const PROGRAMS: &[Program] = &[
         has_own_help: false,
     },
     Program {
+        name: "condition",
+        arguments: "notice|warning|critical CODE TEXT [--progress PERCENT] [--advice TEXT]",
+        about: "in a resource agent's monitor: report a problem that is no failure",
+        details: "'crm status' shows it on every node until a monitor no longer reports it. CODE consists of lowercase\n\
+                  letters, digits and hyphens. The report goes to standard error, so do not redirect that.",
+        has_own_help: false,
+    },
+    Program {
         name: "lvs",
         arguments: "COMMAND [ARGUMENT ...]",
         about: "inspect and configure the kernel's load balancer (ipvs)",

@@ -7,6 +7,7 @@ mod alarm;
 mod background;
 mod batching;
 mod clients;
+mod conditions;
 mod configuration;
 mod disk;
 mod disk_probe;
@@ -242,11 +243,12 @@ impl Driver {
     }
 
     fn report_troubles(&mut self) -> Result<(), End> {
-        let Parts { configuration, disk_probe, .. } = &self.parts;
+        let Parts { configuration, disk_probe, executor, .. } = &self.parts;
         let mut troubles = configuration.troubles();
         troubles.extend(disk_probe.trouble(&self.controller.local_name()));
         troubles.extend(self.late_plan.clone());
         troubles.extend(violations::trouble(&self.controller.local_name()));
+        troubles.extend(conditions::troubles(&self.controller.local_name(), executor.conditions()));
         if troubles != self.troubles {
             self.troubles.clone_from(&troubles);
             self.step(Input::Troubles(troubles))?;

@@ -11,6 +11,7 @@ pub mod remote;
 
 use std::time::Duration;
 
+use crm_core::scalar::condition::Condition;
 use crm_lrm::operation::Operation;
 
 /// Runs resource operations. No method blocks, and the end of every accepted operation is reported, even if it was
@@ -24,6 +25,9 @@ pub trait Executor {
 
     /// Cancels all recurring operations of a resource.
     fn cancel_recurring(&self, resource: &str);
+
+    /// What the recurring monitors have last reported beside their results, each with its resource instance.
+    fn conditions(&self) -> Vec<(String, Condition)>;
 
     /// Cancels or kills every one-time operation that could leave a resource active. Called when quorum is lost.
     fn abort_starts(&self);

@@ -24,7 +24,7 @@ groups:
           description: "The state of the cluster is unknown. Run 'crm status' on a node."
 
       - alert: CrmServiceDown
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-stopped|resource-unclean|resource-blocked|resource-not-promoted"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-stopped|resource-unclean|resource-blocked|resource-not-promoted|condition-critical"})
         for: 1m
         annotations:
           summary: "{{ $labels.subject }} is down ({{ $labels.code }})"
@@ -66,7 +66,7 @@ groups:
           description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmProtectionDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"condition-warning|probe-failed|no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
         for: 5m
         annotations:
           summary: "{{ $labels.job }} may not survive the next failure ({{ $labels.code }})"
@@ -79,7 +79,7 @@ groups:
           description: "Run 'crm cluster health' for a suggested timeout."
 
       - alert: CrmChosenRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|all-resources-stopped|commit-unconfirmed|command-unfinished|resource-unmanaged"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|all-resources-stopped|commit-unconfirmed|command-unfinished|resource-unmanaged|condition-notice"})
         for: 4h
         annotations:
           summary: "{{ $labels.job }} has reported {{ $labels.code }} for 4 hours"

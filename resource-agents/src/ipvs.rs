@@ -20,6 +20,8 @@ use crate::launch::Launch;
 use crate::process;
 use crate::web::daemon;
 
+mod conditions;
+
 /// The configuration, where the parameters have none.
 const FILE: &str = "/etc/ha.d/ldirectord.cf";
 const LOG: &str = "/var/log/crm-lvs.log";
@@ -402,6 +404,9 @@ impl<'a> Service<'a> {
             return Ok(Code::NotRunning);
         };
         self.score(&report);
+        for service in report.services.iter().filter(|_| !self.context.is_probe()) {
+            crate::condition::report(&conditions::of(service, report.role));
+        }
         let promoted = self.context.is_promotable() && report.role == Role::Director;
         if let Some(problem) = report.problem {
             let code = if promoted { Code::DegradedPromoted } else { Code::Degraded };

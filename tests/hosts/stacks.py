@@ -41,6 +41,28 @@ def wait_until_redundant(node: Host) -> None:
     node.wait_for("crm cluster health")
 
 
+def require_condition(node: Host, code: str) -> None:
+    node.wait_for(f"crm --json status | grep '\"{code}\"'", GUEST_DEADLINE)
+    node.run("! crm cluster health")
+    report(f"{node} reports {code}")
+
+
+def lose_redundancy(active: Host, standby: Host, ipvs: Ipvs) -> None:
+    """Each fault has to be reported, and to end without a cleanup."""
+    standby.run("drbdadm detach r0")
+    for server in ipvs.real_servers:
+        server.run("ip link set eth0 down")
+    require_condition(active, "disk-failed")
+    require_condition(standby, "no-real-server")
+    for server in ipvs.real_servers:
+        server.run("ip link set eth0 up")
+    active.run("drbdadm pause-sync r0")
+    standby.run("drbdadm attach r0")
+    require_condition(active, "resync")
+    active.run("drbdadm resume-sync r0")
+    wait_until_redundant(standby)
+
+
 def play(lab: GuestLab, cleanup: ExitStack) -> None:
     first, second = lab.hosts
     for host in lab.hosts:
@@ -80,6 +102,9 @@ def play(lab: GuestLab, cleanup: ExitStack) -> None:
 
     # Another standby of the first node shows that the second has the rows that were written without it.
     ipvs.follow("Try it")
+    require_served_by(second, clients)
+    wait_until_redundant(first)
+    lose_redundancy(second, first, ipvs)
     require_served_by(second, clients)
     require("further requests to the power switch", lab.power_log()[len(fencing) :], [])
     require("times at which two hosts had one address", [at for probe in conflicts for at in probe.times()], [])

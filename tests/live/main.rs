@@ -3,6 +3,7 @@
 mod access;
 mod addresses;
 mod advice;
+mod conditions;
 mod day_two;
 mod devices;
 mod fencing;
@@ -58,6 +59,7 @@ const SUITES: &[Suite] = &[
     ("shell_commands", shell_commands::cases),
     ("shell_live", shell_live::cases),
     ("substitutes", substitutes::cases),
+    ("conditions", conditions::cases),
     ("upgrade", upgrade::cases),
     ("witness", witness::cases),
 ];

@@ -7,6 +7,7 @@
 #[cfg(not(target_os = "linux"))]
 compile_error!("crm runs only on Linux: build and run it in a Linux virtual machine");
 
+pub mod condition;
 mod duration;
 mod implementation;
 

@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crm_scalar::condition::Severity;
+
 use crate::proto::{TroubleField, TroubleReport};
 
 /// The values of a problem's fields, by name.
@@ -31,7 +33,17 @@ macro_rules! single_valued {
     )*};
 }
 
-single_valued!(String, u32, u64);
+single_valued!(String, u8, u32, u64, Severity);
+
+impl<T: Field> Field for Option<T> {
+    fn encode(&self) -> Vec<String> {
+        self.as_ref().map(T::encode).unwrap_or_default()
+    }
+
+    fn decode(values: &[String]) -> Option<Self> {
+        if values.is_empty() { Some(None) } else { T::decode(values).map(Some) }
+    }
+}
 
 impl Field for Vec<String> {
     fn encode(&self) -> Vec<String> {
@@ -211,6 +223,10 @@ troubles! {
     /// Watchdogs cannot fence, because each of two nodes has quorum alone.
     IdleWatchdogs = "stonith-watchdog-timeout has no effect with two_node: both nodes have quorum alone, and neither \
                      would be reset. A third vote changes that";
+    /// An agent reports a [condition](crm_scalar::condition).
+    Condition {
+        resource: String, node: String, severity: Severity, code: String, progress: Option<u8>, text: String, advice: String
+    } = "the monitor of {resource} on {node} reports: {text}";
     /// A member's release predates remote nodes.
     RemoteNode { resource: String } =
         "{resource} makes a remote or guest node, which this cluster cannot run: that node is ignored";

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crm_core::scalar::condition::Condition;
 use crm_lrm::Lrm;
 use crm_lrm::operation::Operation;
 
@@ -20,6 +21,10 @@ impl Executor for Lrm {
         for call in self.recurring().iter().filter(|call| call.resource == resource) {
             Lrm::cancel(self, &call.resource, &call.action, call.interval);
         }
+    }
+
+    fn conditions(&self) -> Vec<(String, Condition)> {
+        Lrm::conditions(self)
     }
 
     fn abort_starts(&self) {

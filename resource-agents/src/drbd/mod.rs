@@ -14,6 +14,7 @@ use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 use crate::web::daemon::is_program;
 
+mod conditions;
 mod status;
 
 use status::{Score, Status};
@@ -300,6 +301,12 @@ impl<'a> Device<'a> {
         })
     }
 
+    fn resync_progress(&self) -> Option<u8> {
+        conditions::progress(
+            &run_program("drbdsetup", &["status", self.resource], self.context).ok()?.out,
+        )
+    }
+
     fn validate(&self, action: &str) -> Result<(), Failure> {
         let wrong = |why: String| Err(Failure::new(Code::NotConfigured, why));
         let plain =
@@ -498,6 +505,11 @@ impl<'a> Device<'a> {
             return Ok(Code::NotRunning);
         }
         self.tell(&status);
+        if !self.context.is_probe() {
+            crate::condition::report(&conditions::of(&status, self.resource, || {
+                self.resync_progress()
+            }));
+        }
         let (well, ill) = match status.primary {
             true => (Code::RunningPromoted, Code::DegradedPromoted),
             false => (Code::Ok, Code::Degraded),

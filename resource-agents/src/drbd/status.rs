@@ -35,14 +35,32 @@ pub struct Peer {
     pub client_volumes: usize,
 }
 
-const GOOD: &str = "UpToDate";
+/// The state of a disk that has the newest data.
+pub const GOOD: &str = "UpToDate";
 
 impl Peer {
     fn is_good(&self) -> bool {
         !self.disks.is_empty() && self.disks.iter().all(|disk| disk == GOOD)
     }
 
-    fn is_client(&self) -> bool {
+    /// DRBD 8.4 names the phase of a resynchronization in place of `Connected`.
+    pub fn is_connected(&self) -> bool {
+        const CONNECTED: [&str; 9] = [
+            "Connected",
+            "StartingSync",
+            "WFBitMap",
+            "WFSyncUUID",
+            "Sync",
+            "PausedSync",
+            "Verify",
+            "Ahead",
+            "Behind",
+        ];
+        CONNECTED.iter().any(|state| self.connection.starts_with(state))
+    }
+
+    /// It has no disks on purpose.
+    pub fn is_client(&self) -> bool {
         !self.disks.is_empty() && self.client_volumes == self.disks.len()
     }
 

@@ -76,10 +76,15 @@ fn every_problem_of_a_daemon_advises_valid_commands() {
     for (kind, sentence) in SENTENCES {
         let names = sentence.split('{').skip(1).filter_map(|rest| rest.split(['}', ':']).next());
         let field = |name: &str| {
-            let value = if name.starts_with("node") { "n2" } else { "2" };
+            let value = match name {
+                "node" | "nodes" => "n2",
+                "severity" => "warning",
+                _ => "2",
+            };
             (name.to_string(), TroubleField { values: vec![value.into()] })
         };
-        let fields = names.chain(["node"]).map(field).collect();
+        let fields =
+            names.chain(["node", "severity", "code", "progress", "advice"]).map(field).collect();
         let trouble =
             TroubleReport { kind: kind.to_string(), fields, text: String::new() }.trouble();
         assert!(!matches!(trouble, Trouble::Other(_)), "{kind}");

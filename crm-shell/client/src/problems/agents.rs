@@ -10,10 +10,11 @@ use crm_core::model::status::{self, history::base};
 use crm_core::scalar::Implementation;
 use crm_core::scheduler::model::{Cluster, RscIx, View as _};
 
+use super::resources::is_enabled;
 use super::survey::{Survey, ask, is_probed_on};
 use super::{Assessment, Code, Problem};
 use crate::access::Access;
-use crate::describe::{agent_name, node_list};
+use crate::describe::{agent_name, failure_text, is_masked, node_list};
 
 /// The implementations that the histories record for active primitives, by ID and node.
 #[derive(Debug, Default)]
@@ -78,6 +79,24 @@ pub(super) fn check(it: &Assessment, all: &mut Vec<Problem>) {
             );
             let help = "install the agent on every node, check the replicas' data, then restart the unpromoted instances";
             all.push(Problem::new(Code::AgentConflict, id, text, help));
+        }
+    }
+}
+
+/// Probes that ban their resource from a node, as for a missing program. Pacemaker's list of failures hides them.
+pub(super) fn failed_probes(it: &Assessment, all: &mut Vec<Problem>) {
+    let cluster = &*it.cluster;
+    for failed in &cluster.failed_ops {
+        let history = &cluster[failed.history];
+        let op = history.ops.get(failed.op).filter(|op| is_masked(op));
+        let Some((op, rsc)) = op.zip(history.rsc) else { continue };
+        let (id, node) = (&*cluster[rsc].xml_id, &*cluster[history.node].name);
+        if cluster[history.node].online && is_enabled(it, rsc) && is_candidate(it, rsc, node) {
+            let text = format!("{id} cannot run on {node}: {}", failure_text(cluster, op, node));
+            let help = format!(
+                "repair that on {node} and run 'crm resource refresh {id}', or keep {id} away with a location constraint"
+            );
+            all.push(Problem::new(Code::ProbeFailed, id, text, help));
         }
     }
 }

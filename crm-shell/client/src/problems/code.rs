@@ -94,6 +94,8 @@ codes! {
         "Instances of a replicated clone run under the installed agent and under its built-in substitute.";
     VrrpTwoMasters "vrrp-two-masters" Critical Resource
         "A node and a VRRP router outside the cluster are both master of the same addresses.";
+    ConditionCritical "condition-critical" Critical Resource
+        "The resource runs, but its agent reports that clients are not served or that data is at risk.";
     ResourceStarting "resource-starting" Warning Resource
         "The resource is down, and the cluster is starting, recovering or promoting it.";
     ResourceProbing "resource-probing" Warning Resource
@@ -102,6 +104,10 @@ codes! {
         "A clone runs, but an instance is missing on an available node.";
     OperationFailed "operation-failed" Warning Resource
         "An operation has failed, and the failure has not been cleaned up.";
+    ConditionWarning "condition-warning" Warning Resource
+        "The resource runs, but its agent reports reduced redundancy.";
+    ProbeFailed "probe-failed" Warning Resource
+        "A probe has found that the resource cannot run on a node that its constraints allow.";
     ResourceUnsupported "resource-unsupported" Warning Resource
         "The resource defines a remote or guest node, which the cluster ignores until every member is upgraded.";
     FenceDeviceStopped "fence-device-stopped" Warning Resource
@@ -174,6 +180,8 @@ codes! {
         "Within the last 24 hours, the node was silent for more than 60% of the failure timeout.";
     ResourceUnmanaged "resource-unmanaged" Notice Resource
         "The resource is in maintenance, or is unmanaged and not running.";
+    ConditionNotice "condition-notice" Notice Resource
+        "The resource's agent reports a state that an administrator chose, such as a drained server.";
     UnitTimeout "unit-timeout" Notice Resource
         "The resource's systemd unit may take longer to stop than the operation's timeout allows.";
     ResourceAwaitsTicket "resource-awaits-ticket" Notice Resource

@@ -7,6 +7,7 @@
 pub mod agents;
 mod causes;
 mod code;
+mod conditions;
 mod conflicts;
 mod daemon;
 mod failover;
@@ -43,6 +44,7 @@ use crate::acl_filter::Filter;
 
 pub use causes::Cause;
 pub use code::{Code, Scope, Severity};
+pub use conditions::Condition;
 pub use daemon::{Daemon, manages_nothing, realtime_advice};
 pub use failover::failover_advice;
 pub(crate) use fencing::newly_unfenceable;
@@ -70,6 +72,10 @@ pub struct Problem {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Cause")]
     pub cause: Option<Cause>,
+    /// The details of a condition that an agent reports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Condition")]
+    pub condition: Option<Condition>,
 }
 
 impl Problem {
@@ -83,7 +89,7 @@ impl Problem {
         let subject = (code.scope() != Scope::Cluster).then(|| subject.to_string());
         let (text, help) = (text.into(), help.into());
         let (severity, scope) = (code.severity(), code.scope());
-        Problem { code, severity, scope, subject, text, help, cause: None }
+        Problem { code, severity, scope, subject, text, help, cause: None, condition: None }
     }
 
     /// The `crm` commands that its text and its help advise, each once.
@@ -184,7 +190,9 @@ impl Assessment {
         if daemon.is_some() {
             stalled::escalate(&it.cib, now, &mut all);
         }
+        conditions::excuse_stopped_peers(&it.cluster, &mut all);
         agents::check(&it, &mut all);
+        agents::failed_probes(&it, &mut all);
         all.extend(vrrp::check(&it));
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         causes::link(&it, &mut all);

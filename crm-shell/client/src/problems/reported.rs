@@ -3,7 +3,7 @@
 use crm_api::proto::{StateReply, TroubleReport};
 use crm_api::trouble::{Trouble, clearstate};
 
-use super::{Code, Problem};
+use super::{Code, Problem, conditions};
 
 pub(super) const WATCH: &str = "'crm status --watch' shows the progress";
 const LOG: &str = "'crm corosync log' shows the daemon's log";
@@ -32,7 +32,7 @@ pub(super) fn reported(state: &StateReply, report: &TroubleReport) -> Problem {
         let first = report.text.split(". ").next().unwrap_or_default();
         return Problem::new(code, subject, first, start_on_corosync(powered));
     }
-    Problem::new(code, subject, &report.text, help)
+    conditions::with_details(Problem::new(code, subject, &report.text, help), trouble)
 }
 
 fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String) {
@@ -123,8 +123,9 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             (Code::FencingUnconfirmed, first(nodes), confirm(nodes))
         }
         T::FencingContinues { node, .. } => {
-(Code::NodeUnclean, node, format!("if it keeps failing, {}", confirm(std::slice::from_ref(node))))
-}
+            let help = format!("if it keeps failing, {}", confirm(std::slice::from_ref(node)));
+            (Code::NodeUnclean, node, help)
+        }
         T::NotYetFenced { node } => {
             (Code::NodeUnclean, node, "'crm history latest' shows the progress".into())
         }
@@ -143,6 +144,10 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             let help = "make the section quorum of cluster.conf equal on all nodes, and run 'crm cluster restart' \
                         on each";
             (Code::DaemonWarning, "", help.into())
+        }
+        T::Condition { resource, severity, advice, .. } => {
+            let help = if advice.is_empty() { "it ends when the agent no longer reports it" } else { advice };
+            (conditions::code_of(*severity), resource, help.into())
         }
         T::Other(_) => (Code::DaemonWarning, "", LOG.into()),
     }

@@ -105,7 +105,7 @@ fn working_on(it: &Assessment, leaf: RscIx) -> Vec<NodeIx> {
     resource.active_on.iter().copied().filter(|node| is_up && is_sound(node)).collect()
 }
 
-fn is_enabled(it: &Assessment, rsc: RscIx) -> bool {
+pub(super) fn is_enabled(it: &Assessment, rsc: RscIx) -> bool {
     let resource = &it.cluster[rsc];
     !resource.orphan
         && configured_role(resource) != Some(Role::Stopped)

@@ -28,7 +28,7 @@ impl NodeTroubles {
 
     /// These are the problems of this machine now.
     pub fn set_own(&mut self, troubles: Vec<Trouble>, out: &mut Outbox) {
-        for new in troubles.iter().filter(|it| !self.own.contains(it)) {
+        for new in troubles.iter().filter(|it| !is_among(it, &self.own)) {
             match new {
                 Trouble::DiskFull { node } => {
                     let entry = Entry::new(Code::DiskFailed, node, new.to_string());
@@ -69,5 +69,18 @@ impl NodeTroubles {
     fn send(&self, out: &mut Outbox) {
         let reports = self.own.iter().map(|it| TroubleReport::from(it).encode_to_vec().into());
         out.send(Body::NodeTroubles(peer::NodeTroubles { reports: reports.collect() }));
+    }
+}
+
+/// A condition stays the same one while only its text or its progress changes.
+fn is_among(trouble: &Trouble, all: &[Trouble]) -> bool {
+    let wanted = condition_key(trouble);
+    all.iter().any(|other| other == trouble || (wanted.is_some() && condition_key(other) == wanted))
+}
+
+fn condition_key(trouble: &Trouble) -> Option<(&str, &str)> {
+    match trouble {
+        Trouble::Condition { resource, code, .. } => Some((resource, code)),
+        _ => None,
     }
 }

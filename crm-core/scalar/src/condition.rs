@@ -1,0 +1,163 @@
+//! What an agent reports about a resource that runs, such as a lost replica. It is no failure, and changes no plan.
+//!
+//! A monitor writes each condition to standard error as one line: [`PREFIX`], and then the severity, code, progress, text
+//! and advice, separated by tabs.
+
+use std::fmt;
+use std::str::FromStr;
+
+/// The beginning of such a line.
+pub const PREFIX: &str = "crm-condition:";
+/// The code for an instance of a clone that misses another one. That is expected while no other instance runs.
+pub const PEER_UNREACHABLE: &str = "peer-unreachable";
+const MAX_CODE: usize = 64;
+
+/// How urgent a condition is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Severity {
+    /// An administrator has chosen it.
+    Notice,
+    /// Redundancy is reduced.
+    Warning,
+    /// Clients are not served, or data is at risk.
+    Critical,
+}
+
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Severity::Notice => "notice",
+            Severity::Warning => "warning",
+            Severity::Critical => "critical",
+        })
+    }
+}
+
+impl FromStr for Severity {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Severity, String> {
+        match text {
+            "notice" => Ok(Severity::Notice),
+            "warning" => Ok(Severity::Warning),
+            "critical" => Ok(Severity::Critical),
+            _ => Err("the severity must be notice, warning or critical".into()),
+        }
+    }
+}
+
+/// See the module. Its `Display` form is the line, without a newline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Condition {
+    /// How urgent it is.
+    pub severity: Severity,
+    /// A stable name, for programs.
+    pub code: String,
+    /// How much of a repair is done, in percent.
+    pub progress: Option<u8>,
+    /// What is wrong.
+    pub text: String,
+    /// What to do; may be empty.
+    pub advice: String,
+}
+
+impl Condition {
+    /// A condition without progress.
+    pub fn new(
+        severity: Severity,
+        code: &str,
+        text: impl Into<String>,
+        advice: impl Into<String>,
+    ) -> Condition {
+        Condition {
+            severity,
+            code: code.into(),
+            progress: None,
+            text: text.into(),
+            advice: advice.into(),
+        }
+    }
+
+    /// Validates the fields, which are in the order of the line.
+    ///
+    /// # Errors
+    /// What a field must be.
+    pub fn from_fields(
+        [severity, code, progress, text, advice]: [&str; 5],
+    ) -> Result<Condition, String> {
+        let severity = severity.parse()?;
+        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        if !(1..=MAX_CODE).contains(&code.len()) || !code.chars().all(is_allowed) {
+            return Err(format!(
+                "the code must be 1 to {MAX_CODE} lowercase letters, digits or hyphens"
+            ));
+        }
+        let progress = match (progress, progress.parse()) {
+            ("", _) => None,
+            (_, Ok(percent @ 0..=100)) => Some(percent),
+            _ => return Err("the progress must be a whole number from 0 to 100".into()),
+        };
+        if text.trim().is_empty() {
+            return Err("the text must not be empty".into());
+        }
+        Ok(Condition { progress, ..Condition::new(severity, code, text, advice) })
+    }
+
+    /// Reads a line of an agent's output; none if it is another kind of line. Other output may lack its newline, so the
+    /// prefix need not come first.
+    pub fn from_line(line: &str) -> Option<Result<Condition, String>> {
+        let mut fields = line.split_once(PREFIX)?.1.splitn(5, '\t');
+        Some(Condition::from_fields(std::array::from_fn(|_| fields.next().unwrap_or_default())))
+    }
+
+    /// Stands in for the conditions beyond a limit.
+    pub fn omitted(worst: Severity, text: String) -> Condition {
+        Condition::new(worst, "further-conditions", text, "they are listed once others have ended")
+    }
+
+    /// Stands in for a condition that is not valid, so that a mistake in an agent does not pass for health.
+    pub fn invalid(error: &str) -> Condition {
+        let text = format!("its agent has reported an invalid condition: {error}");
+        Condition::new(
+            Severity::Warning,
+            "invalid-condition",
+            text,
+            "correct the agent; see 'crm help condition'",
+        )
+    }
+}
+
+impl fmt::Display for Condition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let progress = self.progress.map(|percent| percent.to_string()).unwrap_or_default();
+        let [text, advice] = [&self.text, &self.advice].map(|it| it.replace(char::is_control, " "));
+        write!(f, "{PREFIX}{}\t{}\t{progress}\t{text}\t{advice}", self.severity, self.code)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_cannot_add_a_field_or_a_line() {
+        let written = Condition::from_fields(["warning", "lag", "40", "a\tb\nc", "wait"]).unwrap();
+        let read = Condition::from_line(&format!("noise{written}"));
+        assert_eq!(read, Some(Ok(Condition { text: "a b c".into(), ..written })));
+        assert_eq!(Condition::from_line("WARNING: lag"), None);
+    }
+
+    #[test]
+    fn an_invalid_field_is_named() {
+        for (fields, name) in [
+            ("", "severity"),
+            ("fatal\tlag\t\ttext", "severity"),
+            ("notice\tLag\t\ttext", "code"),
+            ("notice\tlag\t101\ttext", "progress"),
+            ("notice\tlag", "text"),
+        ] {
+            let error = Condition::from_line(&format!("{PREFIX}{fields}")).unwrap().unwrap_err();
+            assert!(error.starts_with(&format!("the {name} must")), "{error}");
+        }
+    }
+}

@@ -441,7 +441,8 @@ pub(crate) async fn ordered(abort: &mut watch::Receiver<Abort>) -> Abort {
     }
 }
 
-async fn at_once(abort: &mut watch::Receiver<Abort>) {
+/// Waits for [`Abort::AtOnce`].
+pub(crate) async fn at_once(abort: &mut watch::Receiver<Abort>) {
     if abort.wait_for(|order| *order == Abort::AtOnce).await.is_err() {
         std::future::pending::<()>().await;
     }

@@ -340,6 +340,7 @@ impl Driver {
             Effect::Remote { node, command } => parts.remotes.perform(node, command),
             Effect::Fence(task) => parts.fencer.start(task),
             Effect::CancelFence(job) => parts.fencer.cancel(job),
+            Effect::KillFence(job) => parts.fencer.kill(job),
             Effect::EndFenceDelay(job) => parts.fencer.end_delay(job),
             Effect::QueryPower(query) => parts.fencer.query(*query),
 

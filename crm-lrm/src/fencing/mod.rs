@@ -69,8 +69,8 @@ impl Lrm {
         self.fence_unless(device, action, target, timeout, watch::channel(Abort::No).1).await
     }
 
-    /// The same, but the agent is neither started nor retried once `canceled` is set. One that is running is left to finish.
-    /// The status is [`ExecutionStatus::Cancelled`] only if it was never started.
+    /// The same, but the agent is neither started nor retried once `canceled` is set. One that is running is left to finish,
+    /// except with [`Abort::AtOnce`]. The status is [`ExecutionStatus::Cancelled`] only if it was never started, or killed.
     pub async fn fence_unless(
         &self,
         device: &FenceDevice,

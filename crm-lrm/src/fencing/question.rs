@@ -24,7 +24,7 @@ pub(crate) enum Purpose {
     Check,
     /// A status query. It has one try, and only if the device is free.
     Query,
-    /// Switching a host. An abort only prevents further starts of the agent.
+    /// Switching a host. A gentle abort only prevents further starts of the agent.
     Fencing,
 }
 
@@ -59,6 +59,20 @@ pub(crate) struct Question<'a> {
 }
 
 impl Question<'_> {
+    /// One try.
+    async fn run(&self, limits: &Limits, mut abort: watch::Receiver<Abort>) -> Finished {
+        if self.purpose != Purpose::Fencing {
+            return process::run(self.program, limits, abort).await;
+        }
+        let (kill, killed) = watch::channel(Abort::No);
+        let mut run = std::pin::pin!(process::run(self.program, limits, killed));
+        tokio::select! {
+            finished = &mut run => return finished,
+            () = process::at_once(&mut abort) => kill.send_replace(Abort::AtOnce),
+        };
+        run.await
+    }
+
     /// Asks until the device has answered, its tries are used up or its time is over. A device that was busy all the
     /// time has timed out. The ending is [`Ending::Aborted`] if `abort` has killed the agent or prevented its first start,
     /// and for a query whose device is busy.
@@ -93,7 +107,6 @@ impl Question<'_> {
             return unasked(Ending::Aborted, started);
         }
         let is_fencing = self.purpose == Purpose::Fencing;
-        let kill = if is_fencing { watch::channel(Abort::No).1 } else { abort.clone() };
         let mut tries = stonith::tries(self.params, self.action);
         let mut has_yielded = false;
         let mut said = Vec::new();
@@ -101,7 +114,7 @@ impl Question<'_> {
             let is_beside_query =
                 !has_yielded && sessions.queries.try_take(self.device, 1).is_none();
             let left = timeout.saturating_sub(started.elapsed());
-            let mut finished = process::run(self.program, &limits(left), kill.clone()).await;
+            let mut finished = self.run(&limits(left), abort.clone()).await;
             let words = stonith::last_words(&finished.stdout, &finished.stderr);
             if matches!(finished.ending, Ending::TimedOut) && words.is_empty() {
                 // The try before may have known why.

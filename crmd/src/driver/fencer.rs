@@ -60,8 +60,17 @@ impl Fencer {
 
     /// Starts no further agent for a job.
     pub(super) fn cancel(&mut self, job: u64) {
+        self.abort(job, Abort::Gently);
+    }
+
+    /// Also kills the one that is running.
+    pub(super) fn kill(&mut self, job: u64) {
+        self.abort(job, Abort::AtOnce);
+    }
+
+    fn abort(&mut self, job: u64, how: Abort) {
         for handle in self.tasks.iter().filter(|handle| handle.job == job) {
-            handle.cancel.send_replace(Abort::Gently);
+            handle.cancel.send_replace(how);
         }
     }
 

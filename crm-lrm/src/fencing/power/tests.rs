@@ -112,3 +112,18 @@ async fn a_canceled_fencing_is_neither_started_nor_killed_nor_retried() {
     assert_eq!(fence().await.status, ExecutionStatus::Cancelled);
     assert_eq!(log(&root), "off broken\n");
 }
+
+#[tokio::test]
+async fn a_fence_agent_is_killed_on_request() {
+    let ((root, lrm), device) = (bench(), device());
+    let (cancel, canceled) = watch::channel(Abort::No);
+    let operator = async {
+        until(|| !log(&root).is_empty()).await;
+        cancel.send_replace(Abort::AtOnce);
+    };
+    let (result, ()) = tokio::join!(
+        lrm.fence_unless(&device, FenceAction::Off, "broken", LONG, canceled),
+        operator
+    );
+    assert_eq!((result.status, &*log(&root)), (ExecutionStatus::Cancelled, "off broken\n"));
+}

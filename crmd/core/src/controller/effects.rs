@@ -268,7 +268,7 @@ pub enum FenceVerdict {
     Unusable(String),
     /// It does not know the target.
     NotMine,
-    /// [`Effect::CancelFence`] came in time, and the device has done nothing.
+    /// [`Effect::CancelFence`] came in time, and the device has done nothing; or [`Effect::KillFence`] has ended the agent.
     Canceled,
 }
 
@@ -397,6 +397,8 @@ pub enum Effect {
     /// Start no further agent for this job. One that is running is left to finish. If none has been started, the task ends
     /// with [`FenceVerdict::Canceled`].
     CancelFence(u64),
+    /// The same, and kill the agent if it is running.
+    KillFence(u64),
     /// Run the device of this job without waiting for the rest of its delay.
     EndFenceDelay(u64),
     /// Ask a fence device for the power status of a node. The query is always left to finish.

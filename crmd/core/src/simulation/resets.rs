@@ -71,6 +71,18 @@ fn a_new_boot_that_joins_just_before_the_power_cut_is_reset_once() {
 }
 
 #[test]
+fn a_slow_agent_does_not_reset_a_node_that_was_confirmed_as_off_and_has_returned() {
+    let mut w = cluster(2, Model { login: 18_000, ..Model::IPMI }, false);
+    w.crash(NodeId(2));
+    w.run_to("the login", |w| !w.fence_calls.is_empty());
+    w.confirm_off(NodeId(2));
+    w.run_for(1_000);
+    w.switch_on(NodeId(2));
+    w.run_for(60_000);
+    assert_eq!((w.fencings, w.count_up(), w.troubles()), (0, 2, vec![]));
+}
+
+#[test]
 fn the_successor_of_a_fenced_coordinator_powers_it_on_again() {
     let mut w = world(3, 74, true);
     let (target, second) = (w.coordinator_id(), DEVICE.replace("'fence'", "'fence2'"));

@@ -546,6 +546,7 @@ impl World {
                 self.schedule_at(node, wait + delay, Later::Fenced(task, self.now + wait));
             }
             Effect::CancelFence(job) => self.cancel_fence(node, job),
+            Effect::KillFence(job) => self.kill_fence_agent(node, job),
             Effect::EndFenceDelay(job) => self.end_fence_delay(node, job),
             Effect::QueryPower(query) => self.query_power(node, *query),
             Effect::PresumeDead(other) => self.declare_dead(node, other),

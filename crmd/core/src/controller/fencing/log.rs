@@ -1,5 +1,7 @@
 //! The events and alerts of fencing. Those of unfencing are minor, because no node is lost through it.
 
+use std::time::Duration;
+
 use crm_api::event::Code;
 use crm_api::proto::Event;
 use crm_core::transition::Action;
@@ -39,7 +41,10 @@ pub(super) fn log_request(target: &str, action: &str, client: &str, out: &mut Ou
 
 pub(super) fn log_order(cx: &Context, order: &FenceOrder, out: &mut Outbox) {
     let executor = cx.name_of(NodeId(order.executor));
-    let text = format!("{executor} asks {} to {} {}", order.device, order.action, order.target);
+    let mut text = format!("{executor} asks {} to {} {}", order.device, order.action, order.target);
+    if order.delay_ms > 0 {
+        text += &format!(" after a delay of {:?}", Duration::from_millis(order.delay_ms));
+    }
     if order.action == "on" {
         return out.log("fencing", &order.target, &order.device, text);
     }

@@ -542,6 +542,9 @@ impl Fencing {
     pub fn close_jobs(&mut self, fenced: &Fenced, out: &mut Outbox) {
         let Fenced { target, action, success, .. } = fenced;
         self.orders.close(target, action);
+        if fenced.device == OPERATOR {
+            self.tasks.on_confirmation(target, out);
+        }
         if !self.is_coordinator {
             return;
         }

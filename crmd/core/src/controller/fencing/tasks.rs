@@ -93,6 +93,15 @@ impl Tasks {
         }
     }
 
+    /// An operator has confirmed that a node is off, and may power it on at any time. No order would account for an agent that
+    /// resets it after that, which is worse than the session that a killed agent leaves open.
+    pub(super) fn on_confirmation(&mut self, target: &str, out: &mut Outbox) {
+        for task in self.0.iter_mut().filter(|task| task.target == target) {
+            (task.is_canceled, task.delayed_until) = (true, None);
+            out.push(Effect::KillFence(task.job));
+        }
+    }
+
     /// Cancels the tasks that are no longer needed, and ends the delay of those whose target is off.
     pub(super) fn check(
         &mut self,

@@ -99,13 +99,15 @@ fn a_failed_device_is_tried_from_the_next_member_and_only_success_fences() {
 }
 
 #[test]
-fn an_operators_confirmation_cancels_a_device_that_is_still_in_its_delay() {
+fn an_operators_confirmation_ends_the_agent() {
     let (cx, mut fencing, order) = ordered();
     let record =
         Fenced { device: OPERATOR.into(), ..new_record(&cx, &fencing.orders, "n3", "off", true) };
     assert!(!is_canceled(&cx, &mut fencing));
-    output(|out| fencing.close_jobs(&record, out));
-    assert!(is_canceled(&cx, &mut fencing));
+    let effects = output(|out| fencing.close_jobs(&record, out)).effects;
+    assert!(
+        effects.iter().any(|effect| matches!(effect, Effect::KillFence(job) if *job == order.job))
+    );
     assert!(finish(&cx, &mut fencing, &order, false).is_empty(), "no other member tries it");
 }
 

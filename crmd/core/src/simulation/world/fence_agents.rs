@@ -53,6 +53,21 @@ impl World {
         self.schedule_at(node, time, Later::FenceStep(FenceAgent { next, ..agent }));
     }
 
+    pub(super) fn kill_fence_agent(&mut self, node: NodeId, job: u64) {
+        self.cancel_fence(node, job);
+        let Some(later) = self.nodes.get_mut(&node).map(|n| &mut n.later) else { return };
+        let is_running =
+            |_: &_, what: &mut Later| matches!(what, Later::FenceStep(it) if it.task.job == job);
+        let killed = later.extract_if(.., is_running).next();
+        if let Some((_, Later::FenceStep(agent))) = killed {
+            self.schedule_at(
+                node,
+                1,
+                Later::FenceEnded(job, agent.task.device, FenceVerdict::Canceled),
+            );
+        }
+    }
+
     /// Whether an agent has cut the power of a machine, and has neither restored it nor confirmed that it is off.
     pub(super) fn is_held_off(&self, node: NodeId) -> bool {
         let holds = |agent: &FenceAgent| {

@@ -238,7 +238,7 @@ pub fn outcome(interface: Interface, operation: &Operation, finished: Finished) 
         stderr,
         metadata: None,
         implementation: None,
-        conditions: Vec::new(),
+        conditions: Box::default(),
         exec_time: elapsed,
     }
 }
@@ -265,7 +265,7 @@ pub fn immediate(status: ExecutionStatus, exit: ExitCode, exit_reason: String) -
         stderr: Vec::new(),
         metadata: None,
         implementation: None,
-        conditions: Vec::new(),
+        conditions: Box::default(),
         exec_time: Duration::ZERO,
     }
 }

@@ -516,7 +516,7 @@ async fn perform(
     }
     if is_recurring_monitor(operation) {
         let mask = |text: &str| secrets::mask(text, &shared.secrets, operation, |_| false);
-        end.conditions = crate::output::conditions(&end.stderr, mask);
+        end.conditions = crate::output::conditions(&end.stderr, mask).into();
     }
     // Other agents log for themselves, and a recurring operation would repeat its warnings.
     if agent.built_in && operation.interval.is_zero() {

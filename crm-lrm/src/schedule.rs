@@ -49,7 +49,7 @@ pub struct RunEnd {
     /// Why, in one line.
     pub exit_reason: String,
     /// What a recurring monitor has reported beside its result.
-    pub conditions: Vec<Condition>,
+    pub conditions: Box<[Condition]>,
     /// Standard output, capped.
     pub stdout: Vec<u8>,
     /// Standard error, capped.
@@ -127,7 +127,7 @@ struct Call {
     /// The last report, with its [`degradation`].
     reported: Option<(ExecutionStatus, ExitCode, String, Option<Implementation>)>,
     /// Those of the last run.
-    conditions: Vec<Condition>,
+    conditions: Box<[Condition]>,
     /// Taken back while in flight: the end of the run is not news, the end of the call is.
     cancelled: bool,
     /// Expedited while in flight: this run may have seen the resource before it failed.
@@ -204,7 +204,7 @@ impl Schedule {
                 started: now,
                 runs: 0,
                 reported: None,
-                conditions: Vec::new(),
+                conditions: Box::default(),
                 cancelled: false,
                 repeat: false,
             },
@@ -451,7 +451,7 @@ impl Schedule {
             stderr: Vec::new(),
             metadata: None,
             implementation: None,
-            conditions: Vec::new(),
+            conditions: Box::default(),
             exec_time,
         };
         let started = if call.state == CallState::Running { call.started } else { now };

@@ -31,7 +31,7 @@ fn end(exit: i32) -> RunEnd {
         metadata: None,
         exec_time: Duration::from_millis(1),
         implementation: None,
-        conditions: Vec::new(),
+        conditions: Box::default(),
     }
 }
 
@@ -127,7 +127,7 @@ fn a_condition_is_no_result_is_checked_soon_and_ends_with_its_monitor() {
         let now = schedule.next_wakeup().unwrap();
         schedule.advance(now);
         let conditions =
-            Vec::from_iter(severity.map(|it| Condition::new(it, "lag", "it lags", "")));
+            Box::from_iter(severity.map(|it| Condition::new(it, "lag", "it lags", "")));
         schedule.finished(CallId(1), RunEnd { conditions, exec_time: ms(took).0, ..end(0) }, now);
         assert_eq!(effects(&mut schedule), ["start 1 a monitor"]);
         assert_eq!(schedule.conditions().first().map(|(_, it)| it.severity), severity);

@@ -342,9 +342,12 @@ fn check_failover(w: &mut World) {
     let (fencings, known) = (w.remotes.fencings, w.operations.len());
     w.on_host("r1", "it crashes", |host, _| host.crash());
     w.run_while(DETECTION + w.surroundings().fencing_time() + 1_500, |w| w.places("s1").is_empty());
-    // The same plan may put the service on the guest, and migrate that first.
-    if w.operations[known..].iter().any(|(_, _, what)| what == "migrate_to vm") {
-        w.run_while(LONGEST_MIGRATION, |w| w.places("s1").is_empty());
+    // The same plan may put the service on the guest, and move that first. A restart stops the clone in it, and then the guest.
+    let restart = 2 * w.surroundings().stop_time;
+    for (operation, time) in [("migrate_to vm", LONGEST_MIGRATION), ("stop vm", restart)] {
+        if w.operations[known..].iter().any(|(_, _, what)| what == operation) {
+            w.run_while(time, |w| w.places("s1").is_empty());
+        }
     }
     assert_eq!(w.places("s1").len(), 1, "no failover from r1 in time: {:?}", w.troubles());
     await_complete(w, "after the failover");

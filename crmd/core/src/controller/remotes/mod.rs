@@ -328,6 +328,15 @@ impl Remotes {
         {
             link.stage = Stage::Up;
         }
+        // The status needs a new answer, even if the maintenance was too short for this link to disarm the watchdog.
+        if change.kind() == Kind::MaintenanceOff
+            && let Some(link) = self.links.get_mut(&change.node)
+            && matches!(link.stage, Stage::Up)
+            && let Some(value) =
+                link.target.watchdog.clone().filter(|value| value != settings::NO_WATCHDOG)
+        {
+            link.command(Command::CheckWatchdog(value), out);
+        }
     }
 
     /// The history of a resource was erased, which ends its recurring operations.

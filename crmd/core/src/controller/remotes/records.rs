@@ -13,6 +13,7 @@ use crm_messaging::proto::peer::RemoteChange;
 use crm_messaging::proto::peer::remote_change::Kind;
 
 use super::holds;
+use super::settings::NO_WATCHDOG;
 use crate::controller::alerts;
 use crate::controller::cib::calls::Host;
 use crate::controller::context::StatusWriter;
@@ -63,6 +64,19 @@ pub(super) fn on_change(
             cx.update(|status| status.remote(name).set_maintenance(kind == Kind::MaintenanceOn));
         }
         _ => {}
+    }
+    distrust_watchdog_in_maintenance(cx, name);
+}
+
+/// A holder disarms the watchdog of a node in maintenance, and may never get the answer. The cluster must stop relying on
+/// that watchdog beforehand (R3). No such request reaches a node that is lost.
+fn distrust_watchdog_in_maintenance(cx: &mut StatusWriter<'_>, name: &str) {
+    let is_doubtful = remote_state::find(cx.document(), name).is_some_and(|state| {
+        let is_armed = !matches!(state.watchdog_timeout(), None | Some("" | NO_WATCHDOG));
+        is_armed && state.is_in_maintenance() && state.phase() != Phase::Lost
+    });
+    if is_doubtful && cx.all_support(Capability::Release04) {
+        cx.update(|status| status.remote(name).set_watchdog_timeout(NO_WATCHDOG));
     }
 }
 

@@ -29,6 +29,26 @@ fn a_host_that_is_cut_off_with_its_holder_resets_too() {
     assert!(matches!(&w.places("s1")[..], [on] if on != "r1"), "no failover: {:?}", w.troubles());
 }
 
+/// The link fails at each moment around the request that disarms the watchdog. The world checks R1.
+#[test]
+fn a_watchdog_that_may_be_disarmed_is_not_relied_on() {
+    for delay in (10..100).step_by(15) {
+        let mut w = plain_cluster(3, Fencing::Watchdog);
+        w.change(NodeId(1), |it| set_property(it, "maintenance-mode", Some("true")));
+        w.run_for(delay);
+        let members = w.listed();
+        cut_off(&mut w, "r1", members);
+        w.run_for(1_000);
+        w.change(NodeId(1), |it| set_property(it, "maintenance-mode", None));
+        w.run_for(DETECTION + 4 * WATCHDOG + 5_000);
+        let troubles = w.troubles();
+        assert!(
+            troubles.iter().any(|text| text.starts_with("r1 cannot be fenced")),
+            "{delay} ms: {troubles:?}"
+        );
+    }
+}
+
 #[test]
 fn remote_nodes_with_watchdogs_survive_whatever_happens() {
     seeds::run(SEEDS, 2, |seed| {

@@ -6,6 +6,9 @@
 mod hosts;
 mod links;
 
+use crm_core::model::properties::Properties;
+use crm_core::model::status::remote_state::{self, RemoteState};
+
 use super::*;
 pub use hosts::Host;
 use links::Link;
@@ -160,6 +163,31 @@ impl World {
     pub(super) fn switch_host_on(&mut self, name: &str) {
         let boot_time = 1_000 + self.draw("host boots", 8_000);
         self.on_host(name, "it boots", |host, now| host.boots_at = Some(now + boot_time));
+    }
+
+    /// A host that must be fenced, and has not confirmed its watchdog since a maintenance disarmed it.
+    pub(super) fn unfenceable_host(&self) -> Option<String> {
+        let coordinator =
+            self.nodes.values().find(|n| n.quorate && n.inspect().is_coordinating())?;
+        let cib = coordinator.controller.replica().cib();
+        Properties::in_force(cib).watchdog_timeout()?;
+        let is_stuck = |state: &RemoteState<'_>| {
+            state.watchdog_timeout() == Some("0")
+                && state.holder().is_none()
+                && state.node().fence_error().is_some()
+        };
+        remote_state::all(cib).find(is_stuck).map(|state| state.name().to_string())
+    }
+
+    /// An administrator powers a host off, confirms that, and powers it on again.
+    pub(super) fn reboot_and_confirm_host(&mut self, name: &str) {
+        self.switch_host_off(name);
+        let request =
+            proto::FenceRequest { node: name.into(), confirm: true, ..Default::default() };
+        self.confirmations += 1;
+        self.request(self.coordinator_id(), Request::Fence(request));
+        self.run_for(500);
+        self.switch_host_on(name);
     }
 
     /// R4: a member that has long been without quorum fences no host, which the majority may be using.

@@ -143,7 +143,15 @@ impl World {
             self.heal();
             self.retire_removed();
             let has_lost_nodes = |w: &World| !w.is_complete() || !w.isolated.is_empty();
-            self.rest_unless(|w| has_lost_nodes(w) || w.unfenceable_single_node().is_some());
+            self.rest_unless(|w| {
+                has_lost_nodes(w)
+                    || w.unfenceable_single_node().is_some()
+                    || w.unfenceable_host().is_some()
+            });
+            if let Some(host) = self.unfenceable_host() {
+                self.reboot_and_confirm_host(&host);
+                continue;
+            }
             if let Some(node) = self.unfenceable_single_node() {
                 self.crash(node);
             }

@@ -17,7 +17,7 @@ use crate::resources::places::Places;
 /// How often an idle cluster is asked whether an agent has made a promotion possible.
 const POLL: Duration = Duration::from_millis(250);
 
-/// A condition is none: the resource has started, and what it serves may be set up later.
+/// An agent's condition does not count: the resource has started, and what it serves may be set up later.
 fn is_outage(problem: &Problem) -> bool {
     problem.scope == Scope::Resource
         && problem.severity == Severity::Critical

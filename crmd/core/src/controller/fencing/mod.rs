@@ -201,8 +201,8 @@ impl Fencing {
         self.orders.identify_targets(cx, hellos);
     }
 
-    /// A member has announced a change of a remote node. One that has joined since an order does not know that it should wait
-    /// with a connection, and an attempt to connect may be older than the order.
+    /// A member has announced a change of a remote node. A node can be connected during its fencing: by a member that has
+    /// joined since the order, or by an attempt that began before it.
     pub fn on_remote_change(&mut self, cx: &Context, change: &RemoteChange) {
         let is_new_link = matches!(change.kind(), Kind::Connected | Kind::Moved);
         // Older members would mark the node as off, whatever the record says.

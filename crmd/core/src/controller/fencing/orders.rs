@@ -2,7 +2,7 @@
 //! new coordinator can complete what its predecessor began.
 //!
 //! An order is for one boot of its target: the one in the status when the order is delivered, which is the same on all members.
-//! An agent that has started cannot be recalled, so its success also covers a later boot that began before that start.
+//! An agent's success also covers a later boot that began before the agent started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -119,7 +119,7 @@ impl Selection {
 }
 
 impl Situation<'_> {
-    /// A document after the rules of the first stage. Unlike the later ones, those show nothing that is not so.
+    /// A document after the rules of the first stage. Later stages add simulated state, which users must not see.
     pub fn corrected(cib: &Element) -> Element {
         let mut corrected = cib.clone();
         for rule in RULES {

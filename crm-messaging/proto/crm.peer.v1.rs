@@ -1070,6 +1070,9 @@ pub struct Inquiry {
     /// The user who asked for a command or a file to be written; empty from older releases.
     #[prost(string, tag = "140")]
     pub author: ::prost::alloc::string::String,
+    /// As in NodeQuery. `what` is then only for members that run a release up to 0.3.
+    #[prost(string, tag = "141")]
+    pub topic: ::prost::alloc::string::String,
     #[prost(oneof = "inquiry::What", tags = "3, 4, 5, 6")]
     pub what: ::core::option::Option<inquiry::What>,
 }

@@ -10,5 +10,4 @@ pub mod join;
 pub mod link;
 pub mod proto;
 pub mod quorum;
-pub mod tasks;
 pub mod totem;

@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_api::history_query::{Events, Part};
+use crm_api::legacy::topic::is_misunderstood;
 use crm_api::proto::StateReply;
-use crm_api::topic::{self, Topic};
+use crm_api::topic::Topic;
 use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crmd_core::controller::{Reply, Request};
 use tokio::sync::{mpsc, oneshot};
@@ -119,16 +120,15 @@ impl Fetcher {
         let (archive, local, name) = (self.archive.clone(), local.to_string(), peer.to_string());
         let wanted = spawn_blocking(move || archive.request_for(&local, &name, is_brief)).await;
         let part = Part::Missed(wanted.map_err(|e| e.to_string())?);
-        let mut query =
-            Topic::History(serde_json::to_string(&part).map_err(|e| e.to_string())?).query();
-        query.nodes = vec![peer.into()];
-        let copy = match self.ask(Request::ReadFile(query)).await {
+        let query =
+            Request::QueryNodes(Box::new(Topic::History(part)), vec![peer.into()], String::new());
+        let copy = match self.ask(query).await {
             Some(Reply::Files(mut copies)) => copies.pop(),
             Some(Reply::Refused(_, why)) => return Err(why),
             _ => None,
         };
         let copy = copy.ok_or("there was no reply")?;
-        if topic::lacks_history(&copy) {
+        if is_misunderstood(&copy) {
             return Ok(false);
         } else if !copy.trouble.is_empty() {
             return Err(copy.trouble);

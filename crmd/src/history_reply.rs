@@ -33,13 +33,11 @@ pub struct HistorySource {
 }
 
 impl HistorySource {
-    /// The reply to a [`Part`] in JSON.
+    /// The reply to a [`Part`].
     ///
     /// # Errors
     /// Why there is none, in words.
-    pub async fn reply(self, request: &str) -> Result<Vec<u8>, String> {
-        let part = serde_json::from_str(request)
-            .map_err(|e| format!("this release does not support the request: {e}"))?;
+    pub async fn reply(self, part: Part) -> Result<Vec<u8>, String> {
         let (now_ms, node, archive) = (clock::wall_ms(), self.node.clone(), self.archive.clone());
         let work: Box<dyn FnOnce() -> Result<Vec<u8>, String> + Send> = match part {
             Part::Missed(wanted) => Box::new(move || json(&archive.missed(&node, &wanted))),
@@ -120,7 +118,7 @@ async fn journal(options: &[String], limit: usize, deadline: Instant) -> Option<
 }
 
 /// The whole lines among the last `limit` bytes. A line that is cut could show a secret without the name that masks it.
-fn last_lines(bytes: &[u8], limit: usize) -> String {
+pub(crate) fn last_lines(bytes: &[u8], limit: usize) -> String {
     let rest = match bytes.len().checked_sub(limit + 1) {
         Some(start) => bytes[start..].splitn(2, |byte| *byte == b'\n').nth(1).unwrap_or_default(),
         None => bytes,

@@ -15,6 +15,7 @@ mod fence_test;
 mod gate;
 mod history_fetch;
 mod history_reply;
+mod host_queries;
 mod join_service;
 mod journal;
 mod keys;

@@ -11,7 +11,6 @@ use std::process::Stdio;
 use crm_core::redact;
 use crm_messaging::config::ClusterConf;
 use crm_messaging::proto::peer::{CommandWanted, FileGiven};
-use crm_messaging::tasks;
 use crmd_core::controller::command_limit;
 use crmd_core::files;
 use nix::sys::signal::{Signal, killpg};
@@ -38,13 +37,11 @@ impl Drop for Running {
 
 /// Runs a command unless `config` (cluster.conf) forbids it. Returns its output and an error text, empty on success.
 pub async fn run(wanted: &CommandWanted, author: &str, config: PathBuf) -> (Vec<u8>, String) {
-    if tasks::find(&wanted.command).is_none() {
-        let check = tokio::task::spawn_blocking(move || commands_allowed(&config));
-        let verdict = check.await.unwrap_or_else(|error| Err(error.to_string()));
-        let action = format!("run: {}", crmd_core::audit::shell_command(&wanted.command));
-        if let Err(why) = audit(author, &action, verdict) {
-            return (Vec::new(), why);
-        }
+    let check = tokio::task::spawn_blocking(move || commands_allowed(&config));
+    let verdict = check.await.unwrap_or_else(|error| Err(error.to_string()));
+    let action = format!("run: {}", crmd_core::audit::shell_command(&wanted.command));
+    if let Err(why) = audit(author, &action, verdict) {
+        return (Vec::new(), why);
     }
     execute(wanted).await
 }
@@ -186,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_can_refuse_commands_but_not_built_in_tasks() {
+    async fn a_node_can_refuse_commands() {
         let config = tempfile::NamedTempFile::new().unwrap();
         let ask = async |security: &str, command: &str| {
             std::fs::write(&config, conf(security)).unwrap();
@@ -203,10 +200,6 @@ mod tests {
             );
         }
         assert!(ask("allow_remote_commands: never", "echo a").await.1.starts_with("refused"));
-        assert_eq!(
-            ask(off, tasks::DAEMON_PID).await.0,
-            format!("{}\n", std::process::id()).as_bytes()
-        );
     }
 
     #[test]

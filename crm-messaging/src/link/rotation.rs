@@ -16,9 +16,6 @@ use ring::rand::SystemRandom;
 
 use crate::config::AuthKey;
 
-/// Requests travel as a file with this name, which no real file can have: older daemons refuse it with an error.
-pub const PATH: &str = "cluster key";
-
 /// What a daemon is asked to do. Every step is answered with a [`Status`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]

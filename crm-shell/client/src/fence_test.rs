@@ -46,7 +46,7 @@ impl FenceTest {
     /// # Errors
     /// The daemon cannot be asked, or refuses.
     pub fn run(access: &mut dyn Access, nodes: &[String]) -> Result<FenceTest> {
-        let (answers, silent) = read(access.read_file(&Topic::FenceDevices.query())?);
+        let (answers, silent) = read(access.query_nodes(&Topic::FenceDevices, &[])?);
         let verdicts = nodes.iter().map(|node| judge(&answers, node)).collect();
         Ok(FenceTest {
             verdicts,

@@ -1,7 +1,8 @@
 //! The first half of a reload: the members adopt files that were replaced, and change to the key in their key files.
 
-use crm_api::proto::{FileCopy, FileGift, ReloadRequest};
-use crm_messaging::link::rotation::{PATH, Request, Status, Step};
+use crm_api::proto::{FileCopy, ReloadRequest};
+use crm_api::topic::Topic;
+use crm_messaging::link::rotation::{Request, Status, Step};
 
 use crate::access::{Access, AccessError};
 
@@ -18,12 +19,7 @@ pub fn prepare(access: &mut dyn Access) -> Result<Vec<String>, AccessError> {
     let nodes: Vec<String> = online.map(|member| member.name).collect();
     let mut ask = |step: Step, key_id: &[u8]| {
         let request = Request { step: step.into(), key_id: key_id.to_vec(), envelopes: Vec::new() };
-        access.give_file(&FileGift {
-            path: PATH.into(),
-            content: request.to_bytes().into(),
-            mode: 0,
-            nodes: nodes.clone(),
-        })
+        access.query_nodes(&Topic::KeyRotation(request.to_bytes()), &nodes)
     };
     let Some(key_id) = ask(Step::Status, &[]).ok().and_then(|answers| new_key(&answers)) else {
         return Ok(Vec::new());

@@ -1,12 +1,14 @@
 //! `cluster rotate-key`, which drives the steps of [`crm_messaging::link::rotation`].
 
 use crm_api::legacy::is_unknown_request;
-use crm_api::proto::{FileCopy, FileGift};
+use crm_api::legacy::topic::KEY_PATH;
+use crm_api::proto::FileCopy;
+use crm_api::topic::Topic;
 use crm_client::access::AccessError;
 use crm_client::sys::Hangups;
 use crm_language::message::Message;
 use crm_messaging::config::AuthKey;
-use crm_messaging::link::rotation::{Envelope, PATH, Request, Status, Step};
+use crm_messaging::link::rotation::{Envelope, Request, Status, Step};
 
 use super::{absent, advise, quorate_state};
 use crate::command::Call;
@@ -79,13 +81,7 @@ fn ask(
     nodes: &[String],
     request: &Request,
 ) -> Result<Vec<FileCopy>, AccessError> {
-    let content = request.to_bytes().into();
-    session.access.give_file(&FileGift {
-        path: PATH.into(),
-        content,
-        mode: 0,
-        nodes: nodes.to_vec(),
-    })
+    session.access.query_nodes(&Topic::KeyRotation(request.to_bytes()), nodes)
 }
 
 /// Succeeds only if every node has carried out the step.
@@ -99,12 +95,12 @@ fn ask_all(
         Failure::from(message.help("upgrade all nodes first; the key is unchanged"))
     };
     let answers = ask(session, nodes, request).map_err(|error| match error {
-        AccessError::Invalid(why) if is_unknown_request(&why, PATH) => older("this node"),
+        AccessError::Invalid(why) if is_unknown_request(&why, KEY_PATH) => older("this node"),
         other => other.into(),
     })?;
     let status = |answer: FileCopy| match answer.trouble.as_str() {
         "" => Status::from_bytes(&answer.content).ok_or_else(|| older(&answer.node)),
-        why if is_unknown_request(why, PATH) => Err(older(&answer.node)),
+        why if is_unknown_request(why, KEY_PATH) => Err(older(&answer.node)),
         why => Err(format!("key rotation failed on {}: {why}", answer.node).into()),
     };
     answers.into_iter().map(status).collect()

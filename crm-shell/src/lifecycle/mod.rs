@@ -9,7 +9,8 @@ pub mod roll;
 
 use std::time::{Duration, Instant};
 
-use crm_api::proto::{CommandRequest, StateReply};
+use crm_api::proto::{CommandRequest, FileCopy, StateReply};
+use crm_api::topic::Topic;
 use crm_client::access::AccessError;
 use crm_core::cib::Element;
 use crm_language::message::Message;
@@ -89,17 +90,28 @@ fn wait_until_idle(
 
 /// Runs a shell command on one node and returns its output.
 fn run_on(session: &mut Session, node: &str, command: &str) -> Result<String, String> {
-    let answers = session.access.run_command(&command_request(command, vec![node.to_owned()]));
+    let request = CommandRequest {
+        command: command.into(),
+        nodes: vec![node.into()],
+        timeout_ms: COMMAND_TIMEOUT_MS,
+    };
+    text_of(node, session.access.run_command(&request))
+}
+
+fn ask_node(session: &mut Session, node: &str, topic: &Topic) -> Result<String, String> {
+    text_of(node, session.access.query_nodes(topic, &[node.into()]))
+}
+
+fn text_of(
+    node: &str,
+    answers: crm_client::access::Result<Vec<FileCopy>>,
+) -> Result<String, String> {
     let answer = answers.map_err(|error| error.to_string())?.pop().unwrap_or_default();
     let output = String::from_utf8_lossy(&answer.content).into_owned();
     match answer.trouble.as_str() {
         "" => Ok(output),
         why => Err(format!("{node}: {why} {output}").trim_end().to_owned()),
     }
-}
-
-fn command_request(command: &str, nodes: Vec<String>) -> CommandRequest {
-    CommandRequest { command: command.to_owned(), nodes, timeout_ms: COMMAND_TIMEOUT_MS }
 }
 
 /// Commits a change of the CIB in the name of the current command.

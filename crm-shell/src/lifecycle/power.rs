@@ -5,6 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crm_api::proto::{AttributeUpdate, StateReply};
+use crm_api::topic::Topic;
 use crm_client::access::AccessError;
 use crm_client::problems::manages_nothing;
 use crm_client::sys::{Hangups, Interrupts};
@@ -14,9 +15,8 @@ use crm_core::scheduler::model::Cluster;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, find_local, local_addresses};
 use crm_messaging::engine::Nodes;
-use crm_messaging::tasks::STOP_DAEMON;
 
-use super::{advise, command_request, wait_for, wait_until_idle};
+use super::{advise, wait_for, wait_until_idle};
 use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::session::Session;
@@ -160,7 +160,7 @@ fn still_running(cluster: &Cluster) -> (Vec<String>, Vec<String>) {
 /// Asks all daemons in one message, so that none is left behind without quorum.
 fn stop_daemons(session: &mut Session, state: &StateReply, nodes: &[String]) -> Outcome {
     session.note("stopping the daemons");
-    match session.access.run_command(&command_request(STOP_DAEMON, nodes.to_vec())) {
+    match session.access.query_nodes(&Topic::StopDaemon, nodes) {
         Err(error @ (AccessError::Denied(_) | AccessError::Invalid(_))) => Err(error.into()),
         Err(error)
             if session

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::proto::{AttributeUpdate, StateReply};
+use crm_api::topic::Topic;
 use crm_client::sys::Hangups;
 use crm_core::cib::Element;
 use crm_core::model::properties::name::{CLUSTER_NAME, MAINTENANCE};
@@ -13,9 +14,8 @@ use crm_core::model::properties::written;
 use crm_core::model::status::{self, NodeState};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
-use crm_messaging::tasks::{DAEMON_PID, RESTART_DAEMON};
 
-use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
+use super::{absent, advise, ask_node, commit, quorate_state, record, wait_for, wait_until_idle};
 use crate::command::Call;
 use crate::conf_file;
 use crate::failure::{Failure, Outcome};
@@ -191,12 +191,12 @@ fn transient_attributes(cib: &Element, names: [&str; 2]) -> BTreeMap<String, Str
 fn restart_daemon(session: &mut Session, node: &str) -> Result<(), Failure> {
     let members = [node.to_owned()];
     wait_until_idle(session, "the cluster to become idle", &members, TIMEOUT)?;
-    let before = run_on(session, node, DAEMON_PID)?;
+    let before = ask_node(session, node, &Topic::DaemonPid)?;
     // The daemon may exit before it answers.
-    let answer = run_on(session, node, RESTART_DAEMON);
+    let answer = ask_node(session, node, &Topic::RestartDaemon);
     let what = format!("the daemon of {node} to restart");
     let restarted = wait_for(session, &what, TIMEOUT, |session| {
-        Ok(run_on(session, node, DAEMON_PID).ok().filter(|pid| *pid != before))
+        Ok(ask_node(session, node, &Topic::DaemonPid).ok().filter(|pid| *pid != before))
     });
     restarted.map_err(|failure| answer.err().map_or(failure, Failure::from))?;
     wait_until_idle(session, &format!("{node} to rejoin"), &members, TIMEOUT)

@@ -751,6 +751,15 @@ pub struct InputReply {
     pub xml: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeQuery {
+    /// In JSON; src/topic.rs lists the topics and their replies.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Empty: every member.
+    #[prost(string, repeated, tag = "2")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FileQuery {
     /// Below one of a fixed list of directories; empty: the cluster.conf in use.
     #[prost(string, tag = "1")]
@@ -761,6 +770,7 @@ pub struct FileQuery {
     /// Only its digest.
     #[prost(bool, tag = "3")]
     pub digest_only: bool,
+    /// The following are for clients of releases up to 0.3; newer ones call QueryNodes.
     /// Instead of a file: what the fence devices of each member report.
     #[prost(bool, tag = "80")]
     pub fence_devices: bool,
@@ -1349,6 +1359,27 @@ pub mod cluster_client {
             req.extensions_mut().insert(GrpcMethod::new("crm.v1.Cluster", "RunCommand"));
             self.inner.unary(req, path, codec).await
         }
+        /// Asks members about their own machines. Since release 0.4.
+        pub async fn query_nodes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::NodeQuery>,
+        ) -> std::result::Result<tonic::Response<super::FileReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/crm.v1.Cluster/QueryNodes",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("crm.v1.Cluster", "QueryNodes"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Every member reads cluster.conf again and takes what can be taken while it runs.
         pub async fn reload(
             &mut self,
@@ -1545,6 +1576,11 @@ pub mod cluster_server {
         async fn run_command(
             &self,
             request: tonic::Request<super::CommandRequest>,
+        ) -> std::result::Result<tonic::Response<super::FileReply>, tonic::Status>;
+        /// Asks members about their own machines. Since release 0.4.
+        async fn query_nodes(
+            &self,
+            request: tonic::Request<super::NodeQuery>,
         ) -> std::result::Result<tonic::Response<super::FileReply>, tonic::Status>;
         /// Every member reads cluster.conf again and takes what can be taken while it runs.
         async fn reload(
@@ -2495,6 +2531,49 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RunCommandSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/crm.v1.Cluster/QueryNodes" => {
+                    #[allow(non_camel_case_types)]
+                    struct QueryNodesSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::NodeQuery>
+                    for QueryNodesSvc<T> {
+                        type Response = super::FileReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::NodeQuery>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::query_nodes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = QueryNodesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -1,81 +1,119 @@
-//! What a `ReadFile` request asks each member for.
+//! What a client asks the members about their own machines, with the call `QueryNodes`.
 //!
-//! Release 0.2 names the topics other than files by paths that no file can have. Requests still carry those paths, so
-//! that its daemons answer them and those of release 0.1 reply with an error.
+//! A topic travels as JSON. The names of the variants and of their fields are part of the protocol.
+//! [`legacy::topic`](crate::legacy::topic) has the forms that releases up to 0.3 understand.
 
-use crate::proto::{FileCopy, FileQuery};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::history_query::Part;
 
 /// The most units or agents that one query may name.
 pub const MAX_NAMES: usize = 1000;
+/// The most bytes of an encoded topic.
+const MAX_BYTES: usize = 512 << 10;
 
-const FENCE_DEVICES_PATH: &str = "fencing devices";
-const AGENTS_PATH: &str = "resource agents";
-const HISTORY_PATH: &str = "event history";
-const UNITS_PATH: &str = "systemd units:";
-
-/// See the module's description.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A query or request, with the content of each member's reply.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum Topic {
-    /// A configuration file; an empty path means cluster.conf.
-    File(String),
-    /// What the fence devices that the member may run report.
+    /// What the fence devices that the member may run report, in JSON.
     FenceDevices,
     /// The settings of systemd units, as [`Units`](crate::unit_query::Units) in JSON.
     Units(Vec<String>),
     /// What is installed for agents, as [`Agents`](crate::agent_query::Agents) in JSON.
     Agents(Vec<String>),
-    /// A part of one member's history: a [`Part`](crate::history_query::Part) in JSON.
-    History(String),
-}
-
-/// Whether this reply to [`Topic::History`] comes from release 0.1 or 0.2, which takes the request for one of a file.
-pub fn lacks_history(copy: &FileCopy) -> bool {
-    copy.path == HISTORY_PATH
+    /// A part of one member's history.
+    History(Part),
+    /// A step of a key rotation, or nothing. The reply is the state of the member's keys.
+    KeyRotation(Vec<u8>),
+    /// Stops the daemon cleanly. It may exit before it replies.
+    StopDaemon,
+    /// Restarts the daemon while its services keep running. It may exit before it replies.
+    RestartDaemon,
+    /// The process ID of the daemon, in one line.
+    DaemonPid,
+    /// The member's IP addresses, as the kernel lists them in `/proc/net`.
+    Addresses,
+    /// The end of what the agent of this resource has logged.
+    AgentLog(String),
+    /// The output of `crm lvs --json`.
+    Lvs,
+    /// The output of `drbdsetup events2`; empty if DRBD is not loaded.
+    Drbd,
 }
 
 impl Topic {
-    /// The topic of a request with these fields. Of too many names, one more than [`MAX_NAMES`] is kept.
-    /// A request with `history` is about nothing else, because it needs fewer rights.
-    pub fn of(
-        path: &str,
-        fence_devices: bool,
-        units: &[String],
-        agents: &[String],
-        history: &str,
-    ) -> Topic {
-        if !history.is_empty() {
-            Topic::History(history.into())
-        } else if fence_devices {
-            Topic::FenceDevices
-        } else if !units.is_empty() {
-            Topic::Units(units.iter().take(MAX_NAMES + 1).cloned().collect())
-        } else if !agents.is_empty() {
-            Topic::Agents(agents.iter().take(MAX_NAMES + 1).cloned().collect())
-        } else if path == FENCE_DEVICES_PATH {
-            Topic::FenceDevices
-        } else if let Some(names) = path.strip_prefix(UNITS_PATH) {
-            Topic::Units(names.split_whitespace().take(MAX_NAMES + 1).map(String::from).collect())
-        } else {
-            Topic::File(path.into())
+    /// Its form on the wire.
+    pub fn encode(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    /// The reverse of [`encode`](Topic::encode).
+    ///
+    /// # Errors
+    /// It is malformed, or comes from a newer release.
+    pub fn decode(text: &str) -> Result<Topic, String> {
+        serde_json::from_str(text)
+            .map_err(|error| format!("this release does not support the request: {error}"))
+    }
+
+    /// Checks the limits of a query that names this many nodes.
+    ///
+    /// # Errors
+    /// The limit that it exceeds.
+    pub fn validate(&self, nodes: usize) -> Result<(), String> {
+        match self {
+            Topic::Units(names) | Topic::Agents(names) if names.len() > MAX_NAMES => {
+                Err(format!("a query may name at most {MAX_NAMES} units or agents"))
+            }
+            Topic::History(_) if nodes != 1 => {
+                Err("a query for a history must name one node".into())
+            }
+            Topic::AgentLog(id) if id.starts_with('-') || !id.chars().all(is_of_id) => {
+                Err("a query for an agent's log must name one resource".into())
+            }
+            _ if self.encode().len() > MAX_BYTES => {
+                Err(format!("a query may have at most {MAX_BYTES} bytes"))
+            }
+            _ => Ok(()),
         }
     }
 
-    /// The request for it, addressed to all members.
-    pub fn query(self) -> FileQuery {
-        let at = |path: String| FileQuery { path, ..FileQuery::default() };
+    /// Whether the right to read the whole CIB is enough. All other topics require the right to write it.
+    pub fn is_for_readers(&self) -> bool {
+        matches!(
+            self,
+            Topic::History(
+                Part::Missed(_) | Part::Events { .. } | Part::Inputs(_) | Part::Input { .. }
+            )
+        )
+    }
+
+    /// What the history records; none if it changes nothing.
+    pub fn audited_action(&self) -> Option<&'static str> {
         match self {
-            Topic::File(path) => at(path),
-            Topic::FenceDevices => {
-                FileQuery { fence_devices: true, ..at(FENCE_DEVICES_PATH.into()) }
+            Topic::StopDaemon => Some("stop the daemon"),
+            Topic::RestartDaemon => Some("restart the daemon"),
+            Topic::KeyRotation(step) if !step.is_empty() => {
+                Some("carry out a step of a key rotation")
             }
-            Topic::Units(units) => {
-                let path = format!("{UNITS_PATH} {}", units.join(" "));
-                FileQuery { units, ..at(path) }
-            }
-            Topic::Agents(agents) => FileQuery { agents, ..at(AGENTS_PATH.into()) },
-            Topic::History(history) => FileQuery { history, ..at(HISTORY_PATH.into()) },
+            _ => None,
         }
     }
+
+    /// How long the members may take to reply.
+    pub fn timeout(&self) -> Duration {
+        Duration::from_secs(match self {
+            Topic::FenceDevices | Topic::AgentLog(_) => 25,
+            _ => 15,
+        })
+    }
+}
+
+fn is_of_id(c: char) -> bool {
+    c.is_alphanumeric() || "-_.:".contains(c)
 }
 
 #[cfg(test)]
@@ -83,17 +121,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_is_understood_by_its_fields_and_by_the_path_of_release_0_2() {
-        let units = Topic::Units(vec!["a.service".into(), "b.timer".into()]);
-        for (topic, path) in
-            [(Topic::FenceDevices, "fencing devices"), (units, "systemd units: a.service b.timer")]
-        {
-            let query = topic.clone().query();
-            assert_eq!(query.path, path);
-            assert_eq!(Topic::of("", query.fence_devices, &query.units, &[], ""), topic);
-            assert_eq!(Topic::of(path, false, &[], &[], ""), topic);
-        }
-        assert_eq!(Topic::of("/etc/x", false, &[], &[], ""), Topic::File("/etc/x".into()));
-        assert_eq!(Topic::of("/etc/x", true, &[], &[], "{}"), Topic::History("{}".into()));
+    fn the_form_on_the_wire_is_stable_and_an_unknown_topic_is_an_error() {
+        assert_eq!(Topic::StopDaemon.encode(), r#""stop-daemon""#);
+        assert_eq!(Topic::decode(r#"{"units":["a"]}"#), Ok(Topic::Units(vec!["a".into()])));
+        assert!(Topic::decode(r#""teleport""#).unwrap_err().contains("does not support"));
+    }
+
+    #[test]
+    fn the_name_of_a_resource_is_neither_an_option_nor_a_second_command() {
+        let is_valid = |id: &str| Topic::AgentLog(id.into()).validate(1).is_ok();
+        assert_eq!(["db-1:0", "--help", "a; b"].map(is_valid), [true, false, false]);
     }
 }

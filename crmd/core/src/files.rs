@@ -95,11 +95,7 @@ const GIVEN_ONLY: &str = "/etc/booth/authkey";
 /// # Errors
 /// In words, why not.
 pub fn may_be_given(path: &str) -> Result<(), String> {
-    if path == GIVEN_ONLY || path == crm_messaging::link::rotation::PATH {
-        Ok(())
-    } else {
-        may_be_shown(path)
-    }
+    if path == GIVEN_ONLY { Ok(()) } else { may_be_shown(path) }
 }
 
 /// Reads a file, if the rules allow to show it, and to show what a symbolic link there leads to.

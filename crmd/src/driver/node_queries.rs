@@ -1,19 +1,19 @@
-//! Answers the requests that members address to this machine: files, commands, reloads, key rotation, fence device
-//! tests, agents, the settings of units and the history. All of them run in the background.
+//! Answers the requests that members address to this machine: topics, files, commands and reloads. All of them run in the
+//! background.
 
 use std::path::{Path, PathBuf};
 
 use crm_api::topic::Topic;
 use crm_lrm::Lrm;
 use crm_messaging::group::NodeId;
-use crm_messaging::link::rotation;
 use crm_messaging::proto::peer::inquiry::What;
-use crm_messaging::proto::peer::{FileWanted, Finding, Inquiry};
-use crmd_core::controller::{Controller, Input};
+use crm_messaging::proto::peer::{Finding, Inquiry};
+use crmd_core::controller::{Controller, Input, topic_of};
 use crmd_core::files;
 
 use super::background::{Background, Completion};
 use crate::history_reply::HistorySource;
+use crate::host_queries::{self, Answer};
 use crate::keys::Keys;
 use crate::reload::Read;
 use crate::{agent_survey, fence_test, remote, unit_survey};
@@ -40,26 +40,23 @@ impl NodeQueries {
 
     /// Starts on a request of the member `to`. The reply arrives as [`Input::Found`].
     pub(super) fn start(&self, to: NodeId, query: Inquiry, controller: &Controller, keys: &Keys) {
+        let topic = topic_of(&query);
         let Inquiry { request, author, what, .. } = query;
         let mut reply = Finding { to: to.0, request, ..Finding::default() };
+        if let Some(topic) = topic {
+            return self.answer(topic, reply, controller, keys);
+        }
         let config = self.config.clone();
         match what {
-            Some(What::Given(given)) if given.path == rotation::PATH => {
-                let background = self.background.clone();
-                keys.request(given.content.to_vec(), move |answer| {
-                    match answer {
-                        Ok(status) => reply.content = status.into(),
-                        Err(why) => reply.trouble = why,
-                    }
-                    background.complete(Completion::Input(found(reply)));
-                });
-            }
             Some(What::Given(given)) => self.background.spawn_blocking(move || {
                 reply.path.clone_from(&given.path);
                 reply.trouble = remote::write(&given, &author, &config).err().unwrap_or_default();
                 Some(Completion::Input(found(reply)))
             }),
-            Some(What::File(file)) => self.read(&file, reply, controller),
+            Some(What::File(file)) => self.background.spawn_blocking(move || {
+                read_file(&file.path, file.digest_only, &config, &mut reply);
+                Some(Completion::Input(found(reply)))
+            }),
             Some(What::Command(command)) => self.background.spawn(async move {
                 let (output, failure) = remote::run(&command, &author, config).await;
                 (reply.content, reply.trouble) = (output.into(), failure);
@@ -79,56 +76,65 @@ impl NodeQueries {
         }
     }
 
-    fn read(&self, wanted: &FileWanted, mut reply: Finding, controller: &Controller) {
-        let FileWanted { path, fence_devices, units, agents, history, .. } = wanted;
-        match Topic::of(path, *fence_devices, units, agents, history) {
-            Topic::History(part) => {
-                let history = self.history.clone();
-                self.background.spawn(async move {
-                    match history.reply(&part).await {
-                        Ok(content) => reply.content = content.into(),
-                        Err(why) => reply.trouble = why,
-                    }
-                    found(reply)
+    fn answer(&self, topic: Topic, reply: Finding, controller: &Controller, keys: &Keys) {
+        let (lrm, crm) = (self.lrm.clone(), self.history.run.join("bin/crm"));
+        match topic {
+            Topic::KeyRotation(step) => {
+                let background = self.background.clone();
+                keys.request(step, move |answer| {
+                    background.complete(Completion::Input(answered(reply, answer)))
                 });
             }
+            Topic::History(part) => self.later(reply, self.history.clone().reply(part)),
             Topic::FenceDevices => {
-                let (lrm, devices) = (self.lrm.clone(), controller.devices_here());
-                let (levels, watchdog) =
-                    (controller.fencing_levels(), controller.relies_on_watchdogs());
-                let ignoring_sbd = controller.nodes_ignoring_sbd();
-                self.background.spawn(async move {
-                    reply.content =
-                        fence_test::ask(&lrm, devices, levels, watchdog, ignoring_sbd).await.into();
-                    found(reply)
+                let (devices, levels) = (controller.devices_here(), controller.fencing_levels());
+                let (watchdog, ignoring_sbd) =
+                    (controller.relies_on_watchdogs(), controller.nodes_ignoring_sbd());
+                self.later(reply, async move {
+                    Ok(fence_test::ask(&lrm, devices, levels, watchdog, ignoring_sbd).await)
                 });
             }
-            Topic::Units(units) => self.background.spawn(async move {
-                match unit_survey::ask(&Vec::from_iter(units.iter().map(String::as_str))).await {
-                    Ok(units) => reply.content = units.into(),
-                    Err(why) => reply.trouble = why,
-                }
-                found(reply)
+            Topic::Units(units) => self.later(reply, async move {
+                unit_survey::ask(&Vec::from_iter(units.iter().map(String::as_str))).await
             }),
-            Topic::Agents(names) => {
-                let lrm = self.lrm.clone();
-                self.background.spawn_blocking(move || {
-                    match serde_json::to_vec(&agent_survey::take(lrm.catalog(), &names)) {
-                        Ok(agents) => reply.content = agents.into(),
-                        Err(error) => reply.trouble = error.to_string(),
-                    }
-                    Some(Completion::Input(found(reply)))
+            Topic::Agents(names) => self.blocking(reply, move || {
+                serde_json::to_vec(&agent_survey::take(lrm.catalog(), &names))
+                    .map_err(|error| error.to_string())
+            }),
+            Topic::StopDaemon => self.later(reply, async { host_queries::stop_daemon() }),
+            Topic::RestartDaemon => {
+                self.blocking(reply, move || host_queries::restart_daemon(&crm))
+            }
+            Topic::DaemonPid => {
+                self.later(reply, async { Ok(format!("{}\n", std::process::id()).into()) })
+            }
+            Topic::Addresses => self.blocking(reply, host_queries::addresses),
+            Topic::AgentLog(id) => {
+                self.later(reply, async move {
+                    host_queries::output(&crm, &["history", "agents", &id], 20).await
                 });
             }
-            Topic::File(path) => {
-                let (config, digest_only) = (self.config.clone(), wanted.digest_only);
-                self.background.spawn_blocking(move || {
-                    read_file(&path, digest_only, &config, &mut reply);
-                    Some(Completion::Input(found(reply)))
-                });
-            }
+            Topic::Lvs => self.later(reply, async move {
+                host_queries::output(&crm, &["lvs", "--json"], 10).await
+            }),
+            Topic::Drbd => self.later(reply, host_queries::drbd()),
         }
     }
+
+    fn later(&self, reply: Finding, work: impl Future<Output = Answer> + Send + 'static) {
+        self.background.spawn(async move { answered(reply, work.await) });
+    }
+
+    fn blocking(&self, reply: Finding, work: impl FnOnce() -> Answer + Send + 'static) {
+        self.background.spawn_blocking(move || Some(Completion::Input(answered(reply, work()))));
+    }
+}
+
+pub(super) fn answered(reply: Finding, answer: Answer) -> Input {
+    found(match answer {
+        Ok(content) => Finding { content: content.into(), ..reply },
+        Err(trouble) => Finding { trouble, ..reply },
+    })
 }
 
 fn found(reply: Finding) -> Input {

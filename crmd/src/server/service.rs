@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crm_api::history_query::Part;
+use crm_api::legacy::topic::Call;
 use crm_api::proto::cluster_server::Cluster;
 use crm_api::proto::{self, Event};
+use crm_api::topic::Topic;
 use crm_core::cib::{Element, Version};
 use crm_core::model::status::StatusMut;
 use crmd_core::controller::{Reply, Request as Wanted};
@@ -55,14 +56,6 @@ fn limit(timeout_ms: u64) -> Duration {
 /// To a command on a remote host, the local node is that host.
 fn seen_from(origin: &Origin, state: proto::StateReply) -> proto::StateReply {
     proto::StateReply { local_node: origin.remote_node().unwrap_or(state.local_node), ..state }
-}
-
-/// Whether a query asks only for what `Events` and `Input` show of this node.
-fn is_for_readers(query: &proto::FileQuery) -> bool {
-    match serde_json::from_str(&query.history) {
-        Ok(Part::Missed(_) | Part::Events { .. } | Part::Inputs(_) | Part::Input { .. }) => true,
-        Ok(Part::Logs { .. }) | Err(_) => false,
-    }
 }
 
 fn wire_version(v: Version) -> proto::Version {
@@ -286,11 +279,36 @@ impl Cluster for Service {
         request: Request<proto::FileQuery>,
     ) -> Result<Response<proto::FileReply>, Status> {
         let origin = Origin::of(&request);
-        match is_for_readers(request.get_ref()) {
+        match Call::Read(request.get_ref().clone())
+            .topic()
+            .is_some_and(|topic| topic.is_for_readers())
+        {
             true => self.access.reader(origin).await?,
             false => drop(self.access.local_administrator(origin).await?),
         }
         match self.controller.ask(Wanted::ReadFile(request.into_inner()), REQUEST_TIMEOUT).await? {
+            Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    async fn query_nodes(
+        &self,
+        request: Request<proto::NodeQuery>,
+    ) -> Result<Response<proto::FileReply>, Status> {
+        let origin = Origin::of(&request);
+        let author = self.access.member(origin.clone()).await?.name;
+        let proto::NodeQuery { topic, nodes } = request.into_inner();
+        let topic = Topic::decode(&topic).map_err(Status::invalid_argument)?;
+        match topic.is_for_readers() {
+            true => self.access.reader(origin).await?,
+            false => drop(self.access.local_administrator(origin).await?),
+        }
+        match self
+            .controller
+            .ask(Wanted::QueryNodes(Box::new(topic), nodes, author), REQUEST_TIMEOUT)
+            .await?
+        {
             Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
             other => Err(unexpected(&other)),
         }

@@ -8,7 +8,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crm_api::client::{self, Client, ConnectError};
+use crm_api::legacy::topic::Call;
 use crm_api::proto;
+use crm_api::topic::Topic;
 use crm_core::cib::{Element, Patch, Version, parse};
 use crm_language::without_secrets;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -239,6 +241,16 @@ fn wait_for(runtime: &Runtime, limit: Duration, request: Pin<&mut dyn Future<Out
         // The caller sees whether there is an answer.
         let _ = request.await;
     });
+}
+
+/// None if the daemon runs a release that predates the call.
+fn if_supported<T>(
+    reply: std::result::Result<tonic::Response<T>, Status>,
+) -> std::result::Result<Option<T>, Status> {
+    match reply {
+        Err(status) if status.code() == Code::Unimplemented => Ok(None),
+        reply => Ok(Some(reply?.into_inner())),
+    }
 }
 
 fn denied(text: String) -> AccessError {
@@ -541,6 +553,23 @@ impl Access for LiveAccess {
     fn read_file(&mut self, query: &proto::FileQuery) -> Result<Vec<proto::FileCopy>> {
         let query = query.clone();
         self.call(self.timeout, async |c| Ok(c.read_file(query).await?.into_inner().copies))
+    }
+
+    fn query_nodes(&mut self, topic: &Topic, nodes: &[String]) -> Result<Vec<proto::FileCopy>> {
+        let query = proto::NodeQuery { topic: topic.encode(), nodes: nodes.into() };
+        if let Some(reply) =
+            self.call(self.timeout, async |c| if_supported(c.query_nodes(query).await))?
+        {
+            return Ok(reply.copies);
+        }
+        match Call::new(topic, nodes) {
+            Some(Call::Read(query)) => self.read_file(&query),
+            Some(Call::Write(file)) => self.give_file(&file),
+            Some(Call::Run(command)) => self.run_command(&command),
+            None => Err(AccessError::Refused(
+                "the daemon of this node runs an older release; 'crm cluster restart' starts the installed one".into(),
+            )),
+        }
     }
 
     fn give_file(&mut self, gift: &proto::FileGift) -> Result<Vec<proto::FileCopy>> {

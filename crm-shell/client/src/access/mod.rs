@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crm_api::proto;
+use crm_api::topic::Topic;
 use crm_core::cib::{Element, ParseError};
 use crm_core::model::status::{self, NodeState};
 use crm_core::scheduler::model::Release;
@@ -362,6 +363,14 @@ pub trait Access {
     /// [`AccessError::Invalid`] for a file that nodes do not show, [`AccessError::NeedsCluster`]
     /// for a CIB file; see [`AccessError`].
     fn read_file(&mut self, query: &proto::FileQuery) -> Result<Vec<proto::FileCopy>>;
+
+    /// Asks these members, or all, about their own machines. Returns the reply of each.
+    ///
+    /// # Errors
+    /// [`AccessError::NeedsCluster`] for a file; see [`AccessError`].
+    fn query_nodes(&mut self, _topic: &Topic, _nodes: &[String]) -> Result<Vec<proto::FileCopy>> {
+        Err(AccessError::NeedsCluster("asking the nodes"))
+    }
 
     /// Lets every member read cluster.conf again.
     ///

@@ -1,8 +1,9 @@
 //! Asks other members for parts of their histories, through the local daemon.
 
 use crm_api::history_query::{PIECE, Part};
-use crm_api::proto::FileQuery;
-use crm_api::topic::{self, Topic};
+use crm_api::legacy::topic::is_misunderstood;
+use crm_api::proto::{FileCopy, FileQuery};
+use crm_api::topic::Topic;
 use crm_core::cib::{Element, parse};
 use serde::de::DeserializeOwned;
 
@@ -11,22 +12,27 @@ use crate::access::{Access, AccessError, Result};
 /// The largest transition input that is fetched.
 const MAX_INPUT: usize = 512 << 20;
 
-/// The content of one member's reply.
-pub(super) fn content(access: &mut dyn Access, node: &str, topic: Topic) -> Result<Vec<u8>> {
-    let query = FileQuery { nodes: vec![node.into()], ..topic.query() };
-    match access.read_file(&query)?.pop() {
-        Some(copy) if topic::lacks_history(&copy) => Err(AccessError::Refused(
-            "it runs an older release, which does not send its history".into(),
-        )),
+fn content(reply: Option<FileCopy>) -> Result<Vec<u8>> {
+    match reply {
         Some(copy) if copy.trouble.is_empty() => Ok(copy.content.to_vec()),
         Some(copy) => Err(AccessError::Refused(copy.trouble)),
         None => Err(AccessError::Refused("it has not answered".into())),
     }
 }
 
+pub(super) fn cluster_conf(access: &mut dyn Access, node: &str) -> Result<Vec<u8>> {
+    content(
+        access.read_file(&FileQuery { nodes: vec![node.into()], ..FileQuery::default() })?.pop(),
+    )
+}
+
 fn bytes(access: &mut dyn Access, node: &str, part: &Part) -> Result<Vec<u8>> {
-    let request = serde_json::to_string(part).map_err(|e| AccessError::Invalid(e.to_string()))?;
-    content(access, node, Topic::History(request))
+    match access.query_nodes(&Topic::History(part.clone()), &[node.into()])?.pop() {
+        Some(copy) if is_misunderstood(&copy) => Err(AccessError::Refused(
+            "it runs an older release, which does not send its history".into(),
+        )),
+        reply => content(reply),
+    }
 }
 
 /// A part whose reply is JSON.

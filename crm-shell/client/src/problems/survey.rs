@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_api::proto::FileQuery;
+use crm_api::legacy::topic::is_misunderstood;
 use crm_api::topic::{MAX_NAMES, Topic};
 use crm_core::scheduler::model::{Discovery, Node, RscIx};
 use serde::de::DeserializeOwned;
@@ -54,8 +54,7 @@ pub(super) fn ask<T: DeserializeOwned>(
     let (mut found, mut silent) = (BTreeMap::<String, BTreeMap<String, T>>::new(), Silent::new());
     // A query without nodes would go to all of them.
     for chunk in names.chunks(MAX_NAMES).filter(|_| !nodes.is_empty()) {
-        let query = FileQuery { nodes: nodes.clone(), ..topic(chunk.to_vec()).query() };
-        let replies = access.read_file(&query).unwrap_or_else(|error| {
+        let replies = access.query_nodes(&topic(chunk.to_vec()), &nodes).unwrap_or_else(|error| {
             silent.entry(error.to_string()).or_default().extend(nodes.iter().cloned());
             Vec::new()
         });
@@ -65,8 +64,7 @@ pub(super) fn ask<T: DeserializeOwned>(
                     found.entry(reply.node).or_default().extend(answers);
                     continue;
                 }
-                // An older daemon takes the query for the name of a file, and repeats it.
-                Err(_) if reply.path == query.path => "its release predates this check".into(),
+                Err(_) if is_misunderstood(&reply) => "its release predates this check".into(),
                 Err(error) if reply.trouble.is_empty() => format!("invalid reply: {error}"),
                 Err(_) => reply.trouble,
             };

@@ -150,12 +150,7 @@ fn has_them(
     if !state.members.iter().any(|m| m.name == name && m.online) {
         return Ok(());
     }
-    let request = CommandRequest {
-        command: crm_messaging::tasks::LIST_ADDRESSES.into(),
-        nodes: vec![name.into()],
-        timeout_ms: 10_000,
-    };
-    let answers = session.access.run_command(&request)?;
+    let answers = session.access.query_nodes(&crm_api::topic::Topic::Addresses, &[name.into()])?;
     let Some(answer) = answers.first().filter(|answer| answer.trouble.is_empty()) else {
         return Ok(());
     };

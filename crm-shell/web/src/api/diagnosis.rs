@@ -1,6 +1,6 @@
 //! What only the members' machines know: whether their fence devices work, and what their agents have logged.
 
-use crm_api::proto::CommandRequest;
+use crm_api::topic::Topic;
 use crm_client::fence_test::{self, Verdict};
 use crm_language::configuration::Configuration;
 use schemars::JsonSchema;
@@ -51,7 +51,6 @@ pub fn fence_test(call: &Call, _: FenceTestRequest) -> Result<FenceTest> {
     Ok(FenceTest { warnings: silent.chain(nameless).chain(unused).collect(), nodes: test.verdicts })
 }
 
-/// Runs a fixed command through the daemons, which authorize and record it as they do `crm cluster run`.
 pub fn agent_output(call: &Call, request: AgentOutputRequest) -> Result<AgentOutput> {
     let (id, node) = (name(call.parameter("name"))?, request.node);
     let mut connection = call.connect();
@@ -62,16 +61,13 @@ pub fn agent_output(call: &Call, request: AgentOutputRequest) -> Result<AgentOut
     if !is_known {
         return Err(Error::not_found(format!("there is no resource {id}")));
     }
-    let quoted = id.replace('\'', r"'\''");
-    let command = format!(
-        "log=$(crm history agents '{quoted}' 2>&1); status=$?; printf '%s\\n' \"$log\" | tail -n {LINES}; exit $status"
-    );
-    let request = CommandRequest { command, nodes: vec![name(&node)?.into()], timeout_ms: 20_000 };
-    let answer = connection.access.run_command(&request)?.pop();
+    let answer =
+        connection.access.query_nodes(&Topic::AgentLog(id.into()), &[name(&node)?.into()])?.pop();
     let answer = answer.ok_or_else(|| Error::invalid(format!("{node} has not answered")))?;
     let text = String::from_utf8_lossy(&answer.content);
+    let mut lines: Vec<String> = text.trim().lines().map(str::to_string).collect();
     match answer.trouble.is_empty() {
-        true => Ok(AgentOutput { lines: text.trim().lines().map(str::to_string).collect() }),
+        true => Ok(AgentOutput { lines: lines.split_off(lines.len().saturating_sub(LINES)) }),
         false => Err(Error::invalid(format!(
             "the log of {node} cannot be read: {}",
             format!("{} {text}", answer.trouble).trim()

@@ -1,6 +1,6 @@
 //! LVS and DRBD. Their state is in each node's kernel, not in the CIB.
 
-use crm_api::proto::CommandRequest;
+use crm_api::topic::Topic;
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input};
@@ -131,17 +131,15 @@ pub fn local(call: &Call) -> Result<Stacks> {
     Ok(Stacks { directors, drbd: disks, local: report })
 }
 
-/// Runs a fixed command through the daemons, which authorize and record it as they do `crm cluster run`.
 pub fn query(call: &Call, request: StackRequest) -> Result<Vec<StackReport>> {
     let is_lvs = request.stack == StackName::Lvs;
     let nodes = request.nodes;
     if nodes.is_empty() {
         return Err(Error::invalid("name at least one node"));
     }
-    let command = if is_lvs { "crm lvs --json" } else { drbd::COMMAND }.into();
+    let topic = if is_lvs { Topic::Lvs } else { Topic::Drbd };
     let mut connection = call.connect();
-    let answers =
-        connection.access.run_command(&CommandRequest { command, nodes, timeout_ms: 10_000 })?;
+    let answers = connection.access.query_nodes(&topic, &nodes)?;
     let cib = connection.access.cib()?;
     let reports = answers.into_iter().map(|answer| {
         let text = String::from_utf8_lossy(&answer.content);

@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod tests;
+pub mod topic;
 
 use crate::proto::{Event, TroubleField, TroubleReport};
 use crate::trouble::{Fields, SENTENCES, Trouble, placeholders};

@@ -64,6 +64,8 @@ pub enum Request {
     Fence(proto::FenceRequest),
     /// Show a file of some members.
     ReadFile(proto::FileQuery),
+    /// Ask these members, or all, about their machines, in the name of this user.
+    QueryNodes(Box<crm_api::topic::Topic>, Vec<String>, String),
     /// Write a configuration file on members, for the named user.
     GiveFile(proto::FileGift, String),
     /// Run a command on members, for the named user.

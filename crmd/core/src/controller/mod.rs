@@ -77,7 +77,7 @@ pub use effects::{
     PowerQuery, Refusal, Reply, Request, RequestId, Saved, Series, Service, Watchdog,
 };
 pub use fencing::watchdog_wait;
-pub use requests::command_limit;
+pub use requests::{command_limit, topic_of};
 pub use roster::Settings;
 pub use start_state::StartState;
 pub use watchdogs::Health;

@@ -342,6 +342,9 @@ impl Controller {
             Request::ReadFile(query) => {
                 self.requests.query_nodes(cx, id, requests::read_file(query), out)
             }
+            Request::QueryNodes(topic, nodes, author) => {
+                self.requests.query_nodes(cx, id, requests::ask_nodes(*topic, nodes, author), out)
+            }
             Request::GiveFile(file, author) => {
                 self.requests.query_nodes(cx, id, requests::write_file(cx, file, author), out);
             }

@@ -2,7 +2,6 @@
 
 use crm_api::history_query::{Events, Input, Logs, PIECE, Part};
 use crm_api::proto::Event;
-use crm_api::topic::Topic;
 use serde::de::DeserializeOwned;
 
 use super::writer::Writer;
@@ -127,7 +126,7 @@ impl Collector<'_> {
         for (unit, text) in &logs.units {
             writer.write_journal(unit, text)?;
         }
-        match members::content(self.access, node, Topic::File(String::new())) {
+        match members::cluster_conf(self.access, node) {
             Ok(text) => {
                 writer.write("cluster.conf", &without_key(&String::from_utf8_lossy(&text)))?
             }

@@ -18,7 +18,10 @@ use super::membership::Capability;
 use super::outbox::Outbox;
 use super::roster::removed;
 use super::{Refusal, Reply, RequestId};
-pub use node_queries::{command_limit, on_node_query, read_file, reload, run_command, write_file};
+pub use node_queries::{
+    ask as ask_nodes, command_limit, on_node_query, read_file, reload, run_command, topic_of,
+    write_file,
+};
 
 /// How long after its start a daemon waits for the other members before it shows its configuration.
 const STARTUP_DELAY: Duration = Duration::from_secs(2);

@@ -1,5 +1,5 @@
-//! Requests that members answer from their own machines: reading or writing a configuration file, running a command,
-//! and reloading cluster.conf.
+//! Requests that members answer from their own machines: a [`Topic`], reading or writing a configuration file, running a
+//! command, and reloading cluster.conf.
 //!
 //! The query is an ordered message (`Inquiry`). Each addressed member handles it outside the controller, and replies
 //! with a message of its own (`Finding`). The client gets the replies that arrive, and the names of the members that
@@ -8,16 +8,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crm_api::legacy::topic::Call;
 use crm_api::proto::{self, FileCopy, NodeReload};
-use crm_api::topic::{MAX_NAMES, Topic};
+use crm_api::topic::Topic;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{
     CommandWanted, FileGiven, FileWanted, Finding, Inquiry, ReloadWanted, inquiry,
 };
-use crm_messaging::tasks::{self, Task};
 
 use crate::controller::context::Context;
+use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, Refusal, Reply, RequestId};
 use crate::files;
@@ -28,11 +29,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const MAX_OPEN: usize = 4;
 /// Queries for histories, which are counted separately. One of them may be the daemon's own.
 const MAX_OPEN_HISTORIES: usize = 8;
-/// The most bytes of a query for a history.
-const MAX_HISTORY_QUERY: usize = 64 << 10;
 
-/// How long members may take to test their fence devices.
-const FENCE_TEST_TIMEOUT: Duration = Duration::from_secs(25);
 /// The longest time for a command.
 const LONGEST_COMMAND: Duration = Duration::from_secs(3600);
 
@@ -46,7 +43,9 @@ pub fn command_limit(wanted: &CommandWanted) -> Duration {
 pub struct Query {
     /// Empty for all nodes.
     nodes: Vec<String>,
-    what: inquiry::What,
+    topic: Option<Topic>,
+    /// Beside a topic, its form for older members.
+    what: Option<inquiry::What>,
     author: String,
 }
 
@@ -54,36 +53,93 @@ fn invalid(why: String) -> Box<Reply> {
     Box::new(Reply::Refused(Refusal::Invalid, why))
 }
 
-pub fn read_file(query: proto::FileQuery) -> Result<Query, Box<Reply>> {
-    let topic =
-        Topic::of(&query.path, query.fence_devices, &query.units, &query.agents, &query.history);
-    match &topic {
-        Topic::File(path) if !path.is_empty() => files::may_be_shown(path).map_err(invalid)?,
-        Topic::Units(names) | Topic::Agents(names) if names.len() > MAX_NAMES => {
-            return Err(invalid(format!("a query may name at most {MAX_NAMES} units or agents")));
+pub fn ask(topic: Topic, nodes: Vec<String>, author: String) -> Result<Query, Box<Reply>> {
+    topic.validate(nodes.len()).map_err(invalid)?;
+    let what = Call::new(&topic, &[]).map(|call| split(call).0);
+    Ok(Query { nodes, topic: Some(topic), what, author })
+}
+
+/// An older client's call may stand for a topic.
+fn prepare(call: Call, author: String) -> Result<Query, Box<Reply>> {
+    let (topic, (what, nodes)) = (call.topic(), split(call));
+    match (topic, &what) {
+        (Some(topic), _) => return ask(topic, nodes, author),
+        (None, inquiry::What::File(file)) if !file.path.is_empty() => {
+            files::may_be_shown(&file.path).map_err(invalid)?
         }
-        Topic::History(part) if query.nodes.len() != 1 || part.len() > MAX_HISTORY_QUERY => {
-            return Err(invalid(format!(
-                "a query for a history must name one node, and have at most {MAX_HISTORY_QUERY} bytes"
-            )));
-        }
-        Topic::File(_)
-        | Topic::FenceDevices
-        | Topic::Units(_)
-        | Topic::Agents(_)
-        | Topic::History(_) => {}
+        (None, inquiry::What::Given(file)) => files::may_be_given(&file.path).map_err(invalid)?,
+        (None, _) => {}
     }
-    // Both forms are sent, whichever the client has used.
-    let proto::FileQuery { path, fence_devices, units, agents, history, .. } = topic.query();
-    let what = inquiry::What::File(FileWanted {
-        path,
-        digest_only: query.digest_only,
-        fence_devices,
-        units,
-        agents,
-        history,
-    });
-    Ok(Query { nodes: query.nodes, what, author: String::new() })
+    Ok(Query { nodes, topic: None, what: Some(what), author })
+}
+
+/// The message for a call, and the nodes that it addresses.
+fn split(call: Call) -> (inquiry::What, Vec<String>) {
+    match call {
+        Call::Read(proto::FileQuery {
+            path,
+            nodes,
+            digest_only,
+            fence_devices,
+            units,
+            agents,
+            history,
+        }) => (
+            inquiry::What::File(FileWanted {
+                path,
+                digest_only,
+                fence_devices,
+                units,
+                agents,
+                history,
+            }),
+            nodes,
+        ),
+        Call::Write(proto::FileGift { path, content, mode, nodes }) => {
+            (inquiry::What::Given(FileGiven { path, content, mode }), nodes)
+        }
+        Call::Run(proto::CommandRequest { command, nodes, timeout_ms }) => {
+            (inquiry::What::Command(CommandWanted { command, timeout_ms }), nodes)
+        }
+    }
+}
+
+/// The topic of a query from a member of any release. None if it has none that this release knows.
+pub fn topic_of(inquiry: &Inquiry) -> Option<Topic> {
+    if !inquiry.topic.is_empty() {
+        return Topic::decode(&inquiry.topic).ok();
+    }
+    let nodes = Vec::new();
+    let call = match inquiry.what.clone()? {
+        inquiry::What::File(FileWanted {
+            path,
+            digest_only,
+            fence_devices,
+            units,
+            agents,
+            history,
+        }) => Call::Read(proto::FileQuery {
+            path,
+            nodes,
+            digest_only,
+            fence_devices,
+            units,
+            agents,
+            history,
+        }),
+        inquiry::What::Given(FileGiven { path, content, mode }) => {
+            Call::Write(proto::FileGift { path, content, mode, nodes })
+        }
+        inquiry::What::Command(CommandWanted { command, timeout_ms }) => {
+            Call::Run(proto::CommandRequest { command, nodes, timeout_ms })
+        }
+        inquiry::What::Reload(_) => return None,
+    };
+    call.topic()
+}
+
+pub fn read_file(query: proto::FileQuery) -> Result<Query, Box<Reply>> {
+    prepare(Call::Read(query), String::new())
 }
 
 /// Without named nodes, the file is written on all others.
@@ -92,30 +148,21 @@ pub fn write_file(
     file: proto::FileGift,
     author: String,
 ) -> Result<Query, Box<Reply>> {
-    let proto::FileGift { path, content, mode, mut nodes } = file;
-    files::may_be_given(&path).map_err(invalid)?;
-    if nodes.is_empty() {
-        nodes = cx
-            .nodes()
-            .iter()
-            .filter(|(node, _)| **node != cx.local())
-            .map(|(_, name)| name.clone())
-            .collect();
+    let mut query = prepare(Call::Write(file), author)?;
+    if query.nodes.is_empty() {
+        let others = cx.nodes().iter().filter(|(node, _)| **node != cx.local());
+        query.nodes = others.map(|(_, name)| name.clone()).collect();
     }
-    if nodes.is_empty() {
-        return Err(Box::new(Reply::Files(Vec::new())));
-    }
-    Ok(Query { nodes, what: inquiry::What::Given(FileGiven { path, content, mode }), author })
+    if query.nodes.is_empty() { Err(Box::new(Reply::Files(Vec::new()))) } else { Ok(query) }
 }
 
 pub fn run_command(request: proto::CommandRequest, author: String) -> Result<Query, Box<Reply>> {
-    let proto::CommandRequest { command, nodes, timeout_ms } = request;
-    Ok(Query { nodes, what: inquiry::What::Command(CommandWanted { command, timeout_ms }), author })
+    prepare(Call::Run(request), author)
 }
 
 pub fn reload(request: proto::ReloadRequest) -> Result<Query, Box<Reply>> {
-    let what = inquiry::What::Reload(ReloadWanted { sha1: request.sha1 });
-    Ok(Query { nodes: Vec::new(), what, author: String::new() })
+    let what = Some(inquiry::What::Reload(ReloadWanted { sha1: request.sha1 }));
+    Ok(Query { nodes: Vec::new(), topic: None, what, author: String::new() })
 }
 
 /// A query to which some members have not replied yet.
@@ -149,7 +196,7 @@ impl NodeQueries {
         query: Query,
         out: &mut Outbox,
     ) {
-        let Query { nodes, what, author } = query;
+        let Query { nodes, topic, what, author } = query;
         let nodes: Result<BTreeSet<NodeId>, &String> =
             nodes.iter().map(|name| cx.node_named(name).ok_or(name)).collect();
         let missing = match nodes {
@@ -166,7 +213,7 @@ impl NodeQueries {
         if !cx.is_in_sync() {
             return out.refuse(client, Refusal::NotNow, "this node has not joined the cluster yet");
         }
-        let is_history = matches!(&what, inquiry::What::File(file) if !file.history.is_empty());
+        let is_history = matches!(topic, Some(Topic::History(_)));
         let alike = self.0.values().filter(|open| open.is_history == is_history).count();
         if alike >= if is_history { MAX_OPEN_HISTORIES } else { MAX_OPEN } {
             return out.refuse(
@@ -175,20 +222,22 @@ impl NodeQueries {
                 "too many such requests are in progress: try again",
             );
         }
-        let timeout = match &what {
-            inquiry::What::File(file) if file.fence_devices => FENCE_TEST_TIMEOUT,
+        let timeout = match (&topic, &what) {
+            (Some(topic), _) => topic.timeout(),
             // The members kill a command that takes too long, and report that.
-            inquiry::What::Command(wanted) => command_limit(wanted) + TIMEOUT,
+            (None, Some(inquiry::What::Command(wanted))) => command_limit(wanted) + TIMEOUT,
             _ => TIMEOUT,
         };
         let (request, nodes) = (out.next_request(), missing.iter().map(|node| node.0).collect());
-        let is_reload = matches!(what, inquiry::What::Reload(_));
+        let is_reload = matches!(what, Some(inquiry::What::Reload(_)));
         let deadline = cx.now.mono + timeout;
         self.0.insert(
             request,
             Open { client, is_reload, is_history, missing, replies: BTreeMap::new(), deadline },
         );
-        out.send(Body::Inquiry(Inquiry { request, nodes, what: Some(what), author }));
+        let what = what.filter(|_| topic.is_none() || !cx.all_support(Capability::Release04));
+        let topic = topic.as_ref().map(Topic::encode).unwrap_or_default();
+        out.send(Body::Inquiry(Inquiry { request, nodes, what, author, topic }));
         self.finish(cx, out);
     }
 
@@ -256,7 +305,7 @@ fn collect(cx: &Context, is_reload: bool, replies: BTreeMap<NodeId, Finding>) ->
 
 /// A query has been delivered. Every member logs who asked for a command or a file copy, even if it is not addressed.
 pub fn on_node_query(cx: &Context, from: NodeId, inquiry: Inquiry, out: &mut Outbox) {
-    if let Some(action) = inquiry.what.as_ref().and_then(audited_action) {
+    if let Some(action) = audited_action(&inquiry) {
         let origin = cx.name_of(from);
         let author = if inquiry.author.is_empty() { "an unknown user" } else { &inquiry.author };
         let targets: Vec<String> =
@@ -274,15 +323,13 @@ pub fn on_node_query(cx: &Context, from: NodeId, inquiry: Inquiry, out: &mut Out
 }
 
 /// What a query does, if that is logged.
-fn audited_action(what: &inquiry::What) -> Option<String> {
-    match what {
-        inquiry::What::Command(wanted) => match tasks::find(&wanted.command) {
-            None => Some(format!("run: {}", crate::audit::shell_command(&wanted.command))),
-            Some(Task { action, .. }) => action.map(str::to_string),
-        },
-        inquiry::What::Given(given) if given.path == crm_messaging::link::rotation::PATH => {
-            // The empty request only asks for the status.
-            (!given.content.is_empty()).then(|| "carry out a step of a key rotation".to_string())
+fn audited_action(inquiry: &Inquiry) -> Option<String> {
+    if let Some(topic) = topic_of(inquiry) {
+        return topic.audited_action().map(str::to_string);
+    }
+    match inquiry.what.as_ref()? {
+        inquiry::What::Command(wanted) => {
+            Some(format!("run: {}", crate::audit::shell_command(&wanted.command)))
         }
         inquiry::What::Given(given) => Some(format!("write {}", given.path)),
         inquiry::What::File(_) | inquiry::What::Reload(_) => None,

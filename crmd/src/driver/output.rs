@@ -21,6 +21,7 @@ use super::background::{Background, Completion};
 
 /// How long the journal may take, including the wait for other readers.
 const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
+const JOURNAL_LATE: &str = "(the journal was not read in time; see journalctl on that node)";
 /// How many `journalctl` processes run at a time, so that many failures leave the processor to their recovery.
 const JOURNAL_READERS: usize = 1;
 
@@ -53,7 +54,7 @@ impl AgentOutput {
         tokio::spawn(async move {
             let journal =
                 tokio::time::timeout(JOURNAL_TIMEOUT, this.journal_of(&result.operation)).await;
-            let journal = journal.ok().flatten().unwrap_or_default();
+            let journal = journal.unwrap_or_else(|_| Some(JOURNAL_LATE.into())).unwrap_or_default();
             this.background.clone().spawn_blocking(move || this.event(&result, &journal, cause));
         });
     }
@@ -98,10 +99,20 @@ impl AgentOutput {
     }
 }
 
-/// The last messages of a journal in JSON. Of systemd's own, only the exits of processes count, unless there is nothing else.
+/// Identifies one run of a unit. A process that has exited quickly may have logged without it.
+fn invocation(entry: &Value) -> Option<&str> {
+    entry["INVOCATION_ID"].as_str().or(entry["_SYSTEMD_INVOCATION_ID"].as_str())
+}
+
+/// The last messages of a unit's latest run, from its journal in JSON.
+/// Of systemd's own, only the exits of processes count, unless there is nothing else.
 fn telling_lines(journal: &[u8]) -> String {
     let lines = journal.split(|byte| *byte == b'\n');
-    let all: Vec<Value> = lines.filter_map(|line| serde_json::from_slice(line).ok()).collect();
+    let mut all: Vec<Value> = lines.filter_map(|line| serde_json::from_slice(line).ok()).collect();
+    let latest = all.iter().rev().find_map(invocation);
+    let earlier =
+        all.iter().rposition(|entry| invocation(entry).is_some_and(|id| Some(id) != latest));
+    all.drain(..earlier.map_or(0, |at| at + 1));
     let is_telling = |entry: &&Value| entry["_PID"] != "1" || entry.get("EXIT_CODE").is_some();
     let has_any = all.iter().any(|entry| is_telling(&entry));
     let message = |entry: &Value| match &entry["MESSAGE"] {
@@ -125,5 +136,17 @@ mod tests {
         let journal = [r#"{"_PID":"77","MESSAGE":[98,97,100]}"#, exit, routine, ""].join("\n");
         assert_eq!(telling_lines(journal.as_bytes()), "bad\nstatus=1");
         assert_eq!(telling_lines(routine.as_bytes()), "Failed to start web.");
+    }
+
+    #[test]
+    fn the_lines_of_an_earlier_run_are_left_out() {
+        let exit = |id| {
+            format!(
+                r#"{{"_PID":"1","EXIT_CODE":"x","INVOCATION_ID":"{id}","MESSAGE":"end of {id}"}}"#
+            )
+        };
+        let journal =
+            [&exit("a"), r#"{"_PID":"77","MESSAGE":"unknown directive"}"#, &exit("b")].join("\n");
+        assert_eq!(telling_lines(journal.as_bytes()), "unknown directive\nend of b");
     }
 }

@@ -167,6 +167,9 @@ fn shortening(incident: &Incident, outage: &Outage, facts: &[&Fact<'_>]) -> Opti
         _ if facts.iter().any(|it| it.is(Code::QuorumLost) && it.failed) && !has(Code::Fenced) && !has(Code::LeaseExpired) => {
             Some("Without quorum nothing is recovered. More nodes or a quorum device keep it; 'crm assess' shows which failures are survived.".into())
         }
+        Cause::OperationFailed { .. } if !facts.iter().any(|it| matches!(it.action.as_str(), "start" | "stop")) => {
+            Some(format!("For {time}, the cluster has not tried to recover {service}. 'crm why {service}' shows whether it is unmanaged or blocked."))
+        }
         Cause::OperationFailed { .. } => Some(format!("For {time}, no node could run {service}. With a failure-timeout, the cluster tries again by itself.")),
         Cause::NodeLost { .. } if !has(Code::Fenced) && !has(Code::LeaseExpired) && !has(Code::Started) => Some(format!(
             "For {time}, {service} waited for the lost node to be fenced or confirmed as off. 'crm cluster fence-test' shows whether a device can fence it."

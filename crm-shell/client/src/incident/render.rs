@@ -52,6 +52,7 @@ fn outage(outage: &Outage) -> String {
     let (from, to) = (some(&outage.from), some(&outage.to));
     let _ = match outage.kind {
         OutageKind::RanTwice => write!(text, ", on {from}"),
+        _ if from.is_empty() => Ok(()),
         _ if to.is_empty() || from == to => write!(text, " ({from})"),
         _ => write!(text, " ({from} -> {to})"),
     };
@@ -185,8 +186,9 @@ pub fn text(incident: &Incident) -> String {
             ..Section::new("Timeline", 10, incident.steps.iter().map(|it| step(it, incident)))
         },
         Section {
-            head: |_| 0,
-            ..Section::new("Output", 3, quoted(later.map_or(&[], |it| &it.output)))
+            // A start that fails prints its reason first, and then that it has failed.
+            head: |count| count.div_ceil(2),
+            ..Section::new("Output", 6, quoted(later.map_or(&[], |it| &it.output)))
         },
         Section::new("Choice", 2, incident.placements.iter().filter_map(placement)),
         Section::new("To do", 4, &incident.to_do),

@@ -90,6 +90,9 @@ pub fn steps(
             // Operations before and after a failure or a return are different steps.
             if fact.failed || fact.is(Code::Joined) {
                 recent.retain(|(_, after, _), _| *after != " on ");
+            } else if fact.action == "promote" {
+                // Otherwise the later start of a replica would move that of the primary behind its promotion.
+                recent.retain(|(.., subject), _| *subject != fact.resource);
             }
             recent.extend(keys.map(|key| (key, drafts.len())));
             drafts.push(draft);

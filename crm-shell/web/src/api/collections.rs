@@ -256,6 +256,9 @@ fn delete_target(target: &Target<'_>, mut write: Write<'_>) -> Result<Applied> {
                 target.name()
             )));
         }
+    } else if write.changeset.draft.is_partial {
+        // It may only be hidden, so this user cannot be told that it is gone.
+        return Err(target.not_found());
     }
     write.finish(&format!("delete {}", target.name()))
 }

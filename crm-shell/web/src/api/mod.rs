@@ -93,6 +93,10 @@ impl Call {
 
 /// Refuses a name that the equivalent command would take for an option.
 fn name(text: &str) -> Result<&str> {
+    const MAX_BYTES: usize = 1024;
+    if text.len() > MAX_BYTES {
+        return Err(Error::invalid(format!("a name has at most {MAX_BYTES} bytes")));
+    }
     match text.is_empty() || text.starts_with('-') || text.contains(char::is_control) {
         true => Err(Error::invalid(format!("{text:?} is not a valid name"))),
         false => Ok(text),

@@ -33,6 +33,7 @@ const PROGRAMS: &[Program] = &[
     ("lvs", crm_lvs::command::main),
     ("man", crm_shell::help::write_manual),
     ("mkqdisk", crm_witness::disk::run),
+    ("observe", |arguments| crm_observer::main(arguments, built_in())),
     ("pacemaker-remoted", remoted),
     ("pacemaker_remoted", remoted),
     ("qnetd", crm_witness::qnetd::run),
@@ -64,6 +65,7 @@ const SUBCOMMANDS: &[&str] = &[
     "lvs",
     "man",
     "mkqdisk",
+    "observe",
     // Only an administrator or an image links these: the package pacemaker-remote may be installed.
     "pacemaker-remoted",
     "pacemaker_remoted",

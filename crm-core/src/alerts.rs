@@ -15,6 +15,11 @@ use crate::scheduler::input::values;
 /// How long an agent may take unless `timeout` says otherwise, in milliseconds.
 const TIMEOUT_MS: u32 = 30_000;
 
+/// The path of an alert whose recipients get the built-in notifications by mail.
+pub const MAIL: &str = "crm:mail";
+/// The same for a webhook.
+pub const WEBHOOK: &str = "crm:webhook";
+
 /// What an event is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Subject<'a> {
@@ -45,11 +50,24 @@ pub struct Recipient {
     pub params: BTreeMap<String, String>,
 }
 
+impl Recipient {
+    /// Whether it gets the built-in notifications, and no program is run for it.
+    pub fn is_built_in(&self) -> bool {
+        [MAIL, WEBHOOK].contains(&self.path.as_str())
+    }
+}
+
+/// The enabled recipients of all alerts, including the built-in ones.
+pub fn all(cib: &Element, now: Moment) -> Vec<Recipient> {
+    alerts(cib).flat_map(|alert| of_alert(cib, alert, now)).collect()
+}
+
 /// Everybody who wants to hear of an event, in the order of the document.
 pub fn recipients(cib: &Element, subject: &Subject<'_>, now: Moment) -> Vec<Recipient> {
     alerts(cib)
         .filter(|alert| selects(alert, subject))
         .flat_map(|alert| of_alert(cib, alert, now))
+        .filter(|recipient| !recipient.is_built_in())
         .collect()
 }
 

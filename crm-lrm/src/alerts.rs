@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::Lrm;
 use crate::process::{self, Command, Ending};
@@ -53,6 +53,7 @@ pub struct Alerts {
 struct Queue {
     sender: mpsc::Sender<(AlertTarget, AlertEvent)>,
     lost: u64,
+    failure: watch::Receiver<Option<String>>,
 }
 
 impl Alerts {
@@ -66,8 +67,9 @@ impl Alerts {
         let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
         let queue = queues.entry(target.id.clone()).or_insert_with(|| {
             let (sender, events) = mpsc::channel(QUEUE);
-            tokio::spawn(deliver(self.lrm.clone(), events));
-            Queue { sender, lost: 0 }
+            let (report, failure) = watch::channel(None);
+            tokio::spawn(deliver(self.lrm.clone(), events, report));
+            Queue { sender, lost: 0, failure }
         });
         let call = self.calls.fetch_add(1, Ordering::Relaxed) + 1;
         event.insert("node_sequence", call.to_string());
@@ -79,6 +81,16 @@ impl Alerts {
         taken
     }
 
+    /// The recipients whose last call has failed, with the reasons. A program that cannot be started is left to the
+    /// readiness checks, which also notice its repair.
+    pub fn failures(&self) -> BTreeMap<String, String> {
+        let queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+        queues
+            .iter()
+            .filter_map(|(id, queue)| Some((id.clone(), queue.failure.borrow().clone()?)))
+            .collect()
+    }
+
     /// Forgets recipients that the configuration no longer has; what is queued is delivered.
     pub fn retain(&self, known: impl Fn(&str) -> bool) {
         let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
@@ -86,21 +98,30 @@ impl Alerts {
     }
 }
 
-async fn deliver(lrm: Lrm, mut events: mpsc::Receiver<(AlertTarget, AlertEvent)>) {
+async fn deliver(
+    lrm: Lrm,
+    mut events: mpsc::Receiver<(AlertTarget, AlertEvent)>,
+    failure: watch::Sender<Option<String>>,
+) {
     while let Some((target, event)) = events.recv().await {
         let shared = lrm.shared();
         let env = environment(shared.around().environment(), &target, &event);
         let command = Command { program: target.path.clone(), env, ..Command::default() };
         let limits = shared.limits(target.timeout);
         let finished = process::run_unattended(&command, &limits).await;
-        let trouble = match finished.ending {
-            Ending::Exited(0) => continue,
+        let trouble = match &finished.ending {
+            Ending::Exited(0) => {
+                failure.send_replace(None);
+                continue;
+            }
             Ending::Exited(code) => format!("it exited with status {code}"),
             Ending::TimedOut => format!("it timed out after {:?}", target.timeout),
             Ending::NotStarted(error) => error.to_string(),
             Ending::Signalled(_) | Ending::Aborted => "it was killed".to_owned(),
         };
         tracing::warn!(alert = target.id, path = %target.path.display(), "alert agent: {trouble}");
+        let has_started = !matches!(finished.ending, Ending::NotStarted(_));
+        failure.send_replace(has_started.then(|| format!("{}: {trouble}", target.path.display())));
     }
 }
 

@@ -3,7 +3,7 @@
 pub struct Envelope {
     #[prost(
         oneof = "envelope::Body",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 120, 31, 32, 33, 110, 111, 210, 220, 221"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30, 120, 31, 32, 33, 110, 111, 210, 220, 221, 231"
     )]
     pub body: ::core::option::Option<envelope::Body>,
 }
@@ -77,6 +77,8 @@ pub mod envelope {
         Note(super::Note),
         #[prost(message, tag = "221")]
         NodeTroubles(super::NodeTroubles),
+        #[prost(message, tag = "231")]
+        Observation(super::Observation),
     }
 }
 /// A ring, as the epoch of a coordinator.
@@ -1058,6 +1060,17 @@ pub struct NodeTroubles {
     /// Each is an encoded crm.v1.TroubleReport.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub reports: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// What the sender's observer has found. Like a Note, it has no position in the order of messages.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Observation {
+    /// As in ObservationReply. Each is empty if it has not changed.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub report: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub ledger: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "3")]
+    pub ledger_serial: u64,
 }
 /// A client's question that members answer from their own machines, each by a Finding.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

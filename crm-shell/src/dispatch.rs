@@ -11,9 +11,6 @@ use crate::level::Level;
 use crate::session::{JSON, Session};
 use crate::{editor, help, rules, skill, table};
 
-/// The exit status if a dry run has found that the cluster differs from the files.
-const DRIFT: u8 = 3;
-
 impl Session {
     /// Carries out a whole text, line by line. With errors nothing is committed in the end.
     pub fn run_text(&mut self, source: Source) {
@@ -325,10 +322,6 @@ impl Session {
         if self.failed > 0 && !self.options.force && !carried_out.is_empty() {
             self.warn(format!("already carried out:\n  {}", carried_out.join("\n  ")));
         }
-        match (self.failed, self.has_drift) {
-            (0, false) => 0,
-            (0, true) => DRIFT,
-            _ => 1,
-        }
+        if self.failed == 0 { self.exit_status } else { 1 }
     }
 }

@@ -122,6 +122,11 @@ fn list(session: &mut Session, analysis: &Analysis, request: &Request<'_>) -> Ou
     let all: Vec<&Incident> = analysis.between(request.since_ms, request.until_ms).collect();
     analysis.notes.iter().for_each(|note| session.note(note));
     if session.printer.json {
+        let mut all: Vec<Incident> = all.into_iter().cloned().collect();
+        past(session, |history, access| {
+            incident::add_details(&mut all, history, access);
+            Ok(())
+        })?;
         return session.printer.print_json(&all);
     }
     match (all.is_empty(), request.is_markdown) {

@@ -89,8 +89,8 @@ pub struct Session {
     pub skipped: usize,
     /// The commands of this batch that have changed something, without secrets.
     pub carried_out: Vec<String>,
-    /// `apply --dry-run` has found a difference.
-    pub has_drift: bool,
+    /// The exit status if no command fails, as `apply --check` or `health --nagios` has set it.
+    pub exit_status: u8,
     /// The name of the shadow CIB in use.
     pub shadow: Option<String>,
     /// The past, as far as it was looked at.
@@ -123,7 +123,7 @@ impl Session {
             failed: 0,
             skipped: 0,
             carried_out: Vec::new(),
-            has_drift: false,
+            exit_status: 0,
             shadow: None,
             history: History::default(),
             template: None,

@@ -4,6 +4,7 @@
 //! fencing. The next daemon turns them into events.
 
 use std::path::Path;
+use std::time::SystemTime;
 
 use crm_api::event::{Code, PreviousEnd};
 use crm_api::proto::Event;
@@ -87,16 +88,24 @@ pub(crate) struct Traces {
     stall: Option<Stall>,
     /// The machine has booted since the previous daemon started. None if that is not known.
     has_booted: Option<bool>,
+    /// When the previous daemon was last known to run.
+    last_alive: Option<SystemTime>,
 }
 
 impl Traces {
     /// Reads them. An [`Ending`] holds for one daemon only.
-    pub(crate) fn take(history: &Path, running: &Running, boot: &str) -> Traces {
+    pub(crate) fn take(
+        history: &Path,
+        running: &Running,
+        boot: &str,
+        last_alive: Option<SystemTime>,
+    ) -> Traces {
         let read = |name| std::fs::read_to_string(history.join(name)).ok();
         let ending = running.saved(ENDING).and_then(|saved| serde_json::from_str(&saved.text).ok());
         running.save(ENDING, None);
         Traces {
             ending,
+            last_alive,
             stall: read(STALL_FILE).and_then(|text| serde_json::from_str(&text).ok()),
             has_booted: read(BOOT_FILE).filter(|id| !id.is_empty()).map(|id| id.trim() != boot),
         }
@@ -142,7 +151,10 @@ impl Traces {
             event.node == node && (event.kind == "daemon" || event.code() == Some(Code::Paused))
         };
         let cause = last.filter(is_cause).filter(|event| event.code() != Some(Code::Started));
+        let absence =
+            self.last_alive.and_then(|time| u64::try_from(time.elapsed().ok()?.as_millis()).ok());
         Event {
+            interval_ms: absence.unwrap_or(0),
             action: end.name().into(),
             reason,
             causes: Vec::from_iter(cause.map(|event| event.id)),
@@ -196,7 +208,7 @@ mod tests {
             (ending(101, false), Some(false), Some(&result), "crash", "panicked"),
             (ending(137, true), Some(false), Some(&result), "hang", "hung"),
         ] {
-            let started = Traces { ending, stall: None, has_booted }.started("n1", last);
+            let started = Traces { ending, has_booted, ..Traces::default() }.started("n1", last);
             assert!(started.action == end && started.reason.contains(reason), "{started:?}");
         }
     }

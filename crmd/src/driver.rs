@@ -16,6 +16,7 @@ mod fencer;
 mod group;
 mod machine;
 mod node_queries;
+mod observer;
 mod output;
 mod planner;
 mod supervision;
@@ -50,6 +51,7 @@ pub use fencer::Fencer;
 pub use group::Group;
 use group::GroupInput;
 pub use node_queries::NodeQueries;
+pub use observer::Observer;
 pub use output::AgentOutput;
 pub use planner::Planner;
 pub use supervision::Supervision;
@@ -101,6 +103,8 @@ pub struct Parts {
     pub fetch: HistoryFetch,
     /// What failed agents and units have printed.
     pub output: AgentOutput,
+    /// Readiness checks, notifications and the archive of incidents.
+    pub observer: Observer,
     /// The supervisor process and signals.
     pub supervision: Supervision,
     /// Results of background work.
@@ -168,7 +172,7 @@ impl Driver {
             Some(completion) = completions.recv() => {
                 // A client that has repaired something must not find the problem after its answer.
                 self.report_troubles()?;
-                self.on_completion(completion)
+                self.on_completion(completion)?
             }
             Some(input) = remotes.recv() => Some(input),
             Some(request) = clients.recv(), if held.is_none() => {
@@ -239,6 +243,13 @@ impl Driver {
         }
         self.late_plan = self.parts.planner.every_second();
         self.report_troubles()?;
+        let Parts { events, observer, .. } = &mut self.parts;
+        events.save_ledger(self.controller.observations().ledger());
+        if let Some(news) =
+            observer.every_second(&self.controller, events.alert_failures(), self.started.elapsed())
+        {
+            self.step(news)?;
+        }
         Ok(machine::load().map(|(percent, cores)| Input::Load { percent, cores }))
     }
 
@@ -262,6 +273,7 @@ impl Driver {
                 self.parts.configuration.set_quorate(view.quorate);
                 if view.quorate {
                     self.parts.running.stamp_quorum();
+                    self.parts.observer.on_quorum();
                 }
                 self.parts.fetch.on_view(&view);
                 self.controller.set_external_timeout(self.parts.group.engine().external_timeout());
@@ -280,6 +292,7 @@ impl Driver {
             }
             GroupInput::Event(Event::Failed(reason)) => return Err(End::Failed(reason)),
             GroupInput::Device(report) => {
+                self.parts.observer.on_witness(&report);
                 self.controller.device_says(report);
                 None
             }
@@ -288,9 +301,9 @@ impl Driver {
         })
     }
 
-    fn on_completion(&mut self, completion: Completion) -> Option<Input> {
-        let Parts { configuration, events, .. } = &mut self.parts;
-        match completion {
+    fn on_completion(&mut self, completion: Completion) -> Result<Option<Input>, End> {
+        let Parts { configuration, events, observer, .. } = &mut self.parts;
+        Ok(match completion {
             Completion::Input(input) => Some(input),
             Completion::ConfigRead(reply, read) => {
                 Some(Input::Found(Box::new(configuration.reload(reply, *read))))
@@ -317,7 +330,16 @@ impl Driver {
                 configuration.peer_has_list(conf.list);
                 Some(Input::News(conf))
             }
-        }
+            Completion::Requested(duty, reply) => {
+                observer.request(duty, reply, &self.controller, self.started.elapsed());
+                None
+            }
+            Completion::Observed(result) => {
+                let inputs = observer.on_result(*result, &self.controller, self.started.elapsed());
+                inputs.into_iter().try_for_each(|input| self.step(input))?;
+                None
+            }
+        })
     }
 
     fn perform(&mut self, effect: Effect) {
@@ -376,7 +398,10 @@ impl Driver {
                 parts.queries.start(to, inquiry, controller, parts.configuration.keys());
             }
 
-            Effect::Event(event) => parts.events.record(*event),
+            Effect::Event(event) => {
+                parts.observer.on_event(&event, self.started.elapsed());
+                parts.events.record(*event);
+            }
             Effect::LogOutput { result, event } => parts.output.collect(*result, event),
             Effect::Alert(news) => parts.events.alert(controller.replica().cib(), &news),
             Effect::Warn(text) => tracing::warn!("{text}"),

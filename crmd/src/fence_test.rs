@@ -19,7 +19,7 @@ pub(crate) async fn ask(
     levels: BTreeMap<String, Vec<Vec<String>>>,
     watchdog: bool,
     ignoring_sbd: Vec<String>,
-) -> Vec<u8> {
+) -> Surveys {
     let nodes: Arc<Vec<String>> = Arc::new(levels.keys().cloned().collect());
     let asked: Vec<_> = devices
         .into_iter()
@@ -47,5 +47,5 @@ pub(crate) async fn ask(
             .doubts
             .extend(ignoring.map(|host| format!("{host}: it does not watch its SBD slot")));
     }
-    serde_json::to_vec(&Surveys { devices, levels, watchdog }).unwrap_or_default()
+    Surveys { devices, levels, watchdog }
 }

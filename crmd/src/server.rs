@@ -6,6 +6,7 @@
 mod attributes;
 mod authorize;
 mod history;
+mod observations;
 mod proxy;
 mod requests;
 mod service;

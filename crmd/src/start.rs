@@ -27,7 +27,7 @@ use self::environment::Environment;
 use crate::account::Traces;
 use crate::driver::{
     self, AgentOutput, Background, Beginning, Clients, Configuration, Disk, DiskProbe, End,
-    EventLog, Fencer, Group, NodeQueries, Parts, Planner, Supervision,
+    EventLog, Fencer, Group, NodeQueries, Observer, Parts, Planner, Supervision,
 };
 use crate::engine::corosync_api;
 use crate::history_fetch::HistoryFetch;
@@ -252,7 +252,7 @@ fn executor(
             .into_iter()
             .flat_map(logging::for_agents)
             .chain(variables)
-            .chain([run])
+            .chain([run, (crm_core::scalar::condition::SUPPORTED.into(), "1".into())])
             .collect(),
         ..LrmConfig::default()
     }
@@ -292,6 +292,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
         corosync_api::check_no_lockspaces()?;
     }
     let cib_dir = places.state.join("cib");
+    let last_alive = storage::space::last_probe(&cib_dir);
     let (replica, remarks) = storage::open(&cib_dir).map_err(|e| e.to_string())?;
     remarks.iter().for_each(|r| tracing::warn!("{r}"));
     let history = places.history();
@@ -323,7 +324,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
         node: local.name.clone(),
         incarnation: settings.incarnation.clone(),
         boot: settings.boot.clone(),
-        traces: Traces::take(&history, &running, &settings.boot),
+        traces: Traces::take(&history, &running, &settings.boot, last_alive),
     };
     let mut ring =
         EngineConfig::new(&conf, local.id, key, places.state.clone()).map_err(|e| e.to_string())?;
@@ -472,6 +473,7 @@ async fn serve(
         running,
         scores: ScoreFile::new(&places.run, node),
         clients: Clients::new(requests, server::SocketMode::new(socket.clone(), open)),
+        observer: Observer::new(journal.archive().ledger(), lrm.clone(), background.clone()),
         events: EventLog::start(journal, watchers, Alerts::new(&lrm), beginning),
         fetch,
         output: AgentOutput::new(node, places.state.join("secrets"), background.clone()),

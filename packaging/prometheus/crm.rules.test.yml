@@ -6,10 +6,10 @@ tests:
   - name: an outage that two nodes report is one alert, and ends with the outage
     interval: 1m
     input_series:
-      - series: 'crm_problem{job="crm",instance="n1",code="resource-stopped",severity="critical",subject="nginx"}'
-        values: 1x5 stale
-      - series: 'crm_problem{job="crm",instance="n2",code="resource-stopped",severity="critical",subject="nginx"}'
-        values: 1x5 stale
+      - series: 'crm_service_up{job="crm",instance="n1",service="nginx"}'
+        values: 0x5 1x5
+      - series: 'crm_service_up{job="crm",instance="n2",service="nginx"}'
+        values: 0x5 1x5
     alert_rule_test:
       - eval_time: 0m
         alertname: CrmServiceDown
@@ -17,19 +17,36 @@ tests:
       - eval_time: 2m
         alertname: CrmServiceDown
         exp_alerts:
-          - exp_labels: {job: crm, code: resource-stopped, severity: critical, subject: nginx}
+          - exp_labels: {job: crm, service: nginx, severity: critical, subject: nginx}
             exp_annotations:
-              summary: "nginx is down (resource-stopped)"
+              summary: "nginx is down"
               description: "Run 'crm why nginx'."
       - eval_time: 7m
         alertname: CrmServiceDown
         exp_alerts: []
 
-  - name: a normal failover alerts nobody
+  - name: a fencing alerts although the node is back at once
     interval: 1m
     input_series:
-      - series: 'crm_problem{job="crm",instance="n1",code="resource-unclean",severity="critical",subject="vip"}'
-        values: 1 stale
+      - series: 'crm_last_fencing_timestamp_seconds{job="crm",instance="n1",node="n2"}'
+        values: _ 50x20
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CrmNodeFenced
+        exp_alerts:
+          - exp_labels: {job: crm, node: n2, severity: warning}
+            exp_annotations:
+              summary: "n2 was fenced within the last 15 minutes"
+              description: "Run 'crm incident n2'."
+      - eval_time: 16m
+        alertname: CrmNodeFenced
+        exp_alerts: []
+
+  - name: a normal failover is no outage
+    interval: 1m
+    input_series:
+      - series: 'crm_service_up{job="crm",instance="n1",service="vip"}'
+        values: 0 1x5
       - series: 'crm_problem{job="crm",instance="n1",code="resource-starting",severity="warning",subject="vip"}'
         values: _ 1 1 stale
     alert_rule_test:

@@ -23,12 +23,31 @@ groups:
           summary: "No node of {{ $labels.job }} exports cluster metrics"
           description: "The state of the cluster is unknown. Run 'crm status' on a node."
 
+      # It does not depend on the reason, which changes during a recovery. A minority's view counts only if no node has a better one.
       - alert: CrmServiceDown
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-stopped|resource-unclean|resource-blocked|resource-not-promoted|condition-critical"})
+        expr: label_replace(max by (job, service) (crm_service_up), "subject", "$1", "service", "(.*)") == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.service }} is down"
+          description: "Run 'crm why {{ $labels.service }}'."
+
+      # A virtual machine is back before any other rule fires.
+      - alert: CrmNodeFenced
+        expr: time() - max by (job, node) (crm_last_fencing_timestamp_seconds) < 900
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} was fenced within the last 15 minutes"
+          description: "Run 'crm incident {{ $labels.node }}'."
+
+      - alert: CrmResourceAtRisk
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-blocked|condition-critical"})
         for: 1m
         annotations:
-          summary: "{{ $labels.subject }} is down ({{ $labels.code }})"
-          description: "Run 'crm why {{ $labels.subject }}'."
+          summary: "{{ $labels.subject }}: {{ $labels.code }}"
+          description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmSplitBrainRisk
         expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-multiple-active|agent-conflict|vrrp-two-masters|configuration-forked|primary-conflict|node-duplicated"})
@@ -59,14 +78,14 @@ groups:
           description: "Run 'crm status', fix the cause, then run 'crm resource cleanup {{ $labels.subject }}'."
 
       - alert: CrmNodeDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"node-offline|node-unresponsive|node-not-listed|link-down|clock-skew|disk-failed|disk-low|files-differ|internal-error"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"node-offline|node-unresponsive|node-not-listed|link-down|clock-skew|disk-failed|disk-low|files-differ|internal-error|observer-failed"})
         for: 5m
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"
           description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmProtectionDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"condition-warning|probe-failed|no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"protection-lost|node-not-ready|agent-missing|alert-failed|condition-warning|probe-failed|no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
         for: 5m
         annotations:
           summary: "{{ $labels.job }} may not survive the next failure ({{ $labels.code }})"
@@ -79,7 +98,7 @@ groups:
           description: "Run 'crm cluster health' for a suggested timeout."
 
       - alert: CrmChosenRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|all-resources-stopped|commit-unconfirmed|command-unfinished|resource-unmanaged|condition-notice"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|node-maintenance|service-unprotected|service-files-differ|protection-unknown|all-resources-stopped|commit-unconfirmed|command-unfinished|resource-unmanaged|condition-notice"})
         for: 4h
         annotations:
           summary: "{{ $labels.job }} has reported {{ $labels.code }} for 4 hours"

@@ -24,6 +24,7 @@ mod drbd;
 mod dummy;
 mod filesystem;
 mod health;
+pub mod interface;
 mod ipaddr2;
 mod ipvs;
 mod launch;

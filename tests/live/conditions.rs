@@ -52,7 +52,11 @@ fn set_monitor(s: &Stage, host: &str, command: &str) -> Result<(), Failed> {
 fn problems(s: &Stage, host: &str) -> Result<Vec<Value>, Failed> {
     let status: Value = serde_json::from_str(&s.sh(host, "crm --json status")?)?;
     let all = status["troubles"].as_array().ok_or("the status has no list of problems")?;
-    Ok(all.iter().filter(|problem| problem["subject"] == "app").cloned().collect())
+    Ok(all
+        .iter()
+        .filter(|problem| problem["subject"] == "app" && problem["code"] != "service-unprotected")
+        .cloned()
+        .collect())
 }
 
 fn await_codes(s: &Stage, codes: &[&str]) -> Result<(), Failed> {
@@ -77,7 +81,10 @@ fn shown(s: &Stage) -> Result<(), Failed> {
         [&problem["text"], &problem["help"]],
         ["app on n2: the index is rebuilt (rebuild, 40% done)", "wait"]
     );
-    assert_eq!(problem["condition"], json!({ "code": "rebuild", "node": "n2", "progress": 40 }));
+    assert_eq!(
+        problem["condition"],
+        json!({ "code": "rebuild", "node": "n2", "text": "the index is rebuilt", "progress": 40 })
+    );
     s.sh("n1", "! crm cluster health && crm cluster health --fail-on critical")?;
 
     set_monitor(s, "n2", "")?;

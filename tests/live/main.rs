@@ -20,6 +20,7 @@ mod real_agents;
 mod ring;
 mod runner;
 mod schedule;
+mod service_state;
 mod services;
 mod shell_commands;
 mod shell_live;
@@ -60,6 +61,7 @@ const SUITES: &[Suite] = &[
     ("shell_live", shell_live::cases),
     ("substitutes", substitutes::cases),
     ("conditions", conditions::cases),
+    ("service_state", service_state::cases),
     ("upgrade", upgrade::cases),
     ("witness", witness::cases),
 ];

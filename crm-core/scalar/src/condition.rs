@@ -8,6 +8,8 @@ use std::str::FromStr;
 
 /// The beginning of such a line.
 pub const PREFIX: &str = "crm-condition:";
+/// The environment variable that tells an agent that its conditions reach the cluster. Remote nodes lack it.
+pub const SUPPORTED: &str = "CRM_CONDITIONS";
 /// The code for an instance of a clone that misses another one. That is expected while no other instance runs.
 pub const PEER_UNREACHABLE: &str = "peer-unreachable";
 const MAX_CODE: usize = 64;

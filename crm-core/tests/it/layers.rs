@@ -30,9 +30,9 @@ const CRATES: [(&str, Layers); 5] = [
     (
         "crm-shell/client",
         &[
-            &["paths", "sys", "files", "neighbours"],
+            &["paths", "sys", "files", "neighbours", "clock"],
             &["access"],
-            &["describe", "summary", "acl_filter"],
+            &["describe", "summary", "service", "acl_filter"],
             &["problems", "quorum", "plan"],
             &["predict"],
             &["question", "error", "conflict"],

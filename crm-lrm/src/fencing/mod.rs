@@ -100,6 +100,24 @@ impl Lrm {
         self.judged(device, Request::Monitor, timeout).await
     }
 
+    /// The same in a way that no fencing has to wait for. None if the device is in use.
+    pub async fn check_idle_device(
+        &self,
+        device: &FenceDevice,
+        timeout: Duration,
+    ) -> Option<FenceResult> {
+        let (described, abort) =
+            (self.metadata(&device.agent).await.ok(), watch::channel(Abort::No).1);
+        match self
+            .ask_for(Purpose::Query, device, described.as_deref(), Request::Monitor, timeout, abort)
+            .await
+        {
+            Ok(Answer { finished, .. }) if matches!(finished.ending, Ending::Aborted) => None,
+            Ok(Answer { finished, .. }) => Some(judge(device, finished, timeout)),
+            Err(error) => Some(refused(&error)),
+        }
+    }
+
     /// Lets a device's agent check its parameters, without the device as a rule.
     pub async fn validate_device(&self, device: &FenceDevice, timeout: Duration) -> FenceResult {
         self.judged(device, Request::Validate, timeout).await

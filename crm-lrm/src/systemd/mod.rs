@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep};
 pub use self::bus::SystemdError;
 use self::bus::{Bus, Reply, Signal};
 pub use self::files::{installed, is_installed, is_native, unit_name};
-pub use self::settings::UnitSettings;
+pub use self::settings::{UnitCommand, UnitSettings};
 use self::state::Activity;
 use self::unit::Unit;
 use crate::operation::{ExecutionStatus, ExitCode, Operation};
@@ -146,6 +146,14 @@ impl Systemd {
             *self.bus.lock().await = None;
         }
         settings
+    }
+
+    /// What a unit runs, if it is a service.
+    ///
+    /// # Errors
+    /// systemd does not run, or does not answer.
+    pub async fn command(&self, kind: &str) -> Result<Option<UnitCommand>, SystemdError> {
+        settings::command(&*self.connect().await?, &unit_name(kind)).await
     }
 
     /// Calls `suspect` with each running unit that may have failed, as soon as systemd signals it. Never returns.

@@ -14,8 +14,10 @@ use crm_messaging::config::Severity;
 use crate::durations::UNRECORDED;
 use crate::fault::Fault;
 use crate::fencing::{DEVICE_TIME, Request};
+use crate::obstacles::{self, Obstacle};
 use crate::published::{self, Attribute};
 use crate::recovery::{Transition, Until};
+use crate::report::Cause;
 use crate::rules::{Rules, Settings, members};
 use crate::services::{Services, hosts, key};
 use crate::words::{count, list, seconds};
@@ -37,6 +39,8 @@ pub struct Baseline {
     /// The active primitives, by key and node.
     pub(crate) instances: BTreeMap<(String, String), RscIx>,
     pub(crate) has_witness: bool,
+    /// Each is a ban in `cib`.
+    pub(crate) obstacles: Vec<Obstacle>,
     /// The nodes that have failed, and whose resources are not recovered yet.
     pub(crate) unclean: Nodes,
     pub(crate) is_frozen: bool,
@@ -111,6 +115,7 @@ impl Baseline {
                 assumptions.push(format!("Every node has full connectivity: {values}."));
             }
         }
+        let obstacles = obstacles::apply(&mut cib, &cluster, &settings.obstacles);
         let rules = Rules::new(&cib, &cluster, settings)?;
         if settings.conf.is_none() {
             let votes = if rules.voting.is_two_node() { "two_node" } else { "one vote per node" };
@@ -173,6 +178,7 @@ impl Baseline {
             cluster,
             rules,
             instances,
+            obstacles,
             assumptions,
         };
         Ok((baseline, pending.transitions))
@@ -260,18 +266,28 @@ impl Baseline {
 
     /// The online nodes that the others cannot fence without these devices.
     fn unfenceable(&self, broken: &[&str]) -> Vec<&Name> {
-        let fails = |target: &&Name| {
-            let others = self.members.iter().filter(|node| node != target).cloned().collect();
-            let request =
-                Request { target, members: &others, has_quorum: true, broken, time: 0, delay: 0 };
-            !self
-                .rules
-                .fencing
-                .fence(&self.rules.voting, &request)
-                .is_ok_and(|it| it.pretense.is_none())
-        };
-        let is_needed = self.cluster.options.fencing && self.members.len() > 1;
-        self.members.iter().filter(|_| is_needed).filter(fails).collect()
+        self.members
+            .iter()
+            .filter(|target| self.why_unfenceable(target, broken).is_some())
+            .collect()
+    }
+
+    pub(crate) fn why_unfenceable(&self, target: &Name, broken: &[&str]) -> Option<Cause> {
+        if !self.cluster.options.fencing || self.members.len() < 2 {
+            return None;
+        }
+        let others = self.members.iter().filter(|node| *node != target).cloned().collect();
+        let request =
+            Request { target, members: &others, has_quorum: true, broken, time: 0, delay: 0 };
+        self.rules
+            .fencing
+            .fence(&self.rules.voting, &request)
+            .map_or_else(Some, |success| success.pretense)
+    }
+
+    /// Whether one of these nodes has contact with a witness that works.
+    pub(crate) fn reach_witness(&self, nodes: &Nodes) -> bool {
+        nodes.iter().any(|node| self.settings.without_witness.iter().all(|it| **it != **node))
     }
 
     /// Weaknesses that cost no service in a single failure.
@@ -331,6 +347,17 @@ impl Baseline {
             }
         }
         let primitives = self.instances.values().map(|&rsc| &self.cluster[rsc]);
+        let units: BTreeSet<&Name> = primitives
+            .clone()
+            .filter(|r| &*r.agent.class == "systemd")
+            .map(|r| &r.xml_id)
+            .collect();
+        if !units.is_empty() {
+            all.push(format!(
+                "A unit fails by exiting; its monitor does not notice a hang: {}.",
+                list(units)
+            ));
+        }
         let unrecorded: BTreeSet<&Name> = primitives
             .filter(|r| !r.is_fence_device && !self.rules.durations.knows(r))
             .map(|r| &r.xml_id)

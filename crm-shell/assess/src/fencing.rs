@@ -12,8 +12,10 @@ use crm_messaging::group::NodeId;
 use crmd_core::controller::rules::{Device, fence_levels};
 
 use crate::devices::{failures, fences_nothing, machine, shortcoming};
+use crate::obstacles::FailedTest;
 use crate::quorum::Voting;
 use crate::report::Cause;
+use crate::rules::Settings;
 use crate::words::list;
 use crate::{Ms, Name, Nodes, ms};
 
@@ -44,6 +46,7 @@ pub struct Fencing {
     has_idle_watchdog: bool,
     /// By device, the nodes on which it has already failed.
     pub failed: BTreeMap<String, Nodes>,
+    failed_tests: Vec<FailedTest>,
     /// The agent and the parameters of each device that has target-role=Stopped.
     disabled: BTreeMap<Name, (String, Params)>,
     /// A node without quorum is reset by its watchdog. One that can read an sbd disk is not.
@@ -110,7 +113,7 @@ impl Fencing {
         cluster: &Cluster,
         voting: &Voting,
         online: &Nodes,
-        device_time: Option<Ms>,
+        settings: &Settings,
     ) -> Fencing {
         let configured =
             Properties::in_force(cib).watchdog_timeout().map(|time| ms(time).max(RESET_TIME));
@@ -135,7 +138,8 @@ impl Fencing {
             action: cluster.options.fence_action.clone(),
             members: online.iter().filter_map(member).collect(),
             levels: cluster.nodes.iter().map(|n| (n.name.clone(), Default::default())).collect(),
-            device_time,
+            device_time: settings.fence_time.map(ms),
+            failed_tests: settings.failed_tests.clone(),
             watchdog,
             has_idle_watchdog: configured.is_some() && voting.is_two_node(),
             resets_without_quorum: watchdog.is_some() && !has_sbd,
@@ -184,9 +188,26 @@ impl Fencing {
                 "give each node a device with the address of its own management controller".into(),
             ));
         }
-        let failed = self.failed.get(id)?;
         let executors = device.executors.iter().filter(|node| ids.contains(node));
         let names: Vec<&String> = executors.filter_map(|node| self.members.get(node)).collect();
+        let failed_test = |node: &&String| {
+            let mut own =
+                self.failed_tests.iter().filter(|it| it.device == *id && it.from == **node);
+            own.find(|it| it.target.as_ref().is_none_or(|it| it == target))
+        };
+        if let Some([test, ..]) =
+            names.iter().map(failed_test).collect::<Option<Vec<_>>>().as_deref()
+        {
+            return Some((
+                format!(
+                    "{target} cannot be fenced: {id} has failed its last test on {}: {}",
+                    list(&names),
+                    test.reason
+                ),
+                format!("repair {id}, then run 'crm cluster fence-test'"),
+            ));
+        }
+        let failed = self.failed.get(id)?;
         names.iter().all(|name| failed.contains(name.as_str())).then(|| {
             (
                 format!("{target} cannot be fenced: {id} has failed on {}", list(&names)),

@@ -11,12 +11,16 @@ use crate::baseline::Baseline;
 use crate::cause::explain;
 use crate::fault::Fault;
 use crate::hazards::Hazard;
+use crate::obstacles::Obstacle;
 use crate::recovery::Until;
 use crate::report::{Cause, Impact, Scenario, Verdict};
 use crate::scenario::{Damage, Failure, Side};
 use crate::services::{Event, Part, key};
 use crate::words::list;
-use crate::{Error, Name};
+use crate::{Error, Name, Nodes};
+
+/// The most obstacles that one cause lists.
+const LISTED: usize = 3;
 
 impl Baseline {
     /// Simulates faults that happen at the same time.
@@ -159,6 +163,24 @@ impl Baseline {
         ))
     }
 
+    /// The obstacles on these nodes that concern the service of a part, or a service that it needs.
+    fn obstacles_of(&self, part: &Part, nodes: &Nodes) -> Option<Cause> {
+        let service = &self.services.of_key(part.keys.first()?)?.name;
+        let concerns = |it: &&Obstacle| {
+            let owner = self
+                .services
+                .owners
+                .get(it.resource.as_str())
+                .filter(|_| nodes.contains(it.node.as_str()));
+            owner.is_some_and(|owner| owner == service || self.dependents(owner).contains(service))
+        };
+        let found = self.obstacles.iter().filter(concerns).take(LISTED);
+        let (reasons, mut remedies): (Vec<_>, Vec<_>) =
+            found.map(|it| (it.reason.clone(), it.remedy.clone())).unzip();
+        remedies.dedup();
+        (!reasons.is_empty()).then_some(Cause { reasons, remedies })
+    }
+
     fn why_lost<'p>(
         &self,
         part: &Part,
@@ -194,6 +216,15 @@ impl Baseline {
             return match damage.has_quorum {
                 true => {
                     let members = sides.first().map_or(largest, |side| &side.partition.members);
+                    if damage.has_witness && !self.reach_witness(members) {
+                        let nodes = list(members);
+                        return Cause::new(
+                            format!("no quorum: {nodes} cannot reach the witness"),
+                            format!(
+                                "repair that; 'crm corosync status qdevice' on {nodes} shows the reason"
+                            ),
+                        );
+                    }
                     self.rules.voting.shortfall(members, damage.has_witness, &self.offline())
                 }
                 false if !self.cluster.options.have_quorum => Cause::new(
@@ -214,6 +245,9 @@ impl Baseline {
         }
         if let Some(cause) = &side.recovery.timeline.unfenced {
             return cause.clone();
+        }
+        if let Some(cause) = self.obstacles_of(part, &side.partition.members) {
+            return cause;
         }
         let Some(plan) = plan() else { return Cause::default() };
         let is_instance =

@@ -150,3 +150,13 @@ pub struct Report {
     #[serde(skip)]
     pub(crate) unclean: Vec<String>,
 }
+
+impl Report {
+    /// Notes that a service is down, if it was assessed as running.
+    pub fn add_outage(&mut self, service: &str, reason: &str) {
+        if self.services.iter().any(|it| it.service == service) {
+            self.warnings.insert(0, format!("{service} is down at present: {reason}."));
+            (self.resilient, self.down) = (false, self.down + 1);
+        }
+    }
+}

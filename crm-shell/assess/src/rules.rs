@@ -17,6 +17,7 @@ use crmd_core::controller::rules::{self as daemon, Situation};
 use crate::agents::Agents;
 use crate::durations::Durations;
 use crate::fencing::Fencing;
+use crate::obstacles::{FailedTest, Obstacle};
 use crate::quorum::Voting;
 use crate::{Error, Ms, Nodes, ms};
 
@@ -29,6 +30,12 @@ pub struct Settings {
     pub conf: Option<ClusterConf>,
     /// The quorum device does not work at present.
     pub is_witness_down: bool,
+    /// The members that cannot reach it, although others can.
+    pub without_witness: Vec<String>,
+    /// What the members' readiness checks have found.
+    pub obstacles: Vec<Obstacle>,
+    /// What the last tests of the fence devices have found.
+    pub failed_tests: Vec<FailedTest>,
     /// The daemon has started alone, and starts nothing before it has met the absent nodes.
     pub is_outdated: bool,
     /// How long a fence device takes, instead of the defaults.
@@ -93,7 +100,7 @@ impl Rules {
         let properties = Properties::at(cib, settings.now, cluster.release);
         Ok(Rules {
             now: settings.now,
-            fencing: Fencing::new(cib, cluster, &voting, &online, settings.fence_time.map(ms)),
+            fencing: Fencing::new(cib, cluster, &voting, &online, settings),
             durations: Durations::read(cluster),
             agents: Agents::read(cluster),
             limits: daemon::limits(cib),

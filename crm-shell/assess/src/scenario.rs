@@ -142,7 +142,11 @@ impl Baseline {
 
     pub(crate) fn partition<'a>(&self, damage: &'a Damage<'a>, members: &Nodes) -> Partition<'a> {
         let voting = &self.rules.voting;
-        let has_witness = damage.has_witness && voting.is_supported(members, &damage.sides);
+        let candidates: Vec<Nodes> =
+            damage.sides.iter().filter(|side| self.reach_witness(side)).cloned().collect();
+        let has_witness = damage.has_witness
+            && candidates.contains(members)
+            && voting.is_supported(members, &candidates);
         let is_unchanged = *members == self.members && has_witness == self.has_witness;
         let has_quorum =
             damage.has_quorum && (is_unchanged || voting.is_quorate(members, has_witness));

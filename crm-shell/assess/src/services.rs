@@ -88,7 +88,7 @@ pub struct Services {
 }
 
 /// The primitives that provide a service, grouped by what they are instances of.
-fn primitives(cluster: &Cluster, top: RscIx) -> Vec<Vec<RscIx>> {
+pub fn primitives(cluster: &Cluster, top: RscIx) -> Vec<Vec<RscIx>> {
     if let Some(bundle) = cluster[top].bundle_data() {
         return vec![bundle.replicas.iter().map(|r| r.child.unwrap_or(r.container)).collect()];
     }

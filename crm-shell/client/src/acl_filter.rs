@@ -7,6 +7,7 @@ use crm_core::cib::Element;
 use crm_core::model::status;
 
 use crate::access::Sight;
+use crate::service::Service;
 
 /// The note on a prediction that was made without the hidden parts.
 const BLIND: &str = "Access control lists hide a part of the CIB from you, so no reliable prediction is possible: \
@@ -79,6 +80,13 @@ impl Filter {
     pub fn shows_text(&self, text: &str) -> bool {
         let words = text.split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c));
         words.map(|word| word.trim_end_matches('.')).all(|word| self.shows(word))
+    }
+
+    /// What the user may know of a service.
+    pub fn service(&self, mut service: Service) -> Option<Service> {
+        service.reason.take_if(|text| !self.shows_text(text));
+        service.risk.take_if(|_| !self.shows_reasons());
+        self.shows(&service.name).then_some(service)
     }
 
     /// What the user has to know about the filter.

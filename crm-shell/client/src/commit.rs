@@ -61,6 +61,7 @@ impl Client<'_> {
             self.confirm_node_addresses(start, wanted)?;
             self.write(commit, terms)?;
             self.advise_on_fencing(start, wanted);
+            self.warn_of_alerts(start, wanted);
         }
         if let Some(trial) = terms.note.trial {
             let left = duration(i64::try_from(trial.as_millis()).unwrap_or(i64::MAX));

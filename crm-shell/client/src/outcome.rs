@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crm_core::cib::{Element, upgrade};
-use crm_core::model::status::history::base;
+use crm_core::model::status::{self, history::base};
 use crm_language::configuration::Configuration;
+use crm_language::message::Message;
 
 use crate::client::{Client, WAIT};
 use crate::error::{Error, Reason, Result};
@@ -13,15 +14,20 @@ use crate::predict::now;
 use crate::problems::{self, Assessment, Code, Problem, Scope, Severity};
 use crate::resources::names::targets;
 use crate::resources::places::Places;
+use crate::service::Serving;
 
 /// How often an idle cluster is asked whether an agent has made a promotion possible.
 const POLL: Duration = Duration::from_millis(250);
+
+/// How long a service that was up before a change may wait for such a promotion.
+const PROMOTION_WAIT: Duration = Duration::from_secs(30);
 
 /// An agent's condition does not count: the resource has started, and what it serves may be set up later.
 fn is_outage(problem: &Problem) -> bool {
     problem.scope == Scope::Resource
         && problem.severity == Severity::Critical
         && problem.condition.is_none()
+        && problem.code != Code::ServiceDown
 }
 
 fn subject(problem: &Problem) -> &str {
@@ -30,6 +36,23 @@ fn subject(problem: &Problem) -> &str {
 
 fn has_failed(problems: &[Problem], resource: &str) -> bool {
     problems.iter().any(|it| it.code == Code::OperationFailed && subject(it) == resource)
+}
+
+/// The fencings and the failed operations that a CIB records, each with its time.
+fn setbacks(cib: &Element) -> BTreeSet<(i64, String)> {
+    let fenced = status::fencing::attempts(cib).filter(|it| it.has_fenced());
+    let fenced = fenced.map(|it| (it.completed.cast_signed(), format!("{} was fenced", it.target)));
+    let failed = status::node_states(cib).flat_map(|state| {
+        let all = state
+            .resources()
+            .flat_map(|history| history.operations().map(move |op| (history.id(), op)));
+        // A probe that finds a resource running is recorded in the same way.
+        let failures = all.filter(|(_, op)| op.is_last_failure() && op.name() != "monitor");
+        failures.filter_map(move |(id, op)| {
+            Some((op.changed_at()?, format!("{} of {id} failed on {}", op.name(), state.name()?)))
+        })
+    });
+    fenced.chain(failed).collect()
 }
 
 fn missed(problem: &Problem) -> Error {
@@ -44,7 +67,9 @@ impl Client<'_> {
     /// Those of [`wait`](Self::wait); [`Error::Failed`] if a resource is down since then, because an operation has failed.
     pub fn await_change(&mut self, before: &Element) -> Result<()> {
         match self.settings.wait {
-            true => self.await_services(before, &BTreeSet::new(), WAIT),
+            true => self
+                .await_services(before, &BTreeSet::new(), WAIT)
+                .and_then(|()| self.report_setbacks(before)),
             false => Ok(()),
         }
     }
@@ -60,16 +85,22 @@ impl Client<'_> {
         expected: &BTreeSet<String>,
         timeout: Duration,
     ) -> Result<()> {
-        let deadline = Instant::now() + timeout;
+        let (deadline, mut idle_since) = (Instant::now() + timeout, None);
         loop {
             self.wait(deadline.saturating_duration_since(Instant::now()).max(POLL))?;
             let all = self.current_problems()?;
+            // An agent's attribute may have begun the next transition since the cluster was idle.
+            let is_starting = all.iter().any(|it| it.code == Code::ResourceStarting);
+            if is_starting && Instant::now() < deadline && !self.access.state(None)?.idle {
+                continue;
+            }
             let outages: Vec<&Problem> = all.iter().filter(|it| is_outage(it)).collect();
             if outages.is_empty() {
                 return Ok(());
             }
-            let earlier = upgrade(before).map(|cib| Assessment::new(&cib, None, now()).problems);
-            let earlier = earlier.unwrap_or_default();
+            let earlier = upgrade(before).map(|cib| Assessment::new(&cib, None, now()));
+            let (earlier, services) =
+                earlier.map(|it| (it.problems, it.services)).unwrap_or_default();
             let is_new =
                 |name: &str| !earlier.iter().any(|it| is_outage(it) && subject(it) == name);
             let is_failure =
@@ -77,15 +108,43 @@ impl Client<'_> {
             if let Some(problem) = outages.iter().find(|it| is_failure(subject(it))) {
                 return Err(missed(problem));
             }
-            let Some(problem) = outages.iter().find(|it| expected.contains(subject(it))) else {
-                return Ok(());
+            let may_follow = outages.iter().any(|it| it.code == Code::ResourceNotPromoted)
+                && Instant::now() < deadline;
+            let was_up = |name: &str| {
+                services.iter().any(|it| it.serving == Serving::Up && it.has_part(name))
             };
-            let may_follow = outages.iter().any(|it| it.code == Code::ResourceNotPromoted);
-            if !may_follow || Instant::now() >= deadline {
-                return Err(missed(problem));
+            let interrupted = outages.iter().find(|it| was_up(subject(it)));
+            match (outages.iter().find(|it| expected.contains(subject(it))), interrupted) {
+                (Some(problem), _) if !may_follow => return Err(missed(problem)),
+                (Some(_), _) => {}
+                (None, Some(_))
+                    if may_follow
+                        && idle_since.get_or_insert_with(Instant::now).elapsed()
+                            < PROMOTION_WAIT => {}
+                // That may be the purpose of the change, as when the last node is put into standby.
+                (None, Some(problem)) => {
+                    self.report(Message::warning(&problem.text).help(&problem.help));
+                    return Ok(());
+                }
+                (None, None) => return Ok(()),
             }
             std::thread::sleep(POLL);
         }
+    }
+
+    /// Warns about the operations that have failed and the nodes that were fenced since the CIB `before`, although the
+    /// cluster may have recovered from that.
+    pub(crate) fn report_setbacks(&mut self, before: &Element) -> Result<()> {
+        let known = setbacks(before);
+        for text in
+            setbacks(&self.cib()?).into_iter().filter(|it| !known.contains(it)).map(|it| it.1)
+        {
+            self.report(
+                Message::warning(format!("meanwhile, {text}"))
+                    .help("'crm incident last' has the details"),
+            );
+        }
+        Ok(())
     }
 
     /// None for a file, and for a user who may not read the status.

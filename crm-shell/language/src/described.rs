@@ -27,7 +27,8 @@ const DEPRECATED: [&str; 5] = [
     "stop-removed-resources",
 ];
 /// Names that we still read and Pacemaker 3 does not list.
-const UNLISTED: [&str; 12] = [
+const UNLISTED: [&str; 13] = [
+    crate::meta::READINESS_CHECKS,
     "crmd-finalization-timeout",
     "crmd-integration-timeout",
     "crmd-transition-delay",

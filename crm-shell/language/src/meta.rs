@@ -8,6 +8,9 @@ const fn m(name: &'static str, kind: Kind, default: &'static str, about: &'stati
     Property { name, kind, default, about }
 }
 
+/// The only meta attribute of resources that Pacemaker lacks.
+pub const READINESS_CHECKS: &str = "readiness-checks";
+
 const ROLES: &[&str] = &["Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave"];
 const SEVERAL: &[&str] = &["stop_start", "stop_only", "block", "stop_unexpected"];
 const REQUIRED: &[&str] = &["nothing", "quorum", "fencing", "unfencing"];
@@ -79,6 +82,12 @@ pub const RESOURCE: &[Property] = &[
     ),
     m("remote-node", Kind::Text, "", "name of the guest node that the resource provides"),
     m("remote-port", Kind::Integer, "3121", "port of the guest node that the resource provides"),
+    m(
+        READINESS_CHECKS,
+        Kind::OneOf(&["all", "presence", "none"]),
+        "all",
+        "what the nodes check in advance; presence lets files and versions differ",
+    ),
     m(
         "requires",
         Kind::OneOf(REQUIRED),

@@ -9,6 +9,7 @@ use crate::{MASK, matches_glob, quote_word};
 /// - `name=value` loses its value.
 /// - After a name that stands alone (`set passwd x`, `-p passwd -v x`), every later word is masked, and so are the
 ///   values of earlier options.
+/// - An HTTP URL that stands alone is masked, because that of a webhook is a secret.
 /// - A statement in one word is masked as a whole if it mentions a secret, and XML if it contains any value: an
 ///   element that is addressed by its id does not show its name.
 pub fn without_secrets<'a>(words: impl IntoIterator<Item = &'a str>, hidden: &[String]) -> String {
@@ -35,6 +36,9 @@ pub fn without_secrets<'a>(words: impl IntoIterator<Item = &'a str>, hidden: &[S
         if name_at.is_some_and(|name_at| at > name_at) || (is_before_name && follows_option) {
             return MASK.to_string();
         }
+        if is_webhook(word) {
+            return MASK.to_string();
+        }
         let is_option = word.starts_with('-');
         // `-vVALUE`
         let is_attached = is_option && !word.starts_with("--") && word.len() > 2;
@@ -52,6 +56,12 @@ pub fn without_secrets<'a>(words: impl IntoIterator<Item = &'a str>, hidden: &[S
         }
     };
     words.iter().enumerate().map(shown).collect::<Vec<_>>().join(" ")
+}
+
+fn is_webhook(word: &str) -> bool {
+    word.split_once("://").is_some_and(|(scheme, _)| {
+        ["http", "https"].iter().any(|it| it.eq_ignore_ascii_case(scheme))
+    })
 }
 
 /// The parts of `name=value` or `--name=value`.
@@ -84,6 +94,7 @@ mod tests {
                 "crm resource param a set url pg://u:hush@h/d",
                 "crm resource param a set url pg://u:******@h/d",
             ),
+            ("crm cluster notify add https://h/hush?a=b", "crm cluster notify add ******"),
             ("crm resource stop web", "crm resource stop web"),
             ("crm_attribute -n rack -v 4", "crm_attribute -n rack -v 4"),
         ] {

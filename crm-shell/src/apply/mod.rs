@@ -21,6 +21,9 @@ use crate::levels::configure::revisions::with_reason;
 use crate::request::{terms, with_client};
 use crate::session::Session;
 
+/// The exit status if a dry run has found that the cluster differs from the files.
+const DRIFT: u8 = 3;
+
 /// The text of `help apply`.
 pub const HELP: &str = "Shows the difference and its effects, and commits. Standby, maintenance, manual stops, moves and bans stay, \
     and so does what agents have recorded.\n\
@@ -132,7 +135,7 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
             .into());
     }
     if request.is_dry_run {
-        session.has_drift = true;
+        session.exit_status = DRIFT;
         return Ok(());
     }
     if outlook.disturbs()

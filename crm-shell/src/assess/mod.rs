@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use crm_assess::{Baseline, Scope, Settings};
 use crm_client::access::Access;
-use crm_client::problems::{self, Code, units};
+use crm_client::problems;
+use crm_client::service::Service;
 use crm_client::sys::{Interrupts, interrupted};
 use crm_core::cib::Element;
 use crm_language::message::Message;
@@ -131,7 +132,7 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
         return Err("assess: this is not a CIB: it has no configuration section".into());
     }
     let predictor = Predictor::new(access, &cib)?;
-    let conflicts = unit_conflicts(access, &cib)?;
+    let outages = outages(access, &cib);
     let baseline = baseline(&predictor, &options, conf)?;
     // Ctrl-C prints what is known so far. The prompt notes it by itself.
     let _interrupts = (session.attended && !session.interactive).then(|| Interrupts::noted(false));
@@ -146,7 +147,12 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
     let report = crm_assess::assess(&baseline, &options.scope, &progress);
     bar.get().into_iter().for_each(ProgressBar::finish_and_clear);
     let mut report = report?;
-    report.warnings.extend(conflicts);
+    for service in outages.iter().filter(|it| {
+        options.scope.resources.is_empty()
+            || options.scope.resources.iter().any(|id| it.has_part(id))
+    }) {
+        report.add_outage(&service.name, service.reason.as_deref().unwrap_or_default());
+    }
     report.assumptions.extend(assumption);
     predictor.filter_report(&mut report);
     if session.printer.json {
@@ -157,18 +163,10 @@ pub fn assess(session: &mut Session, call: &Call<'_>) -> Outcome {
     if report.resilient { Ok(()) } else { Err(Failure::Said) }
 }
 
-/// Warnings about the systemd units that will fail, whereas the assessment assumes that operations succeed.
-fn unit_conflicts(access: &mut dyn Access, cib: &Snapshot) -> Result<Vec<String>, Failure> {
-    let is_unit = |it: &Element| matches!(it.attr("class"), Some("systemd" | "service"));
-    let resources = cib.at(&["configuration", "resources"]);
-    if !access.is_live() || !resources.is_some_and(|all| all.descendants().any(is_unit)) {
-        return Ok(Vec::new());
-    }
-    let found = units::survey(&problems::assess(cib, access)?, access).problems;
-    let conflicts = found.iter().filter(|problem| problem.code == Code::UnitConflict);
-    Ok(conflicts
-        .map(|it| format!("Not included in these results: {} ({}).", it.text, it.help))
-        .collect())
+/// The services that are down now. The assessment assumes that pending actions succeed, and that what runs also serves.
+fn outages(access: &mut dyn Access, cib: &Element) -> Vec<Service> {
+    let current = access.is_live().then(|| problems::assess(cib, access).ok()).flatten();
+    current.into_iter().flat_map(|it| it.services).filter(Service::has_outage).collect()
 }
 
 fn progress_bar(done: usize, total: usize) -> ProgressBar {

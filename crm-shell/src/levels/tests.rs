@@ -77,7 +77,7 @@ impl Shell {
     fn batch(&mut self, text: &str) -> (u8, String) {
         self.session.printer.captured = Some(self.say(text));
         let status = self.session.finish();
-        (self.session.editor, self.session.has_drift) = (None, false);
+        (self.session.editor, self.session.exit_status) = (None, 0);
         (status, self.session.printer.captured.take().unwrap())
     }
 

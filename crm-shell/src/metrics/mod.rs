@@ -4,6 +4,7 @@ mod availability;
 mod exporter;
 mod lvs_metrics;
 mod prometheus;
+mod services;
 
 use std::collections::BTreeMap;
 
@@ -41,7 +42,9 @@ pub(crate) fn page(session: &mut Session) -> Result<String, Failure> {
     let overview = status::look_at(session)?;
     let mut text = text(&state);
     text.push_str(&problems(&overview.troubles));
-    text.push_str(&services(&overview, &session.access.cib()?));
+    let cib = session.access.cib_without_history()?;
+    text.push_str(&services::text(&overview.services, &cib));
+    text.push_str(&resources(&overview, &cib));
     if crm_lvs::command::has_director() {
         text.push_str(&lvs_metrics::text(crm_lvs::command::look().ok().as_ref()));
     }
@@ -76,7 +79,7 @@ fn problems(all: &[Problem]) -> String {
 }
 
 /// What runs where, and how often it has failed.
-fn services(overview: &Overview, cib: &Element) -> String {
+fn resources(overview: &Overview, cib: &Element) -> String {
     let mut page = Page(String::new());
     page.metric("crm_node_available", "gauge", "Whether a node can run resources.");
     for node in &overview.nodes {
@@ -291,7 +294,7 @@ mod tests {
         let cib = cib.unwrap();
         let overview =
             crm_client::overview::overview(&cib, &crm_client::overview::Seen::default(), 0);
-        services(&overview, &cib)
+        resources(&overview, &cib)
     }
 
     #[test]

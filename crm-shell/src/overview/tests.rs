@@ -46,7 +46,7 @@ const CIB: &str = r#"<cib validate-with="pacemaker-3.9" have-quorum="1" dc-uuid=
 
 fn daemon(state: StateReply) -> Option<Daemon> {
     let state = StateReply { quorate: true, dc: "n1".into(), ..state };
-    Some(Daemon { reply: Ok(state), conf: String::new() })
+    Some(Daemon { observed: Default::default(), reply: Ok(state), conf: String::new() })
 }
 
 fn of(text: &str) -> Overview {
@@ -319,7 +319,11 @@ fn versions_are_shown_while_they_differ() {
     };
     let mixed = with("7.0.0");
     assert!(line_of(&mixed, "n1").contains(" 7.1.0 ") && line_of(&mixed, "n2").contains(" 7.0.0 "));
-    assert_eq!(mixed.troubles, [], "an upgrade continues only while the cluster is healthy");
+    assert_eq!(
+        mixed.troubles,
+        with("7.1.0").troubles,
+        "an upgrade continues only while the cluster is healthy"
+    );
     assert!(!line_of(&with("7.1.0"), "n1").contains("7.1.0"));
 }
 

@@ -10,6 +10,7 @@ use crm_client::describe::{ago, ctime};
 use crm_client::overview::{Happening, NodeRow, Overview, Place, ResourceRow, UNCLEAN};
 use crm_client::plan::StepState;
 use crm_client::problems::{Code, Problem, Severity};
+use crm_client::service::{Service, Serving};
 
 use super::remote;
 
@@ -32,6 +33,7 @@ pub fn text(overview: &Overview, look: Look) -> String {
         out.push_str(&format!("Quorum device {says}, since {}\n", ctime(*since)));
     }
     troubles(overview, look, &mut out);
+    services(overview, &mut out);
     if let Some(advice) = &overview.no_failover {
         out.push_str(&format!("Note: {advice}.\n"));
     }
@@ -128,6 +130,27 @@ fn troubles(overview: &Overview, look: Look, out: &mut String) {
         let (count, names) = (alike.len() - ALIKE, node_list(alike[ALIKE..].iter().copied(), " "));
         out.push_str(&format!(
             "  * {count} more [{code}]: {names}\n      'crm cluster health' lists each one\n"
+        ));
+    }
+}
+
+/// One line for each state, the worst first.
+fn services(overview: &Overview, out: &mut String) {
+    let mut by_state: BTreeMap<_, Vec<&Service>> = BTreeMap::new();
+    for it in overview.services.iter().filter(|it| it.wanted) {
+        by_state.entry((it.serving, it.summary())).or_default().push(it);
+    }
+    if !by_state.is_empty() && !overview.troubles.is_empty() {
+        out.push('\n');
+    }
+    for ((serving, state), all) in by_state {
+        let since =
+            all.iter().map(|it| it.since).max().flatten().filter(|_| serving != Serving::Up);
+        let time =
+            since.map_or(String::new(), |since| format!(" for {}", ago(since, overview.time)));
+        out.push_str(&format!(
+            "Services {state}{time}: {}\n",
+            node_list(all.iter().map(|it| it.name.as_str()), " ")
         ));
     }
 }

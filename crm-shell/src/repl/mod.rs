@@ -134,6 +134,10 @@ fn save_history(lines: &mut LineEditor<Helper, FileHistory>, file: &PathBuf) {
 
 /// A line that says a password, or what else is not shown (`hidden`), is not kept.
 fn holds_secret(line: &str, hidden: &[String]) -> bool {
+    // The URL of a webhook is a secret.
+    if line.contains("notify") && line.contains("://") {
+        return true;
+    }
     let words: Vec<&str> = line.split_whitespace().collect();
     let names_one = |word: &str| {
         let name = word.trim_matches(['"', '\'']).rsplit(['.', ':']).next().unwrap_or_default();

@@ -256,7 +256,9 @@ export function overviewPage(root, signal) {
         "Overview",
         causes
           ? `${count(causes, "problem")} to look at${consequences ? `, with ${count(consequences, "consequence")}` : ""}.`
-          : "All nodes are online, and everything that should run is running.",
+          : overview.services.some((service) => service.protected)
+            ? "Every service that should run is up, and would survive the loss of a node."
+            : "All nodes are online, and everything that should run is running.",
         all.length > 0 &&
           h(
             "div",

@@ -155,9 +155,12 @@ function consequencesView(all) {
 
 /** @param {ProblemGroup} group */
 function groupView({ root, consequences, worst }) {
+  // That a service is down matters more than the result of the operation that has caused it.
+  const headline = root.code === "operation-failed" ? worst : root;
   const view = notice(
     problemTone(worst),
-    [span("severity", worst.severity), root.text],
+    [span("severity", worst.severity), headline.text],
+    headline !== root && h("p", {}, root.text),
     advice(root),
     evidence(root),
     nextStep(root),

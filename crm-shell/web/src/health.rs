@@ -83,7 +83,7 @@ impl Health {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::broker::instances::Role;
+    use crate::broker::instances::{Instance, Role};
 
     #[tokio::test]
     async fn a_reading_keeps_unchanged_roles_and_does_not_outlive_a_hung_daemon() {
@@ -91,7 +91,8 @@ mod tests {
         let (daemon, readings) = std::sync::mpsc::channel();
         let reader = health.clone();
         std::thread::spawn(move || reader.keep_reading(|_| readings.recv().ok()));
-        let roles = Roles::from([("db".into(), Role::Promoted)]);
+        let roles =
+            Roles::from([("db".into(), Instance { role: Role::Promoted, is_monitored: true })]);
         for (quorate, sent) in [(false, Some(roles.clone())), (true, None)] {
             daemon.send(Reading { quorate, version: "1".into(), roles: sent }).unwrap();
             while health.current().is_none_or(|local| local.quorate != quorate) {

@@ -597,7 +597,8 @@ pub struct Event {
     /// Wall clock, for display only.
     #[prost(uint64, tag = "1")]
     pub time_ms: u64,
-    /// membership, suspicion, quorum, dc, transition, operation, output, fencing, commit, attribute, ticket, cleanup, daemon
+    /// membership, suspicion, quorum, dc, transition, operation, output, fencing, commit, attribute, ticket, cleanup, daemon,
+    /// service, condition
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
@@ -717,6 +718,20 @@ pub struct EventQuery {
     /// Also the events that this node has fetched from other nodes; see `Event.recorder`.
     #[prost(bool, tag = "7")]
     pub merged: bool,
+    /// Releases up to 0.3 ignore the following.
+    /// Only what the daemon has in memory.
+    #[prost(bool, tag = "8")]
+    pub recent_only: bool,
+    /// Without the changes of attributes that have led to nothing.
+    #[prost(bool, tag = "9")]
+    pub without_routine: bool,
+    /// Of this node's own events, only those with a higher `seq`. If there are fetched events, some earlier ones are added,
+    /// with which the clocks can be compared.
+    #[prost(uint64, tag = "10")]
+    pub after_seq: u64,
+    /// Events that were fetched before this time may be left out.
+    #[prost(uint64, tag = "11")]
+    pub fetched_since_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InputInfo {
@@ -749,6 +764,38 @@ pub struct InputReply {
     /// The CIB as the scheduler saw it, with the time it saw as execution-date.
     #[prost(string, tag = "1")]
     pub xml: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ObservationReply {
+    /// By member: a NodeReport (src/observation.rs) in JSON.
+    #[prost(btree_map = "string, bytes", tag = "1")]
+    pub reports: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::bytes::Bytes,
+    >,
+    /// In JSON. Empty if there is none, or if the caller may not read the whole CIB.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub ledger: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "3")]
+    pub ledger_serial: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveQuery {
+    /// "index", or the names of records; at most 500.
+    #[prost(string, repeated, tag = "1")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ArchiveReply {
+    /// Those that exist, in JSON.
+    #[prost(btree_map = "string, bytes", tag = "1")]
+    pub documents: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::bytes::Bytes,
+    >,
+    /// The node that has them.
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeQuery {
@@ -1380,6 +1427,53 @@ pub mod cluster_client {
             req.extensions_mut().insert(GrpcMethod::new("crm.v1.Cluster", "QueryNodes"));
             self.inner.unary(req, path, codec).await
         }
+        /// What the members have found out about their machines, and the coordinator's ledger. Since release 0.4.
+        pub async fn observations(
+            &mut self,
+            request: impl tonic::IntoRequest<super::Empty>,
+        ) -> std::result::Result<
+            tonic::Response<super::ObservationReply>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/crm.v1.Cluster/Observations",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("crm.v1.Cluster", "Observations"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The incidents that this node has archived. Since release 0.4.
+        pub async fn archived_incidents(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ArchiveQuery>,
+        ) -> std::result::Result<tonic::Response<super::ArchiveReply>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/crm.v1.Cluster/ArchivedIncidents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("crm.v1.Cluster", "ArchivedIncidents"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Every member reads cluster.conf again and takes what can be taken while it runs.
         pub async fn reload(
             &mut self,
@@ -1582,6 +1676,19 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::NodeQuery>,
         ) -> std::result::Result<tonic::Response<super::FileReply>, tonic::Status>;
+        /// What the members have found out about their machines, and the coordinator's ledger. Since release 0.4.
+        async fn observations(
+            &self,
+            request: tonic::Request<super::Empty>,
+        ) -> std::result::Result<
+            tonic::Response<super::ObservationReply>,
+            tonic::Status,
+        >;
+        /// The incidents that this node has archived. Since release 0.4.
+        async fn archived_incidents(
+            &self,
+            request: tonic::Request<super::ArchiveQuery>,
+        ) -> std::result::Result<tonic::Response<super::ArchiveReply>, tonic::Status>;
         /// Every member reads cluster.conf again and takes what can be taken while it runs.
         async fn reload(
             &self,
@@ -2574,6 +2681,92 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = QueryNodesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/crm.v1.Cluster/Observations" => {
+                    #[allow(non_camel_case_types)]
+                    struct ObservationsSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::Empty>
+                    for ObservationsSvc<T> {
+                        type Response = super::ObservationReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::Empty>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::observations(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ObservationsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/crm.v1.Cluster/ArchivedIncidents" => {
+                    #[allow(non_camel_case_types)]
+                    struct ArchivedIncidentsSvc<T: Cluster>(pub Arc<T>);
+                    impl<T: Cluster> tonic::server::UnaryService<super::ArchiveQuery>
+                    for ArchivedIncidentsSvc<T> {
+                        type Response = super::ArchiveReply;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ArchiveQuery>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::archived_incidents(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ArchivedIncidentsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -7,6 +7,7 @@ pub mod event;
 mod fence;
 pub mod history_query;
 pub mod legacy;
+pub mod observation;
 mod state;
 pub mod topic;
 pub mod trouble;

@@ -42,6 +42,10 @@ pub enum Topic {
     Lvs,
     /// The output of `drbdsetup events2`; empty if DRBD is not loaded.
     Drbd,
+    /// Repeats the readiness checks. The reply is empty, and follows the member's new report.
+    Readiness,
+    /// Sends a test notification. The reply is [`Deliveries`](crate::observation::Deliveries) in JSON.
+    TestNotification,
 }
 
 impl Topic {
@@ -85,9 +89,10 @@ impl Topic {
     pub fn is_for_readers(&self) -> bool {
         matches!(
             self,
-            Topic::History(
-                Part::Missed(_) | Part::Events { .. } | Part::Inputs(_) | Part::Input { .. }
-            )
+            Topic::Readiness
+                | Topic::History(
+                    Part::Missed(_) | Part::Events { .. } | Part::Inputs(_) | Part::Input { .. }
+                )
         )
     }
 
@@ -106,7 +111,8 @@ impl Topic {
     /// How long the members may take to reply.
     pub fn timeout(&self) -> Duration {
         Duration::from_secs(match self {
-            Topic::FenceDevices | Topic::AgentLog(_) => 25,
+            Topic::FenceDevices | Topic::AgentLog(_) | Topic::TestNotification => 25,
+            Topic::Readiness => 10,
             _ => 15,
         })
     }

@@ -2,6 +2,9 @@
 //!
 //! The channel has no bound of its own: each task sends one result, and the controller limits the tasks.
 
+use crm_api::observation::{Duty, Output};
+use crm_lrm::FenceDevice;
+use crm_lrm::fencing::Surveys;
 use crm_messaging::config::ClusterConf;
 use crm_messaging::group::ListId;
 use crm_messaging::proto::peer::Finding;
@@ -23,6 +26,18 @@ pub enum Completion {
     NodeListWritten(ListId, Result<(), String>),
     /// A peer's cluster.conf has a newer node list than ours.
     NewerNodeList(Box<ClusterConf>),
+    /// A member waits for a duty of the observer.
+    Requested(Duty, Finding),
+    /// The observer, or a check of a fence device, has ended.
+    Observed(Box<Observed>),
+}
+
+/// A result for the observer.
+pub enum Observed {
+    Duty(Duty, Result<Output, String>),
+    Device(FenceDevice, Option<Result<(), String>>),
+    /// With the reply to the member that has asked for the test.
+    FenceTest(Surveys, Finding),
 }
 
 /// The main loop's end of the channel.
@@ -48,6 +63,14 @@ impl Background {
     pub(super) fn spawn(&self, work: impl Future<Output = Input> + Send + 'static) {
         let background = self.clone();
         tokio::spawn(async move { background.complete(Completion::Input(work.await)) });
+    }
+
+    /// Runs asynchronous work whose result is for the observer.
+    pub(super) fn observe(&self, work: impl Future<Output = Observed> + Send + 'static) {
+        let background = self.clone();
+        tokio::spawn(
+            async move { background.complete(Completion::Observed(Box::new(work.await))) },
+        );
     }
 
     /// Runs blocking work on the thread pool.

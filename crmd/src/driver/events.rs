@@ -1,7 +1,9 @@
 //! Publishes cluster events: to the log, the history on disk, watching clients and alert agents.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
+use bytes::Bytes;
 use crm_api::event::{self, Code};
 use crm_api::proto::Event;
 use crm_core::cib::Element;
@@ -123,6 +125,14 @@ impl EventLog {
         cib: Element,
     ) {
         self.journal.input(series, number, now_s, cib);
+    }
+
+    pub(super) fn save_ledger(&mut self, ledger: &(u64, Bytes)) {
+        self.journal.ledger(ledger);
+    }
+
+    pub(super) fn alert_failures(&self) -> BTreeMap<String, String> {
+        self.alerts.failures()
     }
 
     /// Calls the alert agents that `cib` configures for this event.

@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crm_api::observation::Duty;
 use crm_api::topic::Topic;
 use crm_lrm::Lrm;
 use crm_messaging::group::NodeId;
@@ -11,7 +12,7 @@ use crm_messaging::proto::peer::{Finding, Inquiry};
 use crmd_core::controller::{Controller, Input, topic_of};
 use crmd_core::files;
 
-use super::background::{Background, Completion};
+use super::background::{Background, Completion, Observed};
 use crate::history_reply::HistorySource;
 use crate::host_queries::{self, Answer};
 use crate::keys::Keys;
@@ -90,8 +91,11 @@ impl NodeQueries {
                 let (devices, levels) = (controller.devices_here(), controller.fencing_levels());
                 let (watchdog, ignoring_sbd) =
                     (controller.relies_on_watchdogs(), controller.nodes_ignoring_sbd());
-                self.later(reply, async move {
-                    Ok(fence_test::ask(&lrm, devices, levels, watchdog, ignoring_sbd).await)
+                self.background.observe(async move {
+                    Observed::FenceTest(
+                        fence_test::ask(&lrm, devices, levels, watchdog, ignoring_sbd).await,
+                        reply,
+                    )
                 });
             }
             Topic::Units(units) => self.later(reply, async move {
@@ -117,6 +121,12 @@ impl NodeQueries {
             Topic::Lvs => self.later(reply, async move {
                 host_queries::output(&crm, &["lvs", "--json"], 10).await
             }),
+            Topic::Readiness => {
+                self.background.complete(Completion::Requested(Duty::Readiness, reply))
+            }
+            Topic::TestNotification => {
+                self.background.complete(Completion::Requested(Duty::Test, reply))
+            }
             Topic::Drbd => self.later(reply, host_queries::drbd()),
         }
     }

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::fs::{File, OpenOptions};
 use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use crm_api::proto::{Event, EventQuery};
 
@@ -105,11 +106,24 @@ fn set_aside(directory: &Path, kept: usize) -> std::io::Result<()> {
     std::fs::rename(directory.join(FILE), old(directory, 1))
 }
 
+/// Whether an event is older than those that are asked for.
+pub(super) fn precedes(query: &EventQuery, event: &Event) -> bool {
+    event.time_ms < query.since_ms || (1..=query.after_seq).contains(&event.seq)
+}
+
+/// Whether the directory's newest file was written at or after a time.
+pub(super) fn is_written_since(directory: &Path, time_ms: u64) -> bool {
+    let written = directory.join(FILE).metadata().and_then(|file| file.modified());
+    written.is_ok_and(|time| {
+        time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() >= time_ms.into()
+    })
+}
+
 /// Whether an event is asked for.
 pub(super) fn fits(query: &EventQuery, event: &Event) -> bool {
     let among =
         |wanted: &[String], value: &str| wanted.is_empty() || wanted.iter().any(|w| w == value);
-    event.time_ms >= query.since_ms
+    !precedes(query, event)
         && (query.until_ms == 0 || event.time_ms <= query.until_ms)
         && among(&query.kinds, &event.kind)
         && among(&query.nodes, &event.node)
@@ -146,7 +160,8 @@ fn read_file(file: File, query: &EventQuery, limit: usize) -> (Vec<Event>, bool)
             Ok(_) => {}
         }
         let Ok(event) = serde_json::from_slice::<Event>(&line) else { continue };
-        begins_before |= event.time_ms < query.since_ms;
+        // A routine cause is written later than the events that have followed it.
+        begins_before |= precedes(query, &event) && !event.is_routine();
         if fits(query, &event) {
             if fitting.len() >= limit {
                 fitting.pop_front();

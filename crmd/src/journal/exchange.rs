@@ -9,9 +9,24 @@ use super::{Archive, MAX_ANSWER, RECENT, events, fetched, inputs, missed};
 
 /// How many of the newest events are searched for what a member has missed.
 const LOOK_BACK: usize = 20_000;
+/// How many events before `after_seq` accompany fetched ones.
+const CONTEXT: u64 = 500;
 
 /// All of these read files, and so are not for an async task.
 impl Archive {
+    /// This node's events that fit, followed by those of other members.
+    pub fn merged(&self, mut query: EventQuery) -> Vec<Event> {
+        let has_news =
+            events::is_written_since(&fetched::directory(&self.directory), query.fetched_since_ms);
+        if !has_news {
+            return self.events(&query);
+        }
+        query.after_seq = query.after_seq.saturating_sub(CONTEXT);
+        let mut all = self.events(&query);
+        all.extend(self.fetched(&EventQuery { after_seq: 0, ..query }));
+        all
+    }
+
     /// The events of other members that fit, in the order of each recorder.
     pub fn fetched(&self, query: &EventQuery) -> Vec<Event> {
         let mut found = fetched::read(&self.directory);
@@ -50,6 +65,7 @@ impl Archive {
         let mut known = self.recent();
         if known.len() >= RECENT && !known.iter().any(|event| wanted.fetched.contains(&event.id)) {
             known = events::read(self.files(), &EventQuery::default(), LOOK_BACK);
+            known.sort_by_key(|event| event.seq);
         }
         missed::select(&known, local, wanted)
     }

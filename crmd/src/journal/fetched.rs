@@ -11,7 +11,7 @@ use super::{MAX_ANSWER, events};
 /// How many full files are kept.
 const KEPT: usize = 1;
 
-fn directory(history: &Path) -> PathBuf {
+pub(super) fn directory(history: &Path) -> PathBuf {
     history.join("fetched")
 }
 

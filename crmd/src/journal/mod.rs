@@ -15,17 +15,19 @@ mod exchange;
 mod fetched;
 mod inputs;
 mod missed;
+mod observed;
+mod series;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
 use std::io::Write as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use crm_api::proto::{Event, EventQuery, InputInfo};
 use crm_core::cib::Element;
 use crmd_core::controller::Series;
@@ -33,6 +35,7 @@ use crmd_core::controller::Series;
 use crate::account::BOOT_FILE;
 use crate::logging::GATHER;
 use backlog::Backlog;
+use series::{Kind, Memory};
 
 /// Jobs that may wait for the disk.
 const QUEUE: usize = 4096;
@@ -51,7 +54,8 @@ pub(crate) const MAX_TEXT: usize = 4096;
 
 /// Something to be written. It is small, because the queue allocates all its slots at once.
 enum Job {
-    Event(Box<Event>),
+    Event(Kind, Box<Event>),
+    Ledger(Box<(u64, Bytes)>),
     Boot(String),
     Input { series: Series, number: u64, now_s: u64, cib: Box<Element> },
 }
@@ -66,6 +70,8 @@ pub struct Journal {
     archive: Archive,
     next: u64,
     last_input: u64,
+    /// The serial number of the last ledger that was queued.
+    last_ledger: u64,
     /// What the thread could not take since that was said last.
     dropped: u64,
 }
@@ -74,7 +80,7 @@ pub struct Journal {
 #[derive(Clone, Debug, Default)]
 pub struct Archive {
     directory: PathBuf,
-    recent: Arc<Mutex<VecDeque<Event>>>,
+    recent: Arc<Mutex<Memory>>,
     backlog: Arc<Backlog>,
     /// Held while the files are searched for another member.
     replying: Arc<Mutex<()>>,
@@ -89,9 +95,8 @@ impl Journal {
     pub fn start(directory: &Path) -> std::io::Result<Journal> {
         // The documents in it have passwords of fencing devices.
         std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-        let query = EventQuery { limit: RECENT as u32, ..EventQuery::default() };
-        let recent: VecDeque<Event> = events::read(directory, &query, RECENT).into();
-        let next = recent.back().map_or(0, |e| e.seq) + 1;
+        let recent = Memory::load(directory);
+        let next = recent.last_number() + 1;
         let last_input = inputs::list(directory).last().map_or(0, |i| i.number);
         let (jobs, waiting) = sync_channel(QUEUE);
         let archive = Archive {
@@ -106,7 +111,15 @@ impl Journal {
             writer.run(&waiting, &backlog);
             drop(running);
         })?;
-        Ok(Journal { jobs: Some(jobs), ended, archive, next, last_input, dropped: 0 })
+        Ok(Journal {
+            jobs: Some(jobs),
+            ended,
+            archive,
+            next,
+            last_input,
+            last_ledger: 0,
+            dropped: 0,
+        })
     }
 
     /// What reads.
@@ -126,9 +139,16 @@ impl Journal {
         cut(&mut event.text, MAX_TEXT);
         cut(&mut event.reason, MAX_TEXT);
         cut(&mut event.detail, 2 * MAX_TEXT);
-        self.archive.remember(event.clone());
-        self.push(Job::Event(Box::new(event.clone())));
+        let entries = self.archive.memory().add(&event);
+        entries.into_iter().for_each(|(kind, entry)| self.push(Job::Event(kind, Box::new(entry))));
         event
+    }
+
+    /// Keeps the coordinator's ledger for the next daemon, if its serial number has changed.
+    pub fn ledger(&mut self, ledger: &(u64, Bytes)) {
+        if std::mem::replace(&mut self.last_ledger, ledger.0) != ledger.0 {
+            self.push(Job::Ledger(Box::new(ledger.clone())));
+        }
     }
 
     /// Notes the kernel's boot ID for the next daemon.
@@ -168,12 +188,8 @@ impl Drop for Journal {
 }
 
 impl Archive {
-    fn remember(&self, event: Event) {
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        if recent.len() >= RECENT {
-            recent.pop_front();
-        }
-        recent.push_back(event);
+    fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The directory, once it has what was recorded so far.
@@ -182,28 +198,22 @@ impl Archive {
         &self.directory
     }
 
-    /// The newest events, as many as are in memory, oldest first.
+    /// The newest events without the routine ones, as many as are in memory, oldest first.
     pub fn recent(&self) -> Vec<Event> {
-        let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        recent.iter().cloned().collect()
+        self.memory().of(Kind::Main).iter().cloned().collect()
     }
 
     /// What was recorded after the event of this number, oldest first. Where events are missing in between, a
     /// [`gap`] comes first. Reads files if the memory does not go back so far.
     pub fn since(&self, number: u64) -> Vec<Event> {
-        let mut known = self.recent();
-        if known.first().is_some_and(|first| first.seq > number.saturating_add(1)) {
-            known = events::read(self.files(), &EventQuery::default(), MAX_ANSWER);
-        }
-        let newest = known.last().map_or(0, |event| event.seq);
-        if newest < number {
-            // The history was lost, and the numbers have begun anew.
-            known.insert(0, gap());
-            return known;
-        }
-        let complete = known.first().is_none_or(|first| first.seq <= number.saturating_add(1));
-        known.retain(|event| event.seq > number);
-        if !complete {
+        // The history was lost, and the numbers have begun anew.
+        let is_reset = self.memory().last_number() < number;
+        let after_seq = if is_reset { 0 } else { number };
+        let mut known =
+            self.events(&EventQuery { after_seq, recent_only: is_reset, ..EventQuery::default() });
+        if is_reset
+            || known.last().is_some_and(|last| last.seq.saturating_sub(number) > known.len() as u64)
+        {
             known.insert(0, gap());
         }
         known
@@ -212,18 +222,17 @@ impl Archive {
     /// The events that fit, oldest first: the newest of them, if there are too many. Answered
     /// from memory if that has them all; else reads files, so not for an async task.
     pub fn events(&self, query: &EventQuery) -> Vec<Event> {
-        let limit = limit_of(query);
-        let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
-        let complete = recent.len() < RECENT
-            || recent.front().is_some_and(|first| query.since_ms > first.time_ms);
-        let mut fitting: VecDeque<Event> =
-            recent.iter().filter(|e| events::fits(query, e)).cloned().collect();
-        drop(recent);
-        if !complete && fitting.len() < limit {
-            return events::read(self.files(), query, limit);
+        let (limit, mut all) = (limit_of(query), Vec::new());
+        for kind in Kind::ALL.into_iter().filter(|kind| kind.is_wanted_by(query)) {
+            let found = self.memory().find(kind, query, limit);
+            all.extend(
+                found.unwrap_or_else(|| events::read(&kind.directory(self.files()), query, limit)),
+            );
         }
-        fitting.drain(..fitting.len().saturating_sub(limit));
-        fitting.into()
+        all.sort_by_key(|event| event.seq);
+        all.dedup_by_key(|event| (event.seq, event.id));
+        all.drain(..all.len().saturating_sub(limit));
+        all
     }
 
     /// The kept inputs, by number. Reads the directory.
@@ -272,7 +281,8 @@ fn cut(text: &mut String, limit: usize) {
 
 struct Writer {
     directory: PathBuf,
-    log: Option<events::Log>,
+    /// One for each series.
+    logs: [Option<events::Log>; 2],
     /// The last write failed; said once, until one succeeds.
     failing: bool,
     /// An event that must survive is not on the disk yet.
@@ -287,7 +297,7 @@ impl Writer {
     fn new(directory: PathBuf) -> Writer {
         Writer {
             directory,
-            log: None,
+            logs: [None, None],
             failing: false,
             needs_sync: false,
             next_sync: Instant::now(),
@@ -304,7 +314,7 @@ impl Writer {
             let count = all.len() as u64;
             let written = all
                 .into_iter()
-                .chain([self.log(events::Log::write)])
+                .chain(Kind::ALL.map(|kind| self.log(kind, events::Log::write)))
                 .collect::<std::io::Result<()>>();
             backlog.note_done(count);
             self.note(written);
@@ -340,7 +350,7 @@ impl Writer {
     }
 
     fn sync(&mut self) {
-        if let Err(error) = self.log(events::Log::sync) {
+        if let Err(error) = self.log(Kind::Main, events::Log::sync) {
             self.note(Err(error));
         }
         (self.needs_sync, self.next_sync) = (false, Instant::now() + SYNC_INTERVAL);
@@ -359,15 +369,16 @@ impl Writer {
 
     fn take(&mut self, job: Job) -> std::io::Result<()> {
         match job {
-            Job::Event(event) => {
+            Job::Ledger(ledger) => observed::write_ledger(&self.directory, &ledger),
+            Job::Event(kind, event) => {
                 self.needs_sync |= must_survive(&event);
-                self.log(|log| log.append(&event))
+                self.log(kind, |log| log.append(&event))
             }
             Job::Boot(boot) => {
                 let mut file = std::fs::File::create(self.directory.join(BOOT_FILE))?;
                 file.write_all(boot.as_bytes())?;
                 // The events before it should not wait for this disk.
-                self.log(events::Log::write)?;
+                self.log(Kind::Main, events::Log::write)?;
                 file.sync_data()
             }
             Job::Input { series, number, now_s, cib } => {
@@ -378,16 +389,18 @@ impl Writer {
 
     fn log(
         &mut self,
+        kind: Kind,
         change: impl FnOnce(&mut events::Log) -> std::io::Result<()>,
     ) -> std::io::Result<()> {
-        let log = match &mut self.log {
+        let slot = &mut self.logs[kind as usize];
+        let log = match slot {
             Some(log) => log,
-            None => self.log.insert(events::Log::open(&self.directory)?),
+            None => slot.insert(kind.open(&self.directory)?),
         };
         let result = change(log);
         if result.is_err() {
             // Opened anew the next time: what is in the file then is known again.
-            self.log = None;
+            *slot = None;
         }
         result
     }

@@ -166,3 +166,20 @@ fn fetched_events_are_kept_apart_once_each_and_bounded() {
     archive.store_fetched("n3", (1..=80).map(large).collect()).unwrap();
     assert_eq!(std::fs::read_dir(directory.path().join("fetched")).unwrap().count(), 2);
 }
+
+#[test]
+fn routine_values_displace_neither_a_failure_nor_its_cause() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut journal = Journal::start(directory.path()).unwrap();
+    journal.event(Event { id: 7, ..event(1, "attribute", "") });
+    journal.event(Event { causes: vec![7], ..event(2, "transition", "") });
+    assert_eq!(times(&journal.archive().events(&EventQuery::default())), [1, 2]);
+    // This is more than all files hold.
+    for n in 3..=3000 {
+        journal.event(Event { detail: "x".repeat(8000), ..event(n, "attribute", "") });
+    }
+    let query = EventQuery { without_routine: true, recent_only: true, ..EventQuery::default() };
+    assert_eq!(times(&journal.archive().events(&query)), [1, 2]);
+    drop(journal);
+    assert_eq!(times(&Journal::start(directory.path()).unwrap().archive().events(&query)), [1, 2]);
+}

@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use crm_api::proto::{Event, WatchRequest};
+use crm_api::proto::{Event, EventQuery, WatchRequest};
 use tokio::sync::broadcast;
 use tokio_stream::wrappers::BroadcastStream;
 use tokio_stream::{Stream, StreamExt as _};
@@ -66,7 +66,9 @@ impl History {
             WatchRequest { after: Some(number), .. } => {
                 self.read(move |archive| archive.since(number)).await?
             }
-            WatchRequest { history: true, .. } => self.archive.recent(),
+            WatchRequest { history: true, .. } => {
+                self.archive.events(&EventQuery { recent_only: true, ..EventQuery::default() })
+            }
             WatchRequest { .. } => Vec::new(),
         };
         let seen = past.last().map_or(0, |e| e.seq);

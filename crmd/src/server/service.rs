@@ -17,7 +17,7 @@ use super::history::{EventStream, History};
 use super::requests::{
     ControllerHandle, CurrentCib, REQUEST_TIMEOUT, ToController, await_reply, unexpected,
 };
-use super::{run_blocking, sanitize};
+use super::{observations, run_blocking, sanitize};
 use crate::gate::Origin;
 use crate::journal::Archive;
 
@@ -314,6 +314,36 @@ impl Cluster for Service {
         }
     }
 
+    async fn observations(
+        &self,
+        request: Request<proto::Empty>,
+    ) -> Result<Response<proto::ObservationReply>, Status> {
+        let origin = Origin::of(&request);
+        self.access.status_reader(origin.clone()).await?;
+        let all = match self.controller.ask(Wanted::Observations, REQUEST_TIMEOUT).await? {
+            Reply::Observations(all) => *all,
+            other => return Err(unexpected(&other)),
+        };
+        if self.access.reader(origin.clone()).await.is_ok() {
+            return Ok(Response::new(all));
+        }
+        let (visible, _) = self.visible_cib(origin).await?;
+        Ok(Response::new(run_blocking(move || observations::restricted(all, &visible)).await?))
+    }
+
+    async fn archived_incidents(
+        &self,
+        request: Request<proto::ArchiveQuery>,
+    ) -> Result<Response<proto::ArchiveReply>, Status> {
+        self.access.reader(Origin::of(&request)).await?;
+        let names = request.into_inner().names;
+        let documents = self.history.read(move |archive| archive.incidents(names)).await?;
+        Ok(Response::new(proto::ArchiveReply {
+            documents: documents.map_err(Status::failed_precondition)?,
+            node: self.node.clone(),
+        }))
+    }
+
     async fn give_file(
         &self,
         request: Request<proto::FileGift>,
@@ -371,11 +401,7 @@ impl Cluster for Service {
         self.access.reader(Origin::of(&request)).await?;
         let query = request.into_inner();
         let read = move |archive: &Archive| {
-            let mut events = archive.events(&query);
-            if query.merged {
-                events.extend(archive.fetched(&query));
-            }
-            events
+            if query.merged { archive.merged(query) } else { archive.events(&query) }
         };
         let events = self.history.read(read).await?;
         let answers: Vec<Result<Event, Status>> = events.into_iter().map(Ok).collect();

@@ -140,7 +140,12 @@ impl Netlink {
 
     /// Whether the interface of this name exists, is up and has a carrier.
     pub fn is_up(&mut self, name: &str) -> io::Result<bool> {
-        let needed = (libc::IFF_UP | libc::IFF_RUNNING).cast_unsigned();
+        self.has_flags(name, libc::IFF_UP | libc::IFF_RUNNING)
+    }
+
+    /// Whether the interface of this name exists and has all of these flags.
+    pub fn has_flags(&mut self, name: &str, flags: i32) -> io::Result<bool> {
+        let needed = flags.cast_unsigned();
         let flags = |header: &[u8], _: &Reader<'_>| {
             Some(u32::from_ne_bytes(*header.get(8..)?.first_chunk()?))
         };

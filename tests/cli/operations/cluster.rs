@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crm_api::proto::{self, StateReply};
+use crm_api::topic::Topic;
 use crm_client::access::{Access, AccessError, Result};
 use crm_core::cib::{Element, parse};
 use crm_language::agents::Installed;
@@ -123,24 +124,25 @@ impl Access for Running {
         Ok(proto::InputList::default())
     }
 
-    fn read_file(&mut self, query: &proto::FileQuery) -> Result<Vec<proto::FileCopy>> {
-        if !query.agents.is_empty() {
+    fn query_nodes(&mut self, topic: &Topic, nodes: &[String]) -> Result<Vec<proto::FileCopy>> {
+        if matches!(topic, Topic::Agents(_) | Topic::Readiness) {
             let reply = |node: &String| proto::FileCopy {
                 node: node.clone(),
                 content: "{}".into(),
                 ..Default::default()
             };
-            return Ok(query.nodes.iter().map(reply).collect());
+            return Ok(nodes.iter().map(reply).collect());
         }
         if self.replies.is_empty() {
-            return Err(AccessError::Refused("read_file is not simulated".into()));
+            return Err(AccessError::Refused("this topic is not simulated".into()));
         }
-        Ok(self.replies.iter().filter(|reply| query.nodes.contains(&reply.node)).cloned().collect())
+        Ok(self.replies.iter().filter(|reply| nodes.contains(&reply.node)).cloned().collect())
     }
 
     refused! {
         commit(&Element, &Element, &str) -> ();
         bump() -> ();
+        read_file(&proto::FileQuery) -> Vec<proto::FileCopy>;
         update_attribute(&proto::AttributeUpdate) -> ();
         update_ticket(&proto::TicketUpdate) -> ();
         update_secret(&proto::SecretUpdate) -> ();

@@ -81,7 +81,7 @@ fn a_failed_monitor_is_a_warning_while_the_cluster_recovers() {
     let mut cluster = web_with(|web| web.set("nginx", &[MonitorFailed, Stopped, Stopped]));
     assert_eq!(
         codes(&cluster),
-        ["resource-stopped nginx", "operation-failed nginx"],
+        ["service-down web", "resource-starting nginx", "operation-failed nginx"],
         "it failed in 1970"
     );
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
@@ -96,7 +96,10 @@ fn the_health_check_waits_for_probes_and_reports_those_that_do_not_finish() {
     assert_eq!(codes(&cluster), ["resource-probing nginx"]);
     cluster.when_idle = Some(Layout::web().cluster().cib);
     let health = cluster.run("cluster health");
-    assert_eq!((health.status, health.text.trim()), (0, "no problems found"));
+    assert_eq!((health.status, health.text.lines().next()), (0, Some("no problems found")));
+    for source in ["[configure verify]", "[lint]", "[assess]"] {
+        assert!(health.text.contains(source), "{}", health.text);
+    }
 }
 
 #[test]
@@ -148,8 +151,14 @@ fn a_node_that_no_device_lists_is_named() {
         }))
     };
     assert_eq!(with("fence_x", "pcmk_host_list", "n1,N2"), ["node-not-fenceable n3"]);
-    assert_eq!(with("fence_x", "pcmk_host_map", "n1:1;n3:3"), ["node-not-fenceable n2"]);
-    assert_eq!(with("external/ssh", "hostlist", "n2 n3"), ["node-not-fenceable n1"]);
+    assert_eq!(
+        with("fence_x", "pcmk_host_map", "n1:1;n3:3"),
+        ["node-not-fenceable n2", "service-unprotected web"]
+    );
+    assert_eq!(
+        with("external/ssh", "hostlist", "n2 n3"),
+        ["node-not-fenceable n1", "service-unprotected web"]
+    );
     assert_eq!(with("fence_x", "ip", "192.0.2.1"), [""; 0], "the device has to be asked");
 }
 
@@ -277,8 +286,13 @@ fn every_code_has_exactly_one_alert_rule() {
         Code::UnitEnabled,
         Code::UnitConflict,
         Code::UnitTimeout,
-        Code::AgentMissing,
         Code::AgentDiffers,
+        // CrmServiceDown covers these, by the state of their service.
+        Code::ResourceStopped,
+        Code::ResourceUnclean,
+        Code::ResourceNotPromoted,
+        Code::ServiceDown,
+        Code::ServiceInterrupted,
     ];
     let alerting = Code::ALL.iter().filter(|code| !silent.contains(code));
     assert_eq!(covered, alerting.copied().collect::<Vec<_>>());

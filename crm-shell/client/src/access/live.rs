@@ -572,6 +572,17 @@ impl Access for LiveAccess {
         }
     }
 
+    fn observations(&mut self) -> Result<proto::ObservationReply> {
+        Ok(self
+            .call(self.timeout, async |c| if_supported(c.observations(proto::Empty {}).await))?
+            .unwrap_or_default())
+    }
+
+    fn archived_incidents(&mut self, names: &[String]) -> Result<Option<proto::ArchiveReply>> {
+        let query = proto::ArchiveQuery { names: names.into() };
+        self.call(self.timeout, async |c| if_supported(c.archived_incidents(query).await))
+    }
+
     fn give_file(&mut self, gift: &proto::FileGift) -> Result<Vec<proto::FileCopy>> {
         let gift = gift.clone();
         self.call(self.timeout, async |c| Ok(c.give_file(gift).await?.into_inner().copies))

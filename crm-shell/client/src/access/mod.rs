@@ -372,6 +372,22 @@ pub trait Access {
         Err(AccessError::NeedsCluster("asking the nodes"))
     }
 
+    /// What the members have found out about their machines. Nothing for a file, or from a daemon up to release 0.3.
+    ///
+    /// # Errors
+    /// See [`AccessError`].
+    fn observations(&mut self) -> Result<proto::ObservationReply> {
+        Ok(proto::ObservationReply::default())
+    }
+
+    /// Documents of this node's archive of incidents. None from a daemon up to release 0.3.
+    ///
+    /// # Errors
+    /// See [`AccessError`].
+    fn archived_incidents(&mut self, _names: &[String]) -> Result<Option<proto::ArchiveReply>> {
+        Ok(None)
+    }
+
     /// Lets every member read cluster.conf again.
     ///
     /// # Errors

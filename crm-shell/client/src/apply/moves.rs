@@ -39,7 +39,7 @@ impl Client<'_> {
         terms: &mut Terms,
     ) -> Result<()> {
         let is_live = self.access.is_live();
-        let (id, promoted, arrives) = self.change(terms, |this, cib, now| {
+        let (id, promoted, arrives, before) = self.change(terms, |this, cib, now| {
             require_resource(now, resource, "move")?;
             require_node(now, node)?;
             // The instances of a clone are placed as a whole.
@@ -74,9 +74,14 @@ impl Client<'_> {
                     .help(help)
                     .into());
             }
-            Ok((id, promoted, arrives))
+            Ok((id, promoted, arrives, cib.clone()))
         })?;
         if wait && is_live {
+            if let Err(error) = self.wait(WAIT) {
+                self.warn(format!("the move continues, and the constraint cli-prefer-{id} stays until 'crm resource clear {id}'"));
+                return Err(error);
+            }
+            self.report_setbacks(&before)?;
             return self.arrive(&id, node, promoted, terms);
         }
         let what = if promoted { format!("the promoted role of {id}") } else { id.clone() };
@@ -90,9 +95,8 @@ impl Client<'_> {
         Ok(())
     }
 
-    /// Waits until a resource runs on its target, and removes the constraint if it stays there without it.
+    /// Checks that a resource runs on its target, and removes the constraint if it stays there without it.
     fn arrive(&mut self, id: &str, node: &str, promoted: bool, terms: &mut Terms) -> Result<()> {
-        self.wait(WAIT)?;
         let otherwise = self.change(terms, |this, cib, now| {
             if !is_on(cib, id, node, promoted) {
                 let text =

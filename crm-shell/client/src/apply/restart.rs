@@ -23,7 +23,7 @@ impl Client<'_> {
         if problems::ask(self.access)?.iter().any(|it| it.code == Code::ResourceProbing) {
             self.wait(TIMEOUT)?;
         }
-        let restarts = self.prepare_restarts(names)?;
+        let (before, restarts) = (self.cib()?, self.prepare_restarts(names)?);
         let (running, stopped): (Vec<&Restart>, Vec<&Restart>) =
             restarts.iter().partition(|restart| restart.was_running());
         let stopped: Vec<String> = stopped.iter().map(|restart| restart.id().to_owned()).collect();
@@ -47,7 +47,8 @@ impl Client<'_> {
                 let reason = Reason::new(format!("the restart of {id} has failed: {why}"));
                 Error::Failed(reason.help(format!("'crm why {id}' shows the reason")))
             })
-        })
+        })?;
+        self.report_setbacks(&before)
     }
 
     fn prepare_restarts(&mut self, names: &[String]) -> Result<Vec<Restart>> {

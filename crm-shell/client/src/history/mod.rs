@@ -160,14 +160,30 @@ impl History {
     /// # Errors
     /// The daemon cannot be asked.
     pub fn merged(&mut self, access: &mut dyn Access) -> Result<Merged> {
-        let mut merged = self.read(access)?.merged.clone();
+        let merged = self.read(access)?.merged.clone();
+        Ok(self.masked(merged))
+    }
+
+    /// The same from the daemon of `node`, without routine events. It has at least that node's events from the number `seq`
+    /// on, and those that it has fetched since `time_ms`.
+    pub(crate) fn merged_from(
+        &self,
+        access: &mut dyn Access,
+        node: &str,
+        seq: u64,
+        time_ms: u64,
+    ) -> Result<Merged> {
+        Ok(self.masked(read::live_from(access, node, seq, time_ms)?))
+    }
+
+    fn masked(&self, mut merged: Merged) -> Merged {
         if let Some(secrets) = &self.secrets {
             merged
                 .entries
                 .iter_mut()
                 .for_each(|entry| report::conceal_event(secrets, &mut entry.event));
         }
-        Ok(merged)
+        merged
     }
 
     /// The transition input `name` that `node` keeps: the fields `input` and `node` of a transition's first event.

@@ -67,6 +67,25 @@ pub(super) fn live(access: &mut dyn Access, period: (Option<u64>, Option<u64>)) 
     Ok(Read { inputs: inputs.collect(), merged, nodes, period })
 }
 
+pub(super) fn live_from(
+    access: &mut dyn Access,
+    node: &str,
+    seq: u64,
+    fetched_since_ms: u64,
+) -> Result<Merged> {
+    let after_seq = seq.saturating_sub(1);
+    let query = EventQuery {
+        after_seq,
+        fetched_since_ms,
+        merged: true,
+        without_routine: true,
+        ..EventQuery::default()
+    };
+    let mut others = by_recorder(access.events(&query)?);
+    let own = others.remove("").unwrap_or_default();
+    Ok(Merged { is_truncated: own.len() >= MAX_ANSWER, ..merge_for(node.into(), own, others) })
+}
+
 /// Everything in all reports of a directory. Of several histories of one node, the longest counts.
 pub(super) fn reports(directory: &Path) -> Read {
     let mut read = Read::default();

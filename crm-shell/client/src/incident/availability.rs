@@ -1,8 +1,9 @@
-//! The availability of services, over the time in which a daemon was there to observe them.
+//! The availability of services, over the time in which their state is known: a daemon ran, or they were down.
 
 use std::collections::{BTreeMap, HashMap};
 
 use crm_api::event::{Code, PreviousEnd};
+use serde::{Deserialize, Serialize};
 
 use super::lives::Replay;
 use super::log::Log;
@@ -11,7 +12,7 @@ use super::spans::{self, OPEN, Span};
 use super::types::{Availability, Class, Incident, Outage, OutageKind, ServiceAvailability};
 
 /// What a history has observed.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Coverage {
     /// When at least one daemon was recording.
     observed: Vec<Span>,
@@ -20,15 +21,23 @@ pub struct Coverage {
     now: u64,
 }
 
-/// When each daemon ran. One that has crashed counts until its last event.
+/// When each daemon ran. One that has crashed counts until its last sign of life.
 fn observed(log: &Log<'_>) -> Vec<Span> {
     let (mut all, mut running) = (Vec::new(), HashMap::<&str, Span>::new());
+    running.extend(
+        (log.since > 0 && log.skipped.is_empty())
+            .then_some((&*log.merged.node, (log.since, log.since))),
+    );
     for fact in log.facts.iter().filter(|it| it.id != 0) {
         // A daemon that the supervisor has replaced ran until shortly before.
         let is_replaced =
             matches!(PreviousEnd::named(&fact.action), PreviousEnd::Crash | PreviousEnd::Hang);
         if fact.is(Code::Started) && !is_replaced {
-            all.extend(running.remove(fact.subject()));
+            all.extend(
+                running
+                    .remove(fact.subject())
+                    .map(|(from, to)| (from, to.max(fact.last_alive().unwrap_or(0)))),
+            );
         }
         for recorder in fact.recorders {
             running.entry(recorder).or_insert((fact.time, fact.time)).1 = fact.time;
@@ -56,6 +65,20 @@ impl Coverage {
         let all = catalog.services.iter().zip(first).filter(|(it, _)| it.is_configured || !has_cib);
         let services = all.filter_map(|(it, first)| Some((it.name.clone(), first?))).collect();
         Coverage { observed: observed(log), services, now: log.now }
+    }
+
+    /// Adds what an earlier part of the history has observed.
+    pub fn after(mut self, earlier: Coverage) -> Coverage {
+        for (name, first) in &mut self.services {
+            *first = earlier.services.get(name).copied().filter(|it| *it != OPEN).unwrap_or(*first);
+        }
+        self.observed = spans::union(earlier.observed.into_iter().chain(self.observed));
+        self
+    }
+
+    /// The incidents before this time are no longer known.
+    pub fn forget_before(&mut self, time: u64) {
+        self.observed = spans::within(&self.observed, (time, OPEN)).collect();
     }
 
     /// How much of the unplanned outages has fallen into time without a daemon, at most.
@@ -113,7 +136,8 @@ impl Coverage {
         let unplanned = select(&is_unplanned);
         let planned =
             select(&|class, kind| kind != OutageKind::RanTwice && !is_unplanned(class, kind));
-        let observed = |span: Span| spans::total(spans::within(&self.observed, span));
+        let known = spans::union(self.observed.iter().chain(&unplanned).copied());
+        let observed = |span: Span| spans::total(spans::within(&known, span));
         let downtime = |all: &[Span]| spans::within(all, period).map(observed).sum::<u64>();
         let count = |all: &[Span]| spans::within(all, period).count() as u64;
         let ended = unplanned.iter().copied().filter(|it| (period.0..=period.1).contains(&it.1));

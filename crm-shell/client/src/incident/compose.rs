@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_api::event::Code;
+use crm_api::event::{COMMAND_ATTRIBUTES, Code};
+use crm_api::proto::Event;
 use crm_core::model::status::history::base;
 
 use super::log::{Fact, Log};
@@ -16,12 +17,10 @@ use super::{advice, steps, words};
 
 /// The most aliases of one incident.
 const MAX_ALIASES: usize = 64;
-/// Attributes that administrators set, unlike those with which agents report a state.
-const COMMANDS: [&str; 4] = ["standby", "maintenance", "terminate", "shutdown"];
 
 /// The first 32 of an event ID's 48 bits.
-fn id(fact: &Fact<'_>) -> String {
-    format!("{:08x}", (fact.id >> 16) & 0xffff_ffff)
+pub fn id(event: &Event) -> String {
+    format!("{:08x}", (event.id >> 16) & 0xffff_ffff)
 }
 
 /// All incidents, oldest first. A commit or a join that has disturbed nothing is none.
@@ -94,11 +93,28 @@ fn cause_of(log: &Log<'_>, at: usize) -> Cause {
         Some(Code::QuorumLost) if fact.failed => Cause::QuorumLost,
         Some(Code::MultiplyActive) => Cause::MultiplyActive { resource },
         Some(Code::Joined | Code::Started) => Cause::NodeJoined { node },
-        Some(Code::Attribute) => Cause::Attribute { node, name: fact.action.clone() },
+        Some(Code::Attribute) => condition_behind(log, at)
+            .unwrap_or(Cause::Attribute { node, name: fact.action.clone() }),
         Some(Code::Cleanup) => Cause::Cleanup { resource },
         Some(Code::TicketChanged) => Cause::Ticket,
         _ => Cause::Unknown,
     }
+}
+
+/// The condition that an agent has reported together with a new promotion score, such as a failed disk.
+fn condition_behind(log: &Log<'_>, at: usize) -> Option<Cause> {
+    const TOGETHER_MS: u64 = 30_000;
+    let score = &log.facts[at];
+    let resource = score.action.strip_prefix("master-")?;
+    let first = log.facts.partition_point(|it| it.time + TOGETHER_MS < score.time);
+    let near = log.facts[first..].iter().take_while(|it| it.time < score.time + TOGETHER_MS);
+    let own = near.filter(|it| it.is(Code::Condition) && base(&it.resource) == resource);
+    let found = own.min_by_key(|it| (it.node != score.node, it.time.abs_diff(score.time)))?;
+    Some(Cause::Condition {
+        node: found.node.clone(),
+        resource: resource.into(),
+        reason: found.reason.clone(),
+    })
 }
 
 struct Parts<'p, 'a> {
@@ -165,7 +181,8 @@ impl<'a> Parts<'_, 'a> {
         let nodes = self.nodes();
         let steps = steps::steps(log, &told, self.verdict, &nodes);
         let began_ms = if self.verdict.is_some_and(|it| !it.lost.is_empty()) {
-            anchor.time
+            // A reset that no other node has seen is recorded only after the boot.
+            anchor.time.saturating_sub(if anchor.is(Code::Started) { anchor.interval } else { 0 })
         } else {
             log.facts[root].time
         };
@@ -200,6 +217,7 @@ impl<'a> Parts<'_, 'a> {
             to_do: Vec::new(),
             advice: Vec::new(),
             unknown,
+            is_summary: false,
         };
         incident.advice = advice::advice(&incident, &self.facts().collect::<Vec<_>>());
         incident
@@ -218,7 +236,7 @@ impl<'a> Parts<'_, 'a> {
         candidates
             .filter(|it| self.verdict.is_some() && it.id != anchor.id)
             .take(MAX_ALIASES)
-            .map(id)
+            .map(|it| id(it))
             .collect()
     }
 
@@ -245,13 +263,15 @@ impl<'a> Parts<'_, 'a> {
                 Class::Minor
             }
             Cause::OperationFailed { .. } if is_degraded && !has_outage => Class::Minor,
-            Cause::Attribute { name, .. } if !COMMANDS.contains(&name.as_str()) => Class::Failure,
+            Cause::Attribute { name, .. } if !COMMAND_ATTRIBUTES.contains(&name.as_str()) => {
+                Class::Failure
+            }
             Cause::CleanStop { .. } | Cause::Restart { .. }
                 if !has_outage && !self.facts().any(|it| it.is(Code::FencingNeeded)) =>
             {
                 Class::Minor
             }
-            Cause::Unknown => Class::Failure,
+            Cause::Condition { .. } | Cause::Unknown => Class::Failure,
             _ if self.threads.is_failure(self.thread) => Class::Failure,
             _ => Class::Planned,
         }

@@ -66,6 +66,11 @@ impl<'a> Fact<'a> {
         (self.time + self.duration).saturating_sub(self.error + LATENCY_MS)
     }
 
+    /// For the start of a daemon: when the previous one was last known to run.
+    pub fn last_alive(&self) -> Option<u64> {
+        (self.interval > 0).then(|| self.time.saturating_sub(self.interval + self.error))
+    }
+
     pub fn is_recorded_by(&self, node: &str) -> bool {
         self.recorders.iter().any(|it| it == node)
     }
@@ -99,6 +104,8 @@ pub struct Log<'a> {
     pub facts: Vec<Fact<'a>>,
     /// The events before `facts`, up to the last sign of a member with an older release.
     pub skipped: &'a [Entry],
+    /// The time up to which the history has been archived; 0 if none of it has.
+    pub since: u64,
     /// Not before the last event.
     pub now: u64,
     positions: HashMap<u64, usize>,
@@ -116,7 +123,7 @@ fn shows_older_release(entry: &Entry) -> bool {
 }
 
 impl<'a> Log<'a> {
-    pub fn new(merged: &'a Merged, now_ms: u64) -> Log<'a> {
+    pub fn new(merged: &'a Merged, since: u64, now_ms: u64) -> Log<'a> {
         let first = merged.entries.iter().rposition(shows_older_release).map_or(0, |at| at + 1);
         let (skipped, entries) = merged.entries.split_at(first);
         let count = entries.len();
@@ -142,7 +149,7 @@ impl<'a> Log<'a> {
                 recorders: &entry.recorded_by,
             });
         }
-        Log { merged, facts, skipped, now: now_ms.min(MAX_MS).max(time), positions, outputs }
+        Log { merged, facts, skipped, since, now: now_ms.min(MAX_MS).max(time), positions, outputs }
     }
 
     /// The recorded causes of an event. Only earlier events count, so a damaged history cannot form a cycle.

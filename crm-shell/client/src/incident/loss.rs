@@ -418,6 +418,8 @@ impl<'a> Case<'_, 'a> {
 
     /// The other nodes that were reset together with the one whose start is at `at`.
     fn reset_together(&self, at: usize) -> BTreeSet<&'a str> {
+        // The last signs of life of two daemons are at most two probes of a disk apart.
+        const TOGETHER_MS: u64 = 10_000;
         let facts = &self.log.facts;
         let near = at.saturating_sub(MAX_EVIDENCE)..facts.len().min(at + MAX_EVIDENCE);
         let is_reset = |it: &Fact<'_>| {
@@ -426,6 +428,9 @@ impl<'a> Case<'_, 'a> {
         let is_together = |other: &usize| {
             let (first, second) = (at.min(*other), at.max(*other));
             let (early, late) = (facts[first].subject(), facts[second].subject());
+            if let Some((one, other)) = facts[first].last_alive().zip(facts[second].last_alive()) {
+                return one.abs_diff(other) <= TOGETHER_MS;
+            }
             let mut before = facts[near.start..first].iter().rev();
             let last_signs = before.find(|it| it.is_recorded_by(early) || it.is_recorded_by(late));
             // Both have recorded the same last event, and the later one nothing since.
@@ -472,7 +477,8 @@ impl<'a> Case<'_, 'a> {
             // Nobody has seen the end, so only the last sign of life limits it.
             let earlier = self.log.facts[..anchor].iter().rev().take(MAX_EVIDENCE);
             let mut signs = earlier.filter(|it| it.is_recorded_by(node) && !it.is(Code::Stalled));
-            verdict.began = signs.next().map_or(0, Fact::began);
+            verdict.began =
+                signs.next().map(Fact::began).max(fact.last_alive()).unwrap_or(self.log.since);
         } else {
             verdict.evidence.push(format!("{}.", fact.text));
         }

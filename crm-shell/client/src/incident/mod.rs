@@ -9,9 +9,11 @@
 //! | follow each event's causes back to a first cause | `threads`, `contact` |
 //! | decide what has happened to a lost node | `loss` |
 //! | replay the operations, and find outages | `lives`, `outages`, `phases`, `spans` |
+//! | add the recorded states of services, and the archived incidents | `states`, `archive` |
 //! | put it into words | `compose`, `steps`, `words`, `advice`, `choice`, `render` |
 
 mod advice;
+mod archive;
 mod availability;
 mod choice;
 mod compose;
@@ -25,6 +27,7 @@ mod render;
 mod services;
 mod source;
 mod spans;
+mod states;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -34,8 +37,9 @@ mod words;
 
 use crm_core::cib::Element;
 
+pub use archive::Index;
 pub use render::{availability_markdown, availability_text, line, list_markdown, markdown, text};
-pub use source::{complete, read};
+pub use source::{add_details, complete, read};
 pub use types::{
     Availability, Bounds, Cause, Class, Incident, Loss, Outage, OutageKind, Phases, Placement,
     ServiceAvailability, Step,
@@ -52,29 +56,60 @@ pub struct Analysis {
     /// What limits the history as a whole.
     pub notes: Vec<String>,
     coverage: availability::Coverage,
+    end: archive::Checkpoint,
+    pending: archive::Pending,
 }
 
 impl Analysis {
     /// `cib` tells which primitives form a service, and what runs although the history does not mention it. Without it,
     /// each primitive is a service. An outage that has not ended lasts until `now_ms`.
     pub fn new(merged: &Merged, cib: Option<&Element>, now_ms: u64) -> Analysis {
-        let log = log::Log::new(merged, now_ms);
+        Analysis::after(Index::default(), merged, cib, now_ms)
+    }
+
+    /// The same for the part of a history that follows an archive.
+    fn after(index: Index, merged: &Merged, cib: Option<&Element>, now_ms: u64) -> Analysis {
+        let Index { checkpoint, coverage: earlier, mut incidents } = index;
+        let log = log::Log::new(merged, checkpoint.time_ms, now_ms);
         let catalog = services::Catalog::new(cib, &log);
         let mut threads = threads::Threads::trace(&log, &catalog);
         let verdicts = loss::judge_all(&log, &threads);
-        let replay = lives::Replay::run(&log, &catalog, &mut threads, &verdicts);
+        let initial = if log.skipped.is_empty() { &checkpoint.running[..] } else { &[] };
+        let replay = lives::Replay::run(&log, &catalog, &mut threads, &verdicts, initial);
         let outages = outages::find(&log, &catalog, &threads, &replay);
-        let coverage = availability::Coverage::new(&log, &catalog, &replay);
-        let incidents = compose::incidents(&log, &catalog, &threads, &verdicts, outages);
+        let coverage = availability::Coverage::new(&log, &catalog, &replay).after(earlier);
+        incidents.iter_mut().for_each(|it| archive::resume(it, &log, &catalog, &replay));
+        incidents.extend(compose::incidents(&log, &catalog, &threads, &verdicts, outages));
+        let states = states::apply(&log, &catalog, &mut incidents);
+        incidents.sort_by_key(|it| it.began_ms);
+        let own = merged.entries.iter().filter(|it| it.recorded_by.contains(&merged.node));
+        let seq = own.map(|it| it.event.seq).max().unwrap_or(checkpoint.seq);
+        let end = archive::Checkpoint {
+            seq,
+            time_ms: log.now,
+            running: replay.running(&catalog),
+            states,
+        };
+        let last_ms = log.facts.last().map_or(0, |it| it.time);
+        let pending = archive::Pending {
+            events: merged.entries.len(),
+            last_ms,
+            is_complete: merged.missing.is_empty(),
+        };
         let mut notes = notes(&log, cib.is_some());
         let unobserved_ms = coverage.unobserved_downtime_ms(&incidents);
         if unobserved_ms >= 1000 {
             notes.push(format!(
-                "up to {} of downtime fell into time when no daemon ran, and is missing from the availability",
+                "up to {} of downtime fell into time when no daemon ran, so its length is an upper bound",
                 words::duration(unobserved_ms)
             ));
         }
-        Analysis { incidents, notes, coverage }
+        Analysis { incidents, notes, coverage, end, pending }
+    }
+
+    /// The first events of the states of services whose end has not been recorded.
+    pub fn open_states(&self) -> &[crm_api::proto::Event] {
+        &self.end.states
     }
 
     /// The incident with an ID that begins with `name`, or the newest failure of the resource or node with that name.

@@ -7,6 +7,7 @@ use crm_core::cib::{Element, remote};
 use crm_core::model::status::history::base;
 use crm_core::model::status::{self, Standing};
 use crm_lrm::operation::signals_failures;
+use serde::{Deserialize, Serialize};
 
 use super::log::Log;
 
@@ -35,7 +36,8 @@ pub struct Part {
     signals_failures: bool,
 }
 
-/// An instance that the status shows as active on an online node.
+/// An instance that is active on an online node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Running {
     pub node: String,
     pub resource: String,

@@ -2,9 +2,14 @@
 
 use std::collections::HashMap;
 
+use crm_api::observation::INDEX;
 use crm_core::cib::{Element, parse, upgrade};
 use crm_core::model::status::history::base;
+use regex::Regex;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
+use super::archive::{Checkpoint, Index};
 use super::types::{Class, Incident};
 use super::{Analysis, choice};
 use crate::access::Access;
@@ -14,6 +19,7 @@ use crate::problems::{self, Assessment, Code, Problem, Scope};
 
 /// The most transition inputs that are fetched and replayed for one incident.
 const MAX_INPUTS: usize = 4;
+const RECORDS_PER_QUERY: usize = 100;
 
 /// The CIB in a report, preferably that of `node`.
 fn reported_cib(history: &History, node: &str) -> Option<Element> {
@@ -30,22 +36,89 @@ fn reported_cib(history: &History, node: &str) -> Option<Element> {
 /// # Errors
 /// The daemon cannot be asked, or the user may not read the whole CIB.
 pub fn read(history: &mut History, access: &mut dyn Access) -> Result<Analysis> {
-    let merged = history.merged(access)?;
-    Ok(match history.source {
-        Source::Live => {
-            let now = u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0);
-            Analysis::new(&merged, access.cib().ok().as_ref(), now)
-        }
+    if history.source != Source::Live {
+        let mut merged = history.merged(access)?;
+        Checkpoint::default().trim(&mut merged);
         // A report ends with its last event.
-        Source::Reports(_) => {
-            Analysis::new(&merged, reported_cib(history, &merged.node).as_ref(), 0)
+        return Ok(Analysis::new(&merged, reported_cib(history, &merged.node).as_ref(), 0));
+    }
+    let (node, document) = match access.archived_incidents(&[INDEX.into()])? {
+        Some(mut reply) => (reply.node, reply.documents.remove(INDEX)),
+        None => (access.inputs()?.node, None),
+    };
+    let (mut index, damage) = match document.map(|data| decode::<Index>(&data, history)).transpose()
+    {
+        Ok(index) => (index.unwrap_or_default(), None),
+        Err(error) => (
+            Index::default(),
+            Some(format!(
+                "the archive of incidents is damaged, and is rebuilt from the events: {error}"
+            )),
+        ),
+    };
+    let now = || u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0);
+    // The clock may have been set back.
+    index.checkpoint.time_ms = index.checkpoint.time_ms.min(now());
+    let mut merged =
+        history.merged_from(access, &node, index.checkpoint.seq, index.checkpoint.time_ms)?;
+    if merged.entries.is_empty() && index.checkpoint.seq > 0 {
+        // The events were lost, and their numbers have begun anew.
+        index.checkpoint.seq = 0;
+        merged = history.merged_from(access, &node, 0, index.checkpoint.time_ms)?;
+    }
+    index.checkpoint.trim(&mut merged);
+    let mut analysis = Analysis::after(index, &merged, access.cib().ok().as_ref(), now());
+    analysis.notes.extend(damage);
+    Ok(analysis)
+}
+
+/// The usual secrets were masked before a document was archived, but a user may name further ones.
+fn decode<T: DeserializeOwned>(data: &[u8], history: &History) -> serde_json::Result<T> {
+    fn conceal(secrets: &Regex, value: &mut Value) {
+        match value {
+            Value::String(text) => *text = report::conceal(secrets, text).into_owned(),
+            Value::Array(all) => all.iter_mut().for_each(|it| conceal(secrets, it)),
+            Value::Object(all) => all.values_mut().for_each(|it| conceal(secrets, it)),
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
-    })
+    }
+    let text = std::str::from_utf8(data).map_err(serde::de::Error::custom)?;
+    let Some(secrets) =
+        history.secrets.as_ref().filter(|it| text.contains('=') && it.is_match(text))
+    else {
+        return serde_json::from_str(text);
+    };
+    let mut value = serde_json::from_str(text)?;
+    conceal(secrets, &mut value);
+    serde_json::from_str(&value.to_string())
+}
+
+/// Fetches the evidence, the steps and the advice of those incidents that are archived.
+pub fn add_details(incidents: &mut [Incident], history: &History, access: &mut dyn Access) {
+    let mut summaries: Vec<&mut Incident> =
+        incidents.iter_mut().filter(|it| it.is_summary).collect();
+    for batch in summaries.chunks_mut(RECORDS_PER_QUERY) {
+        let names: Vec<String> = batch.iter().map(|it| it.record_name()).collect();
+        let reply = access.archived_incidents(&names).map(Option::unwrap_or_default);
+        for (incident, name) in batch.iter_mut().zip(&names) {
+            let data = reply
+                .as_ref()
+                .map_err(ToString::to_string)
+                .and_then(|it| it.documents.get(name).ok_or("it is missing".into()));
+            match data.and_then(|data| decode(data, history).map_err(|error| error.to_string())) {
+                Ok(record) => incident.add_details(record),
+                Err(reason) => incident
+                    .unknown
+                    .push(format!("Its details: the record {name} cannot be read: {reason}.")),
+            }
+        }
+    }
 }
 
 /// Adds why nodes were chosen, and what is still to be done. What cannot be fetched is listed as unknown.
 pub fn complete(incident: &Incident, history: &mut History, access: &mut dyn Access) -> Incident {
     let mut incident = incident.clone();
+    add_details(std::slice::from_mut(&mut incident), history, access);
     explain(&mut incident, history, access);
     match current_problems(history, access) {
         Ok(problems) => incident.to_do = to_do(&incident, &problems),
@@ -100,6 +173,12 @@ fn current_problems(
 fn to_do(incident: &Incident, problems: &[Problem]) -> Vec<String> {
     let is_own = |problem: &&Problem| match (problem.scope, &problem.subject) {
         (Scope::Node, Some(node)) => incident.nodes.contains(node),
+        _ if problem.severity == problems::Severity::Notice
+            && problem.code != Code::ResourceUnmanaged
+            && incident.ended_ms.is_some() =>
+        {
+            false
+        }
         // It is left from another incident.
         _ if problem.code == Code::OperationFailed && incident.class == Class::Planned => false,
         (Scope::Resource, Some(resource)) => {

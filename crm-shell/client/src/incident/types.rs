@@ -3,10 +3,10 @@
 //! Times are milliseconds of the epoch, on the clock of the node that was asked.
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// A first cause, with everything that has followed from it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Incident {
     /// Eight hexadecimal digits, the same on all nodes. Any unique prefix selects the incident.
     pub id: String,
@@ -42,10 +42,15 @@ pub struct Incident {
     pub nodes: Vec<String>,
     /// The primitives that it has affected, without instance numbers, and their services.
     pub resources: Vec<String>,
+    /// It comes from the index of the archive, and its details have not been fetched.
+    #[serde(skip)]
+    pub(super) is_summary: bool,
 }
 
 /// How serious an incident is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "IncidentClass")]
 pub enum Class {
@@ -58,7 +63,7 @@ pub enum Class {
 }
 
 /// The first cause of an incident.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 #[schemars(rename = "IncidentCause")]
 pub enum Cause {
@@ -181,6 +186,15 @@ pub enum Cause {
         /// Empty for all resources.
         resource: String,
     },
+    /// An agent has reported a condition, or a service was down without a failed operation.
+    Condition {
+        /// Where; empty if it concerns a whole service.
+        node: String,
+        /// The primitive or the service.
+        resource: String,
+        /// What was wrong.
+        reason: String,
+    },
     /// A ticket has changed.
     Ticket,
     /// The history does not contain the cause.
@@ -188,7 +202,7 @@ pub enum Cause {
 }
 
 /// What has happened to a node that was lost or silent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[schemars(rename = "NodeLoss")]
 pub enum Loss {
@@ -209,7 +223,7 @@ pub enum Loss {
 }
 
 /// Something that has happened during an incident. Similar operations are one step.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "IncidentStep")]
 pub struct Step {
     /// When it was complete.
@@ -223,7 +237,7 @@ pub struct Step {
 }
 
 /// The limits of a time that is not known exactly.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "TimeBounds")]
 pub struct Bounds {
     /// Not before this time.
@@ -233,7 +247,7 @@ pub struct Bounds {
 }
 
 /// A period in which a service, which is a top-level resource, was down or ran twice.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ServiceOutage")]
 pub struct Outage {
     /// The primitive, group, clone or bundle.
@@ -257,7 +271,9 @@ pub struct Outage {
 }
 
 /// What was wrong with a service.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum OutageKind {
     /// It was active, or promoted, on more nodes than it may be.
@@ -269,7 +285,7 @@ pub enum OutageKind {
 }
 
 /// How the time of an outage was spent.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "OutagePhases")]
 pub struct Phases {
     /// Until the cluster noticed the failure.
@@ -287,7 +303,7 @@ pub struct Phases {
 }
 
 /// The node that the scheduler has chosen for a service.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "IncidentPlacement")]
 pub struct Placement {
     /// The service.

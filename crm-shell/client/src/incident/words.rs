@@ -186,6 +186,8 @@ pub fn title(cause: &Cause) -> String {
             "all resources were cleaned up".into()
         }
         Cause::Cleanup { resource } => format!("{resource} was cleaned up"),
+        Cause::Condition { node, reason, .. } if node.is_empty() => reason.clone(),
+        Cause::Condition { node, resource, reason } => format!("{resource} on {node}: {reason}"),
         Cause::Ticket => "a ticket changed".into(),
         Cause::Unknown => "unknown cause".into(),
     }

@@ -26,10 +26,17 @@ pub fn take(access: &mut dyn Access, cib: &Element) -> Result<Overview> {
 fn ask(access: &mut dyn Access) -> Seen {
     let mut events = |kinds: &[&str], limit: u32| -> Vec<Event> {
         let kinds = kinds.iter().map(|k| k.to_string()).collect();
-        let query = EventQuery { kinds, limit, ..EventQuery::default() };
+        let query = EventQuery {
+            kinds,
+            limit,
+            recent_only: true,
+            without_routine: true,
+            ..EventQuery::default()
+        };
         access.events(&query).unwrap_or_default()
     };
-    let kinds = ["membership", "quorum", "dc", "transition", "operation", "fencing", "commit"];
+    let kinds =
+        ["membership", "quorum", "dc", "transition", "operation", "fencing", "commit", "service"];
     Seen {
         events: worth_seeing(events(&kinds, 200)).into_iter().map(happening).collect(),
         joined: events(&["membership"], 100),

@@ -4,7 +4,6 @@
 mod copies;
 mod daemon;
 mod nodes;
-mod since;
 pub mod standby;
 
 use std::collections::BTreeSet;
@@ -19,7 +18,6 @@ use crm_core::scheduler::model::{Cluster, History, NodeIx, Role, RscIx, Task, Va
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use self::since::{Cause, Since};
 use crate::describe::node_list;
 use crate::describe::{
     agent_name, configured_role, is_active, offset_time, printable_id, result_text,
@@ -29,6 +27,8 @@ use crate::problems::agents::Implementations;
 use crate::problems::{
     Assessment, Attachment, Code, Daemon, Problem, Scope, Severity, failover_advice,
 };
+use crate::service::Service;
+use crate::service::since::{self, Cause, Since};
 
 pub use copies::{InstanceRow, InstanceState, MemberRow};
 pub use daemon::take;
@@ -194,6 +194,8 @@ pub struct Overview {
     /// Why this healthy cluster will not fail over, and the choices.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub no_failover: Option<String>,
+    /// The state of each service.
+    pub services: Vec<Service>,
     /// The nodes.
     pub nodes: Vec<NodeRow>,
     /// The resources.
@@ -266,6 +268,7 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
             .or_else(|| cluster.options.cluster_name.as_deref().map(str::to_string))
             .unwrap_or_default(),
         troubles: problems.clone(),
+        services: assessment.services.clone(),
         no_failover: seen.daemon.as_ref().and_then(|daemon| failover_advice(cib, daemon)),
         nodes: nodes::rows(&assessment, coordinator.as_deref(), seen),
         resources,
@@ -325,9 +328,13 @@ fn add_row(
     } else {
         let expected = leaves.iter().filter(|l| !cluster[**l].orphan).count();
         let (complete, expected) = copies::replicas(cluster, rsc).unwrap_or((active, expected));
+        let is_stopping = |leaf: &RscIx| matches!(cluster[*leaf].pending, Some((Task::Stop, _)));
         match complete {
             _ if is_unclean(cluster, &leaves) => UNCLEAN.to_string(),
             _ if active == 0 => "Stopped".to_string(),
+            _ if resource.group_data().is_some() && leaves.iter().any(is_stopping) => {
+                "stopping".to_string()
+            }
             n if n >= expected => "Started".to_string(),
             n => format!("{n} of {expected}"),
         }

@@ -2,28 +2,16 @@
 
 use std::cell::OnceCell;
 use std::ops::Deref;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::{Element, upgrade};
 use crm_core::model::status;
-use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Recorded};
 use crm_core::transition::AgentRef;
 use crm_language::configuration::Configuration;
 
 use super::Error;
-
-/// The time, in seconds since 1970.
-pub fn now() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
-}
-
-/// The present, in the time zone of this machine.
-pub(crate) fn moment() -> Moment {
-    Moment { epoch: now(), offset: jiff::Zoned::now().offset().seconds() }
-}
+use crate::clock::moment;
 
 /// A `cib` document with another configuration, in a form the scheduler reads.
 ///

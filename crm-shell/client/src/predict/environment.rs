@@ -1,16 +1,16 @@
 //! What a prediction needs to know besides the CIB.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use crate::access::Access;
-use crm_api::proto::{FileQuery, StateReply};
-use crm_api::trouble::Trouble;
+use crm_api::proto::FileQuery;
 use crm_assess::Settings;
 use crm_core::cib::Element;
 use crm_messaging::config::ClusterConf;
 
-use super::document::moment;
+use crate::access::Access;
+use crate::clock::moment;
+use crate::problems::Daemon;
+use crate::problems::settings::settings;
 
 /// This machine's cluster.conf, if it lists exactly the cluster nodes of the CIB.
 pub(crate) fn local_conf(cib: &Element) -> Option<ClusterConf> {
@@ -34,26 +34,16 @@ pub fn local_settings(cib: &Element) -> Settings {
     Settings { now: moment(), conf: local_conf(cib), ..Settings::default() }
 }
 
-/// The quorum settings and the state of the witness, as far as they can be read. A report names what is assumed instead.
+/// As [`settings`], and asks the daemon for a cluster.conf that cannot be read.
 pub(super) fn settings_of(
     access: &mut dyn Access,
     cib: &Element,
-    state: Option<&StateReply>,
+    daemon: Option<&Daemon>,
 ) -> Settings {
-    let has_started_alone = |state: &StateReply| {
-        state.typed_troubles().iter().any(|trouble| matches!(trouble, Trouble::StartedAlone { .. }))
-    };
-    Settings {
-        now: moment(),
-        conf: local_conf(cib).or_else(|| served_conf(access, &state?.local_node)),
-        is_witness_down: state
-            .and_then(|state| state.device.as_ref())
-            .is_some_and(|it| it.in_trouble),
-        is_outdated: state.is_some_and(|state| state.quorate && has_started_alone(state)),
-        fence_time: None,
-        reported_timeout: state
-            .and_then(|state| state.ring.as_ref())
-            .map(|ring| Duration::from_millis(ring.failure_timeout_ms))
-            .filter(|timeout| !timeout.is_zero()),
-    }
+    let known = settings(cib, daemon);
+    let conf = known
+        .conf
+        .or_else(|| local_conf(cib))
+        .or_else(|| served_conf(access, &daemon?.state()?.local_node));
+    Settings { conf, ..known }
 }

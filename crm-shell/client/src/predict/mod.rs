@@ -17,10 +17,11 @@ use crm_core::scheduler::{self, Input};
 
 use crate::access::{Access, AccessError};
 use crate::acl_filter::Filter;
+pub(crate) use crate::clock::moment;
+pub use crate::clock::now;
 use crate::problems::{Daemon, as_planned};
 pub use crm_assess::{Fault, Place, Question};
-pub(crate) use document::moment;
-pub use document::{Snapshot, Trial, agents, as_it_is, document, now};
+pub use document::{Snapshot, Trial, agents, as_it_is, document};
 pub use effect::Effect;
 pub use outlook::{Instance, Outlook, Placement, Step};
 pub use why::{Explanation, why};
@@ -62,8 +63,8 @@ impl<'a> Predictor<'a> {
         let (filter, whole) = Filter::new(access.sight()?, cib);
         let whole = whole.map(Snapshot::new);
         let daemon = Daemon::ask(access);
-        let state = daemon.as_ref().and_then(Daemon::state);
-        let settings = environment::settings_of(access, whole.as_ref().unwrap_or(cib), state);
+        let settings =
+            environment::settings_of(access, whole.as_ref().unwrap_or(cib), daemon.as_ref());
         Ok(Predictor { seen: cib, whole, filter, daemon, settings })
     }
 

@@ -51,7 +51,7 @@ impl<'a> Implementations<'a> {
 }
 
 /// The configured primitives, each with all its instances.
-fn primitives(cluster: &Cluster) -> BTreeMap<&str, Vec<RscIx>> {
+pub(super) fn primitives(cluster: &Cluster) -> BTreeMap<&str, Vec<RscIx>> {
     let mut all: BTreeMap<&str, Vec<RscIx>> = BTreeMap::new();
     for leaf in cluster.top.iter().flat_map(|&top| cluster.leaves(top)) {
         if cluster[leaf].is_primitive() && !cluster[leaf].orphan {
@@ -121,6 +121,10 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
         for (agent, users) in &users {
             compare(it, agent, users, &found, &mut survey.problems);
         }
+        // The readiness checks find the same, except on members that run a release up to 0.3.
+        survey.problems.retain(|new| {
+            it.problems.iter().all(|old| (old.code, &old.subject) != (new.code, &new.subject))
+        });
         survey.note_unchecked("the resource agents", silent);
     }
     survey
@@ -155,7 +159,7 @@ fn compare(
     all.extend(missing.into_iter().chain(differs));
 }
 
-fn is_missing(id: &str, agent: &str, nodes: Vec<&str>) -> Problem {
+pub(super) fn is_missing(id: &str, agent: &str, nodes: Vec<&str>) -> Problem {
     let nodes = node_list(nodes, ", ");
     let text =
         format!("{agent} is not installed or not executable on {nodes}, so {id} cannot run there");
@@ -187,7 +191,7 @@ fn is_different(id: &str, agent: &str, nodes: BTreeMap<&Installation, Vec<&str>>
 }
 
 /// Whether the location constraints let a resource run on a node. The scores cannot tell: a missing agent bans it too.
-fn is_candidate(it: &Assessment, rsc: RscIx, node: &str) -> bool {
+pub(super) fn is_candidate(it: &Assessment, rsc: RscIx, node: &str) -> bool {
     let plan = &it.schedule.plan;
     let Some((planned, at)) = plan.resource(&it.cluster[rsc].id).zip(plan.node_named(node)) else {
         return false;

@@ -81,7 +81,9 @@ codes! {
     ResourcesNotManaged "resources-not-managed" Critical Cluster
         "No resource is started, stopped or recovered: the scheduler has failed, or fencing is disabled on the Corosync engine, which also suspends monitoring.";
     ResourceStopped "resource-stopped" Critical Resource
-        "The resource should run, runs nowhere, and cannot be started, or its recovery has made no progress for 5 minutes.";
+        "The resource should run, runs nowhere, and cannot be started.";
+    ServiceDown "service-down" Critical Resource
+        "The service has been down for a minute, although the cluster is working on it or does not manage it.";
     ResourceUnclean "resource-unclean" Critical Resource
         "The resource was last active on a node that has not been fenced yet.";
     ResourceBlocked "resource-blocked" Critical Resource
@@ -98,6 +100,12 @@ codes! {
         "The resource runs, but its agent reports that clients are not served or that data is at risk.";
     ResourceStarting "resource-starting" Warning Resource
         "The resource is down, and the cluster is starting, recovering or promoting it.";
+    ServiceInterrupted "service-interrupted" Warning Resource
+        "The service has been down for less than a minute, for example while a part of it stops.";
+    ProtectionLost "protection-lost" Warning Resource
+        "Because of a failure, the service would not survive the loss of a node.";
+    NodeNotReady "node-not-ready" Warning Resource
+        "A node that may have to start the resource lacks a program, file, user, interface, secret or disk for that.";
     ResourceProbing "resource-probing" Warning Resource
         "The cluster is still checking where the resource runs.";
     CloneDegraded "clone-degraded" Warning Resource
@@ -127,7 +135,7 @@ codes! {
     NoFenceDevice "no-fence-device" Warning Cluster
         "Fencing is enabled without a device, so no resource can start.";
     NodeNotFenceable "node-not-fenceable" Warning Node
-        "No fence device lists the node, or the node does not watch its SBD slot.";
+        "No fence device lists the node, its devices have failed their last test, or the node does not watch its SBD slot.";
     NodeUnclean "node-unclean" Warning Node
         "The node has failed; it is being fenced, or its lease has not expired yet.";
     NodeOffline "node-offline" Warning Node
@@ -150,6 +158,10 @@ codes! {
         "The node's cluster.conf or key differs from the file in /etc/corosync.";
     InternalError "internal-error" Warning Node
         "An internal check of the node's daemon has failed, which is a bug. The problem remains until that daemon restarts.";
+    ObserverFailed "observer-failed" Warning Node
+        "The node cannot check its readiness, send notifications or archive incidents.";
+    AlertFailed "alert-failed" Warning Cluster
+        "A notification cannot be delivered, or the program of an alert is missing or has failed.";
     Watchdog "watchdog" Warning Cluster
         "Watchdog fencing is configured, but does not protect every node.";
     QuorumDevice "quorum-device" Warning Cluster
@@ -172,6 +184,14 @@ codes! {
         "Fencing is disabled.";
     Maintenance "maintenance" Notice Cluster
         "The cluster is in maintenance mode.";
+    NodeMaintenance "node-maintenance" Notice Node
+        "The node is in maintenance.";
+    ServiceUnprotected "service-unprotected" Notice Resource
+        "Because of the configuration or a hold, such as a ban or standby, the service would not survive the loss of a node.";
+    ProtectionUnknown "protection-unknown" Notice Cluster
+        "The loss of each node has not been simulated since the latest change.";
+    ServiceFilesDiffer "service-files-differ" Notice Resource
+        "A configuration file or the version of the resource's program differs between the nodes.";
     AllResourcesStopped "all-resources-stopped" Notice Cluster
         "The property stop-all-resources is set.";
     CommitUnconfirmed "commit-unconfirmed" Notice Cluster

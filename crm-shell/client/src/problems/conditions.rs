@@ -17,6 +17,8 @@ pub struct Condition {
     pub code: String,
     /// The node whose monitor reports it.
     pub node: String,
+    /// The agent's own words.
+    pub text: String,
     /// How much of a repair is done, in percent.
     pub progress: Option<u8>,
 }
@@ -35,8 +37,8 @@ pub(super) fn with_details(problem: Problem, trouble: Trouble) -> Problem {
         return problem;
     };
     let done = progress.map_or(String::new(), |percent| format!(", {percent}% done"));
-    let text = format!("{resource} on {node}: {text} ({code}{done})");
-    Problem { text, condition: Some(Condition { code, node, progress }), ..problem }
+    let line = format!("{resource} on {node}: {text} ({code}{done})");
+    Problem { text: line, condition: Some(Condition { code, node, text, progress }), ..problem }
 }
 
 /// An agent cannot tell a broken link from a peer that the cluster has stopped. The latter is either planned work, which must

@@ -7,6 +7,7 @@ use super::reported::{WATCH, reported, runs_only_corosync};
 use super::{Code, Problem, Scope};
 use crate::access::Access;
 use crate::describe::duration;
+use crate::service::Observed;
 use crate::{files, paths};
 
 /// What a running cluster adds to its CIB.
@@ -16,14 +17,24 @@ pub struct Daemon {
     pub reply: Result<StateReply, String>,
     /// The text of this node's cluster.conf; empty if it cannot be read.
     pub conf: String,
+    /// What the members have found out about their machines.
+    pub observed: Observed,
 }
 
 impl Daemon {
     /// Asks the local daemon; none if a file is in use.
     pub fn ask(access: &mut dyn Access) -> Option<Daemon> {
-        access.is_live().then(|| Daemon {
-            reply: access.state(None).map_err(|error| error.to_string()),
-            conf: files::read_cluster_conf(&paths::cluster_conf()).unwrap_or_default(),
+        access.is_live().then(|| {
+            let (reply, observed) =
+                match access.state(None).and_then(|state| Ok((state, access.observations()?))) {
+                    Ok((state, observations)) => (Ok(state), Observed::from(&observations)),
+                    Err(error) => (Err(error.to_string()), Observed::default()),
+                };
+            Daemon {
+                reply,
+                conf: files::read_cluster_conf(&paths::cluster_conf()).unwrap_or_default(),
+                observed,
+            }
         })
     }
 
@@ -32,7 +43,7 @@ impl Daemon {
         self.reply.as_ref().ok()
     }
 
-    fn troubles(&self) -> Vec<Trouble> {
+    pub(super) fn troubles(&self) -> Vec<Trouble> {
         self.state().map(StateReply::typed_troubles).unwrap_or_default()
     }
 
@@ -90,6 +101,10 @@ impl Daemon {
         // The check of the nodes reports that one, unless it has something more urgent.
         let mut reports = state.reports();
         reports.retain(|report| !matches!(report.trouble(), Trouble::OnlyCorosync { .. }));
+        // The members' own reports name the node.
+        if self.observed.reports.values().any(|it| it.witness.is_some()) {
+            reports.retain(|report| !matches!(report.trouble(), Trouble::QuorumDevice { .. }));
+        }
         let mut all: Vec<Problem> = reports.iter().map(|report| reported(state, report)).collect();
         for job in &state.fencing {
             if !all.iter().any(|problem| problem.is_about(Scope::Node, &job.target)) {

@@ -84,7 +84,10 @@ mod tests {
             "<cib><configuration><crm_config><cluster_property_set id='s'><nvpair id='p' name='{name}' \
              value='{value}'/></cluster_property_set></crm_config></configuration></cib>"
         ));
-        failover_advice(&cib.unwrap(), &Daemon { reply: Ok(state), conf })
+        failover_advice(
+            &cib.unwrap(),
+            &Daemon { reply: Ok(state), conf, observed: Default::default() },
+        )
     }
 
     #[test]

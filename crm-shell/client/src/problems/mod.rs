@@ -12,12 +12,16 @@ mod conflicts;
 mod daemon;
 mod failover;
 mod fencing;
+mod forecast;
 mod nodes;
+mod readiness;
 mod remote;
 mod reported;
 mod resources;
+mod services;
+mod serving;
+pub(crate) mod settings;
 mod silences;
-mod stalled;
 mod survey;
 pub mod unfinished;
 pub mod units;
@@ -25,7 +29,7 @@ mod vrrp;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use crm_assess::Situation;
 use crm_core::cib::{Element, upgrade};
@@ -41,6 +45,7 @@ use serde::Serialize;
 
 use crate::access::{Access, AccessError, Sight};
 use crate::acl_filter::Filter;
+use crate::service::{Forecast, Service};
 
 pub use causes::Cause;
 pub use code::{Code, Scope, Severity};
@@ -50,7 +55,7 @@ pub use failover::failover_advice;
 pub(crate) use fencing::newly_unfenceable;
 pub use remote::Attachment;
 pub use reported::runs_only_corosync;
-pub use survey::Survey;
+pub use survey::{Survey, renew_readiness};
 
 /// Something that is not as it should be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -103,6 +108,12 @@ impl Problem {
         all
     }
 
+    /// Whether a user may read its text.
+    fn is_shown_by(&self, filter: &Filter) -> bool {
+        let is_predicted = matches!(self.code, Code::ProtectionLost | Code::ServiceUnprotected);
+        filter.shows_text(&self.text) && (!is_predicted || filter.shows_reasons())
+    }
+
     /// Whether the subject is this node or resource.
     pub fn is_about(&self, scope: Scope, name: &str) -> bool {
         self.scope == scope && self.subject.as_deref() == Some(name)
@@ -133,6 +144,10 @@ pub struct Assessment {
     pub quorate: Option<bool>,
     /// The problems, the worst first.
     pub problems: Vec<Problem>,
+    /// The state of each service.
+    pub services: Vec<Service>,
+    /// The prediction behind their protection; see [`Assessment::with_protection`].
+    pub forecast: Option<Forecast>,
     /// See [`manages_nothing`]. `cluster` and `schedule` then have maintenance mode and fencing on.
     manages_nothing: bool,
     /// See [`Assessment::stuck`].
@@ -174,6 +189,8 @@ impl Assessment {
             schedule,
             quorate,
             problems: Vec::new(),
+            services: Vec::new(),
+            forecast: None,
             manages_nothing,
             stuck: OnceLock::new(),
             filter: Filter::Open,
@@ -187,37 +204,56 @@ impl Assessment {
             fencing::check(&it, moment, &mut all);
         }
         resources::check(&it, daemon, &mut all);
-        if daemon.is_some() {
-            stalled::escalate(&it.cib, now, &mut all);
-        }
         conditions::excuse_stopped_peers(&it.cluster, &mut all);
         agents::check(&it, &mut all);
         agents::failed_probes(&it, &mut all);
         all.extend(vrrp::check(&it));
+        it.services = serving::all(&it, daemon, &all);
+        // A file may have been recorded at any time.
+        if let Some(daemon) = daemon {
+            readiness::check(&it, &daemon.observed, &mut all);
+            services::outages(&it, now, &mut all);
+        }
         all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         causes::link(&it, &mut all);
         it.problems = all;
         it
     }
 
-    /// As [`new`](Assessment::new), for a user who may have read only a part of the CIB. A hidden resource would look
+    /// As [`new`](Assessment::new) with the protection, for a user who may have read only a part of the CIB. A hidden resource would look
     /// like an orphan, and a hidden constraint or fence device would be missing from the plan.
     pub fn for_user(cib: &Element, sight: Sight, daemon: Option<&Daemon>, now: i64) -> Assessment {
+        Assessment::within(cib, sight, daemon, now, Duration::ZERO)
+    }
+
+    fn within(
+        cib: &Element,
+        sight: Sight,
+        daemon: Option<&Daemon>,
+        now: i64,
+        budget: Duration,
+    ) -> Assessment {
         let mut it = Assessment::new(cib, daemon, now);
+        if !sight.is_partial() {
+            return it.with_protection(daemon, budget);
+        }
         let (filter, whole) = Filter::new(sight, cib);
         if let Some(whole) = whole.and_then(|whole| upgrade(&whole).ok()) {
-            let whole = Assessment::new(&whole, daemon, now);
+            let whole = Assessment::new(&whole, daemon, now).with_protection(daemon, budget);
+            it.services =
+                whole.services.into_iter().filter_map(|service| filter.service(service)).collect();
             (it.problems, it.schedule.graph) = (whole.problems, whole.schedule.graph);
             it.problems
                 .retain(|problem| problem.subject.as_ref().is_none_or(|name| filter.shows(name)));
-            for problem in
-                it.problems.iter_mut().filter(|problem| !filter.shows_text(&problem.text))
-            {
+            for problem in it.problems.iter_mut().filter(|problem| !problem.is_shown_by(&filter)) {
+                if !filter.shows_text(&problem.help) {
+                    problem.help = "ask an administrator".into();
+                }
                 let subject = problem.subject.as_deref().unwrap_or("the cluster");
                 problem.text =
                     format!("{subject}: {} The reason is hidden from you.", problem.code.meaning());
             }
-        } else if !matches!(filter, Filter::Open) {
+        } else {
             let is_orphan = |name: &str| {
                 it.cluster.resources.iter().any(|rsc| rsc.orphan && *rsc.xml_id == *name)
             };
@@ -230,11 +266,9 @@ impl Assessment {
             });
             it.schedule.graph = Default::default();
         }
-        if !matches!(filter, Filter::Open) {
-            let shown: BTreeSet<Cause> = it.problems.iter().map(Cause::of).collect();
-            for problem in &mut it.problems {
-                problem.cause.take_if(|cause| !filter.shows_reasons() || !shown.contains(cause));
-            }
+        let shown: BTreeSet<Cause> = it.problems.iter().map(Cause::of).collect();
+        for problem in &mut it.problems {
+            problem.cause.take_if(|cause| !filter.shows_reasons() || !shown.contains(cause));
         }
         Assessment { filter, ..it }
     }
@@ -335,11 +369,27 @@ pub fn of_document(cib: &Element, access: &mut dyn Access) -> Result<Vec<Problem
 /// # Errors
 /// The schema is unknown.
 pub fn assess(cib: &Element, access: &mut dyn Access) -> Result<Assessment, AccessError> {
+    assess_within(cib, access, Duration::ZERO)
+}
+
+/// As [`assess`], and spends up to `budget` on the protection of a large cluster.
+///
+/// # Errors
+/// The schema is unknown.
+pub fn assess_within(
+    cib: &Element,
+    access: &mut dyn Access,
+    budget: Duration,
+) -> Result<Assessment, AccessError> {
     if access.is_live() {
         require_status(cib)?;
     }
     let cib = upgrade(cib).map_err(|error| AccessError::Invalid(error.to_string()))?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let now = i64::try_from(now).unwrap_or(i64::MAX);
-    Ok(Assessment::for_user(&cib, access.sight()?, Daemon::ask(access).as_ref(), now))
+    Ok(Assessment::within(
+        &cib,
+        access.sight()?,
+        Daemon::ask(access).as_ref(),
+        crate::clock::now(),
+        budget,
+    ))
 }

@@ -67,6 +67,17 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
         if !is_explained(all, name) && (node.unclean || !is_unlisted) {
             all.extend(membership(it, ix, daemon));
         }
+        if node.online && node.maintenance && !is_explained(all, name) {
+            let text = format!(
+                "{name} is in maintenance: its resources are not monitored or recovered, and it takes no others"
+            );
+            all.push(Problem::new(
+                Code::NodeMaintenance,
+                name,
+                text,
+                format!("'crm node ready {name}' ends that"),
+            ));
+        }
         if matches!(node.attr(CLOCK_HEALTH), Some("red" | "yellow")) {
             all.push(clock(name, format!("the clock of {name} differs from the other clocks")));
         }

@@ -89,3 +89,24 @@ pub(super) fn is_probed_on(it: &Assessment, rsc: RscIx, node: &str) -> bool {
         Some(Discovery::Always) | None => !is_exclusive,
     }
 }
+
+/// Has every online member repeat its readiness checks. The next assessment has their results.
+pub fn renew_readiness(it: &Assessment, access: &mut dyn Access) -> Survey {
+    let nodes: Vec<String> =
+        online(it).filter(|node| !node.is_remote()).map(|node| node.name.to_string()).collect();
+    let (mut survey, mut silent) = (Survey::default(), Silent::new());
+    if !access.is_live() || nodes.is_empty() {
+        return survey;
+    }
+    match access.query_nodes(&Topic::Readiness, &nodes) {
+        Ok(replies) => replies
+            .into_iter()
+            .for_each(|it| _ = silent.entry(it.trouble).or_default().insert(it.node)),
+        Err(error) => _ = silent.insert(error.to_string(), nodes.into_iter().collect()),
+    }
+    for (why, nodes) in silent.iter().filter(|(why, _)| !why.is_empty()) {
+        let nodes = node_list(nodes.iter().map(String::as_str), ", ");
+        survey.notes.push(format!("the readiness checks on {nodes} were not repeated: {why}"));
+    }
+    survey
+}

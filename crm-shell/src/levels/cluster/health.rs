@@ -1,5 +1,8 @@
 //! `cluster health`: the list of problems, with an exit status.
 
+mod advice;
+mod nagios;
+
 use std::time::Duration;
 
 use crm_client::problems::{self, Assessment, Code, Problem, Severity, agents, units};
@@ -14,10 +17,21 @@ use crm_client::predict::now;
 /// How long the check waits for probes.
 const PROBE_LIMIT: Duration = Duration::from_secs(15);
 
-/// `health [--fail-on <severity> | upgrade]`
+/// How long it may take to simulate the loss of each node of a large cluster.
+const PREDICTION_LIMIT: Duration = Duration::from_secs(20);
+
+/// The long help of the command.
+pub const HELP: &str = "\
+Has every node repeat its readiness checks, lists all problems, and adds as notes what 'configure verify', 'lint' and
+'assess' find. The exit status is 1 if there is a warning or a critical problem, or one of the severity after --fail-on.
+--nagios: the output of a monitoring plug-in. The exit status is 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN).
+'upgrade' (in crmsh, 'sles16 [--local]') lists the settings that 'configure upgrade' would drop.";
+
+/// `health [--fail-on <severity> | --nagios | upgrade]`
 pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
     match (call.get(0), call.get(1)) {
         (None, _) => report(session, Severity::Warning),
+        (Some("--nagios"), None) => nagios::check(session),
         (Some("--fail-on"), Some(name)) => {
             let Some(lowest) = Severity::ALL.into_iter().find(|s| s.as_str() == name) else {
                 let text =
@@ -60,7 +74,11 @@ fn assess_after_probes(session: &mut Session) -> Result<Assessment, Failure> {
 
 /// Lists every problem, and fails if one has at least the severity `lowest`.
 fn report(session: &mut Session, lowest: Severity) -> Outcome {
-    let assessment = assess_after_probes(session)?;
+    let renewal =
+        problems::renew_readiness(&assess_after_probes(session)?, session.access.as_mut());
+    let assessment =
+        problems::assess_within(&session.access.cib()?, session.access.as_mut(), PREDICTION_LIMIT)?;
+    let advice = advice::collect(session, &assessment)?;
     let daemon = problems::Daemon::ask(session.access.as_mut());
     let failover = daemon.as_ref().and_then(|it| problems::failover_advice(&assessment.cib, it));
     let units = units::survey(&assessment, session.access.as_mut());
@@ -71,8 +89,7 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
     let healthy = worst < Some(lowest);
     if session.printer.json {
         let findings: Vec<&str> = all.iter().map(|problem| &*problem.text).collect();
-        let value =
-            json!({ "healthy": healthy, "severity": worst, "findings": findings, "problems": all });
+        let value = json!({ "healthy": healthy, "severity": worst, "findings": findings, "problems": all, "services": assessment.services, "advice": Vec::from_iter(advice.iter().map(|it| json!({ "text": it.text, "help": it.help }))) });
         session.printer.print_json(&value)?;
     } else if all.is_empty() {
         session.printer.print("no problems found");
@@ -81,7 +98,14 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
         let text = format!("{text} [{}: {code}]", severity.as_str());
         session.printer.say(&Message::warning(text).help(help));
     }
-    units.notes.into_iter().chain(agents.notes).chain(failover).for_each(|text| session.note(text));
+    advice.iter().for_each(|message| session.printer.say(message));
+    renewal
+        .notes
+        .into_iter()
+        .chain(units.notes)
+        .chain(agents.notes)
+        .chain(failover)
+        .for_each(|text| session.note(text));
     let state = daemon.as_ref().and_then(problems::Daemon::state);
     if let Some(advice) = state.and_then(problems::realtime_advice) {
         session.note(advice);
@@ -113,7 +137,13 @@ fn upgrade(session: &mut Session) -> Outcome {
 /// # Errors
 /// The CIB cannot be read.
 pub fn findings(session: &mut Session) -> Result<Vec<String>, Failure> {
-    let passing = [Code::ResourceProbing, Code::ResourceStarting, Code::NodeJoining];
+    let passing = [
+        Code::ResourceProbing,
+        Code::ResourceStarting,
+        Code::NodeJoining,
+        Code::ServiceInterrupted,
+        Code::ProtectionUnknown,
+    ];
     let all = problems::ask(session.access.as_mut())?.into_iter();
     Ok(all.filter(|problem| !passing.contains(&problem.code)).map(|problem| problem.text).collect())
 }

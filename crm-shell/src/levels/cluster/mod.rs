@@ -9,6 +9,7 @@ pub mod fence_test;
 pub mod geo;
 pub mod health;
 pub mod migrate;
+mod notify;
 pub mod remote;
 mod state_disk;
 
@@ -100,13 +101,22 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "health",
-        "health [--fail-on {critical|warning|notice} | upgrade]",
+        "health [--fail-on {critical|warning|notice} | --nagios | upgrade]",
         "check the cluster for problems",
         (0, Some(2)),
-        &[Argument::OneOf(&["--fail-on", "upgrade"]), Argument::OneOf(&["critical", "warning", "notice"])],
+        &[Argument::OneOf(&["--fail-on", "--nagios", "upgrade"]), Argument::OneOf(&["critical", "warning", "notice"])],
         Action::Run(health::health),
     )
-    .help("'upgrade' (in crmsh, 'sles16 [--local]') lists the settings that 'configure upgrade' would drop."),
+    .help(health::HELP),
+    Command::new(
+        "notify",
+        "notify [list | add <address or URL>... | remove <recipient>... | test]",
+        "send mail or call a webhook when something fails",
+        (0, None),
+        &[Argument::OneOf(&["list", "add", "remove", "test"])],
+        Action::Run(notify::notify),
+    )
+    .help(notify::HELP),
     Command::new(
         "init",
         "init [name=<cluster>] [node=<name>] [address=<ip>] [transport=knet|udpu|udp] [schema=pacemaker-3.9] [-g|-o <device> [-m <directory>]]",

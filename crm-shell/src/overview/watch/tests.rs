@@ -58,6 +58,7 @@ fn overview() -> Overview {
         coordinator: Some("n1".into()),
         device: None,
         no_failover: None,
+        services: Vec::new(),
         quorate: Some(true),
         busy: Some(true),
         troubles: vec![Problem::new(Code::NodeUnclean, "n3", "n3 is lost and not yet fenced", "")],

@@ -1,12 +1,13 @@
 //! The health checks for load balancers.
 
 use axum::http::StatusCode;
+use crm_client::service::Serving;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Call, Json};
 use crate::app::App;
-use crate::broker::instances::{Role, Roles};
+use crate::broker::instances::{Instance, Role, Roles};
 use crate::error::Result;
 use crate::health::Local;
 
@@ -19,6 +20,9 @@ type Check<T> = std::result::Result<T, &'static str>;
 pub struct Health {
     healthy: bool,
     reason: &'static str,
+    /// For a healthy resource. One that is `unknown` stays healthy, because maintenance must not end its traffic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    serving: Option<Serving>,
 }
 
 #[derive(Clone, Copy, Deserialize, JsonSchema)]
@@ -36,9 +40,9 @@ pub struct HealthQuery {
     role: Option<HealthRole>,
 }
 
-fn verdict(check: Check<()>) -> Result<Json<Health>> {
+fn verdict(check: Check<()>, serving: Option<Serving>) -> Result<Json<Health>> {
     let status = if check.is_ok() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    Ok(Json::new(&Health { healthy: check.is_ok(), reason: check.err().unwrap_or("ok") })?
+    Ok(Json::new(&Health { healthy: check.is_ok(), reason: check.err().unwrap_or("ok"), serving })?
         .status(status))
 }
 
@@ -49,26 +53,26 @@ fn quorate(app: &App) -> Check<Local> {
 }
 
 pub fn node(call: &Call) -> Result<Json<Health>> {
-    verdict(quorate(&call.app).map(drop))
+    verdict(quorate(&call.app).map(drop), None)
 }
 
 pub fn resource(call: &Call, query: HealthQuery) -> Result<Json<Health>> {
-    verdict(
-        quorate(&call.app)
-            .and_then(|local| is_active(&local.roles, call.parameter("name"), query.role)),
-    )
+    let found = quorate(&call.app)
+        .and_then(|local| is_active(&local.roles, call.parameter("name"), query.role));
+    verdict(found.map(drop), found.ok())
 }
 
 /// Without a role, what is promotable must be promoted.
-fn is_active(roles: &Roles, name: &str, wanted: Option<HealthRole>) -> Check<()> {
-    let role = *roles.get(name).ok_or(INACTIVE)?;
+fn is_active(roles: &Roles, name: &str, wanted: Option<HealthRole>) -> Check<Serving> {
+    let Instance { role, is_monitored } = *roles.get(name).ok_or(INACTIVE)?;
     let has_role = match wanted {
         Some(HealthRole::Started) => true,
         Some(HealthRole::Promoted) => role == Role::Promoted,
         Some(HealthRole::Unpromoted) => role == Role::Unpromoted,
         None => role != Role::Unpromoted,
     };
-    if has_role { Ok(()) } else { Err("the resource has another role on this node") }
+    let serving = if is_monitored { Serving::Up } else { Serving::Unknown };
+    if has_role { Ok(serving) } else { Err("the resource has another role on this node") }
 }
 
 #[cfg(test)]
@@ -127,7 +131,9 @@ mod tests {
         let role = serde_json::from_value(role.to_lowercase().into()).ok();
         NODES
             .into_iter()
-            .filter(|node| is_active(&roles_on(&cluster, node), name, role).is_ok())
+            .filter(|node| {
+                is_active(&roles_on(&cluster, node, &Default::default()), name, role).is_ok()
+            })
             .collect()
     }
 

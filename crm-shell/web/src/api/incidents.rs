@@ -53,11 +53,10 @@ pub fn list(call: &Call, selection: Selection) -> Result<Incidents> {
         .filter(|incident| resource.as_ref().is_none_or(|name| incident.resources.contains(name)))
         .collect();
     let excess = found.len().saturating_sub(limits::INCIDENTS);
-    Ok(Incidents {
-        truncated: excess > 0,
-        incidents: found.into_iter().skip(excess).cloned().collect(),
-        notes: analysis.notes.clone(),
-    })
+    let mut incidents: Vec<Incident> = found.into_iter().skip(excess).cloned().collect();
+    let mut connection = call.connect();
+    incident::add_details(&mut incidents, &history(call, &connection)?, connection.access.as_mut());
+    Ok(Incidents { truncated: excess > 0, incidents, notes: analysis.notes.clone() })
 }
 
 pub fn show(call: &Call) -> Result<Incident> {

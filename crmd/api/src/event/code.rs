@@ -41,7 +41,8 @@ macro_rules! codes {
 }
 
 codes! {
-    /// The daemon of `node` has started. `action` is the [`PreviousEnd`], and `reason` may say more.
+    /// The daemon of `node` has started. `action` is the [`PreviousEnd`], and `reason` may say more. The previous daemon
+    /// was last known to run `interval_ms` earlier, unless that is 0.
     Started = "started", "daemon", false;
     /// The daemon of `node` exits in an orderly way.
     Stopped = "stopped", "daemon", false;
@@ -119,6 +120,17 @@ codes! {
     TicketChanged = "ticket-changed", "ticket", false;
     /// The transient attribute `action` of `node` has a new value.
     Attribute = "attribute", "attribute", false;
+    /// The monitor of `resource` on `node` has begun to report the warning or critical condition `action`, with the text `reason`.
+    Condition = "condition", "condition", false;
+    /// The service `resource` has been down for `duration_ms`, for `reason`, and nothing is under way that would bring it back.
+    /// `action` names this state, as it does in the next three codes.
+    ServiceDown = "service-down", "service", true;
+    /// A condition of `resource` on `node`, with the text `reason`, has lasted for `duration_ms`.
+    ServiceDegraded = "service-degraded", "service", true;
+    /// Some services have not been monitored for `duration_ms`.
+    Unmonitored = "unmonitored", "service", false;
+    /// The state that `action` names has ended.
+    StateEnded = "state-ended", "service", false;
 }
 
 /// How the previous daemon of a node has ended, as the next one finds it.

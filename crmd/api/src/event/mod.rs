@@ -31,7 +31,15 @@ pub(crate) fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
+/// The transient attributes that administrators set, unlike those with which agents report a state.
+pub const COMMAND_ATTRIBUTES: [&str; 4] = ["standby", "maintenance", "terminate", "shutdown"];
+
 impl Event {
+    /// Whether it is a new value of an agent's attribute, of which there can be one for every monitor.
+    pub fn is_routine(&self) -> bool {
+        self.kind == "attribute" && !COMMAND_ATTRIBUTES.contains(&self.action.as_str())
+    }
+
     /// An event about a node, with the kind of its code, and without an ID or a time.
     pub fn new(code: Code, node: &str, text: String) -> Event {
         Event {

@@ -64,6 +64,8 @@ pub enum Request {
     Fence(proto::FenceRequest),
     /// Show a file of some members.
     ReadFile(proto::FileQuery),
+    /// What the members' observers have found.
+    Observations,
     /// Ask these members, or all, about their machines, in the name of this user.
     QueryNodes(Box<crm_api::topic::Topic>, Vec<String>, String),
     /// Write a configuration file on members, for the named user.
@@ -155,6 +157,8 @@ pub enum Input {
     Watchdog(Watchdog),
     /// The problems of this machine that the driver has found have changed to these.
     Troubles(Vec<Trouble>),
+    /// This node's observer has news for all members.
+    Observed(Box<crm_messaging::proto::peer::Observation>),
     /// How busy this machine is.
     Load {
         /// Of all its cores.
@@ -539,6 +543,8 @@ pub enum Reply {
     State(Box<proto::StateReply>),
     /// A file as members have it.
     Files(Vec<proto::FileCopy>),
+    /// What the members' observers have found.
+    Observations(Box<proto::ObservationReply>),
     /// The result of reloading cluster.conf on each node.
     Reloaded(Vec<proto::NodeReload>),
     /// The request was refused.

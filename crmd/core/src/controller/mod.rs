@@ -28,6 +28,7 @@ mod housekeeping;
 mod leases;
 mod lifecycle;
 mod node_troubles;
+mod observations;
 mod operations;
 mod reconfiguration;
 mod remotes;
@@ -77,6 +78,7 @@ pub use effects::{
     PowerQuery, Refusal, Reply, Request, RequestId, Saved, Series, Service, Watchdog,
 };
 pub use fencing::watchdog_wait;
+pub use observations::Observations;
 pub use requests::{command_limit, topic_of};
 pub use roster::Settings;
 pub use start_state::StartState;
@@ -103,6 +105,7 @@ pub struct Controller {
     leases: leases::Leases,
     lifecycle: lifecycle::Lifecycle,
     node_troubles: node_troubles::NodeTroubles,
+    observations: Observations,
     notices: report::Notices,
     reconfiguration: reconfiguration::Reconfiguration,
     remotes: remotes::Remotes,
@@ -132,6 +135,7 @@ impl Controller {
             leases: Default::default(),
             lifecycle: Default::default(),
             node_troubles: Default::default(),
+            observations: Default::default(),
             notices: Default::default(),
             reconfiguration: Default::default(),
             remotes: Default::default(),
@@ -317,6 +321,16 @@ impl Controller {
     /// The fence devices that this node may run.
     pub fn devices_here(&self) -> Vec<crm_lrm::FenceDevice> {
         fencing::local_devices(&self.context)
+    }
+
+    /// Whether this member coordinates.
+    pub fn is_coordinator(&self) -> bool {
+        self.context.is_coordinator()
+    }
+
+    /// What the members' observers have found.
+    pub fn observations(&self) -> &Observations {
+        &self.observations
     }
 
     /// The fencing levels of every node, in the order in which they are tried.

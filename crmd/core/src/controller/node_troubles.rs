@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crm_api::event::Code;
 use crm_api::proto::{Event as Entry, TroubleReport};
 use crm_api::trouble::Trouble;
+use crm_core::scalar::condition::Severity;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{self, envelope::Body};
 use prost::Message as _;
@@ -33,6 +34,17 @@ impl NodeTroubles {
                 Trouble::DiskFull { node } => {
                     let entry = Entry::new(Code::DiskFailed, node, new.to_string());
                     out.share(Entry { reason: "it is full".into(), ..entry });
+                }
+                Trouble::Condition { resource, node, severity, code, text, .. }
+                    if *severity > Severity::Notice =>
+                {
+                    let entry = Entry::new(Code::Condition, node, new.to_string());
+                    out.share(Entry {
+                        resource: resource.clone(),
+                        action: code.clone(),
+                        reason: text.clone(),
+                        ..entry
+                    });
                 }
                 _ => out.warn(new.to_string()),
             }

@@ -68,6 +68,7 @@ impl Controller {
                 self.fencing.on_device_result(cx, &self.watchdogs, job, device, verdict, out);
             }
             Input::Found(finding) => out.send(Body::Finding(*finding)),
+            Input::Observed(own) => self.observations.publish(cx.local(), *own, out),
             Input::Share(event) => out.share(*event),
             Input::Troubles(troubles) => self.node_troubles.set_own(troubles, out),
             Input::Watchdog(watchdog) => self.watchdogs.on_report(cx, watchdog, out),
@@ -301,6 +302,9 @@ impl Controller {
             Request::QueryCib { section } => {
                 self.requests.read_cib(cx, id, section, self.commits.readers_wait_until(cx), out);
             }
+            Request::Observations => {
+                out.reply(id, Reply::Observations(Box::new(self.observations.reply(cx))))
+            }
             Request::Past => out.reply(id, Reply::Past(Box::new(cx.replica().past()))),
             Request::State
                 if cx.is_in_sync()
@@ -445,6 +449,7 @@ impl Controller {
             | Body::Part(_)
             | Body::Silent(_)
             | Body::NodeTroubles(_)
+            | Body::Observation(_)
             | Body::Note(_) => {}
         }
         self.dispatch();

@@ -18,6 +18,7 @@ use crate::replication::Word;
 
 impl Controller {
     pub(super) fn on_view(&mut self, view: View) {
+        let local = self.context.local();
         self.begin_view_events(view.ring);
         let cx = &mut self.context;
         membership::log_view(cx, &view, self.notices.external_timeout, &mut self.out);
@@ -25,6 +26,7 @@ impl Controller {
             self.fencing.yield_to_lost_nodes(cx, &view, &mut self.out);
         }
         self.node_troubles.begin_view(&view, &mut self.out);
+        self.observations.begin_view(local, &view, &mut self.out);
         let early = self.suspicions.begin_view(cx, &view);
         cx.membership.note_early_exclusions(&view, early);
         for (node, _) in &view.departed {
@@ -92,6 +94,12 @@ impl Controller {
         if let Body::Note(note) = body {
             if from != self.context.local() {
                 self.out.record_note(note);
+            }
+            return;
+        }
+        if let Body::Observation(message) = &body {
+            if from != self.context.local() {
+                self.observations.accept(from, message);
             }
             return;
         }

@@ -70,6 +70,11 @@ pub fn probe(cib_directory: &Path) -> io::Result<Space> {
     Ok(space)
 }
 
+/// When the last [`probe`] ran, which is the last sign of life of a daemon that has lost power.
+pub fn last_probe(cib_directory: &Path) -> Option<std::time::SystemTime> {
+    cib_directory.join(DIRECTORY).metadata().ok()?.modified().ok()
+}
+
 /// Each argument is the total and what is free. Some file systems report no total.
 fn judge(bytes: (u64, u64), inodes: (u64, u64)) -> Space {
     let missed = |(total, free): (u64, u64), most: u64| {

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::log::Log;
 use super::loss::Verdicts;
-use super::services::Catalog;
-use super::spans::OPEN;
+use super::services::{Catalog, Running};
+use super::spans::{OPEN, Span};
 use super::threads::Threads;
 use super::types::Bounds;
 
@@ -100,6 +100,7 @@ impl<'a> Replay<'a> {
         catalog: &'a Catalog,
         threads: &mut Threads<'a>,
         verdicts: &Verdicts<'a>,
+        initial: &'a [Running],
     ) -> Replay<'a> {
         let mut player = Player {
             log,
@@ -110,9 +111,25 @@ impl<'a> Replay<'a> {
             instances: HashMap::new(),
             parts: vec![PartState::default(); catalog.parts.len()],
             orders: HashMap::new(),
+            unmonitored: None,
         };
+        for Running { node, resource, .. } in initial {
+            let Some(part) = catalog.part_of(resource) else { continue };
+            let life = player.open(node, resource, part, Bounds::default());
+            player.replay.lives[life].seen = log.since;
+        }
         (0..log.facts.len()).for_each(|at| player.play(at));
         player.finish()
+    }
+
+    /// What is still active, as the `initial` instances of a later replay.
+    pub fn running(&self, catalog: &Catalog) -> Vec<Running> {
+        let running = |life: &Life<'_>| Running {
+            node: life.node.into(),
+            resource: life.resource.into(),
+            is_promoted: catalog.needs_promotion(life.part),
+        };
+        self.lives.iter().filter(|life| life.end.is_none()).map(running).collect()
     }
 }
 
@@ -127,6 +144,8 @@ struct Player<'p, 'a> {
     parts: Vec<PartState>,
     /// When the fencing of each node was last ordered.
     orders: HashMap<&'a str, u64>,
+    /// The last period in which some services were not monitored, with the name of that state.
+    unmonitored: Option<(&'a str, Span)>,
 }
 
 impl Doubt {

@@ -2,7 +2,7 @@
 
 use crm_api::event::{Code, PreviousEnd};
 
-use super::{Doubt, Player};
+use super::{Doubt, OPEN, Player};
 
 impl Player<'_, '_> {
     pub(super) fn play(&mut self, at: usize) {
@@ -11,6 +11,13 @@ impl Player<'_, '_> {
         let node = fact.subject();
         match (fact.what, thread) {
             (Some(Code::Result), _) => self.result(at),
+            (Some(Code::Unmonitored), _) => {
+                self.unmonitored = Some((&fact.event.action, (fact.began(), OPEN)))
+            }
+            (Some(Code::StateEnded), _) => {
+                let own = self.unmonitored.iter_mut().filter(|(name, _)| *name == fact.action);
+                own.for_each(|(_, span)| span.1 = fact.time);
+            }
             (Some(Code::Lost | Code::Unresponsive), Some(thread)) => self.doubt_node(at, thread),
             (Some(Code::Left), Some(thread)) if self.verdicts.contains_key(&thread) => {
                 self.doubt_node(at, thread)

@@ -1,5 +1,7 @@
 //! What the result of an operation means for its instance.
 
+use crm_api::event::Code;
+
 use super::{Doubt, Player};
 use crate::incident::log::{Fact, LATENCY_MS};
 use crate::incident::threads::Kind;
@@ -192,6 +194,10 @@ impl Player<'_, '_> {
             // The previous run may have checked at its very beginning.
             interval => fact.began().saturating_sub(interval + fact.duration.min(LATENCY_MS)),
         };
+        // A transition orders the first monitor after maintenance, during which the resource may have failed at any time.
+        let is_first = is_check && self.log.cause(at, Code::TransitionBegun).is_some();
+        let hold = self.unmonitored.map(|(_, span)| span).filter(|it| is_first && it.1 >= from);
+        let from = hold.map_or(from, |(since, _)| since.saturating_sub(fact.interval).min(from));
         for life in self.with_guests(lives) {
             self.doubt(life, Doubt::new(from, is_check.then_some(fact.time), thread));
             if is_check && self.finds_active(fact, part) == Some(false) {

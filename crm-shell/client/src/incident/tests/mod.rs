@@ -1,9 +1,11 @@
 //! Histories are written as the daemons record them, with times in milliseconds after [`T0`].
 
+mod archive;
 mod causes;
 mod malformed;
 mod outages;
 mod output;
+mod states;
 
 use crm_api::event::{self, Code};
 use crm_api::proto::Event;
@@ -177,6 +179,10 @@ impl Story {
     }
 
     fn analyze(&self) -> Analysis {
+        Analysis::new(&self.merged(), Some(&cib()), T0 + 1_000_000)
+    }
+
+    fn merged(&self) -> Merged {
         let mut entries = self.entries.clone();
         entries.sort_by_key(|it| it.event.time_ms);
         let missing = names(self.missing).into_iter().map(|node| Missing {
@@ -184,14 +190,13 @@ impl Story {
             reason: "it is offline".into(),
             known_until_ms: None,
         });
-        let merged = Merged {
+        Merged {
             node: "n2".into(),
             entries,
             recorders: names(ALL),
             missing: missing.collect(),
             is_truncated: false,
-        };
-        Analysis::new(&merged, Some(&cib()), T0 + 1_000_000)
+        }
     }
 
     #[track_caller]

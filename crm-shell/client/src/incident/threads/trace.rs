@@ -89,6 +89,11 @@ impl<'a> Tracer<'_, 'a> {
                 return None;
             }
             Code::TransitionEnded | Code::Output | Code::Stopped | Code::Exited => return None,
+            Code::Condition
+            | Code::ServiceDown
+            | Code::ServiceDegraded
+            | Code::Unmonitored
+            | Code::StateEnded => return None,
             Code::Result => return self.result(at),
             Code::Suspected | Code::Lost | Code::Unresponsive => self.silence(at),
             Code::Paused | Code::Stalled | Code::Started => {

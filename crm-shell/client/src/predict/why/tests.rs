@@ -69,7 +69,11 @@ impl Scene {
     fn why(&self, name: &str) -> Explanation {
         let cib = Snapshot::new(self.cib());
         let mut predictor = Predictor::new(&mut FileAccess::in_memory(self.cib()), &cib).unwrap();
-        predictor.daemon = Some(Daemon { reply: Ok(self.state.clone()), conf: String::new() });
+        predictor.daemon = Some(Daemon {
+            observed: Default::default(),
+            reply: Ok(self.state.clone()),
+            conf: String::new(),
+        });
         predictor.settings.now.epoch = i64::try_from(NOW).unwrap();
         predictor.explain(name, None, false, &self.past).unwrap()
     }

@@ -9,6 +9,7 @@ pub(super) mod quorumtool;
 use std::process::ExitCode;
 
 use crm_api::proto::StateReply;
+use crm_client::service::Observed;
 use crm_client::{access, paths};
 use crm_lrm::BuiltIn;
 use crm_messaging::config::ClusterConf;
@@ -36,6 +37,8 @@ fn main(tool: &Tool, arguments: &[String], carried: &[BuiltIn]) -> ExitCode {
 struct Ring {
     conf: ClusterConf,
     state: StateReply,
+    /// Empty without a quorum device.
+    observed: Observed,
 }
 
 /// A node of the file.
@@ -66,7 +69,12 @@ impl Ring {
             run.access.state(None).map_err(|_| Failure::new(Exit::ERROR, without_daemon))?;
         let path = paths::cluster_conf();
         let conf = ClusterConf::load(&path).map_err(|why| Failure::new(Exit::ERROR, why))?;
-        Ok(Ring { conf, state })
+        let observed = if conf.device.is_some() {
+            Observed::from(&run.access.observations()?)
+        } else {
+            Observed::default()
+        };
+        Ok(Ring { conf, state, observed })
     }
 
     /// The nodes of the file, by number.

@@ -191,6 +191,12 @@ fn members(run: &Run<'_>, ring: &Ring) -> String {
         "Membership information\n----------------------\n    Nodeid      Votes{heading} Name"
     );
     for node in nodes {
+        let device =
+            match ring.observed.reports.get(node.name).filter(|_| votes.is_some() && !node.local) {
+                Some(report) if report.witness.is_some() => "   A,NV,NMW",
+                Some(_) => "    A,V,NMW",
+                None => device,
+            };
         let shown = match (has("addresses"), has("all")) {
             (true, true) => node.used_addresses().join(", "),
             (true, false) => node.used_addresses().into_iter().next().unwrap_or_default(),
@@ -227,7 +233,11 @@ mod tests {
                 device: Some(QuorumDevice { in_trouble, ..QuorumDevice::default() }),
                 ..StateReply::default()
             };
-            Votes::of(&Ring { conf: ClusterConf::parse("f", text).unwrap(), state })
+            Votes::of(&Ring {
+                conf: ClusterConf::parse("f", text).unwrap(),
+                state,
+                observed: Default::default(),
+            })
         };
         assert_eq!(
             votes(false),

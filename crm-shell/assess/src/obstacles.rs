@@ -1,0 +1,94 @@
+//! What would make a start or a promotion fail, although the scheduler would try it.
+//!
+//! After such a failure the scheduler bans the resource from that node, so the prediction has the ban from the beginning.
+
+use crm_core::Score;
+use crm_core::cib::Element;
+use crm_core::scheduler::model::{Cluster, Node, Role, RscIx, View as _};
+
+/// The promotion score with which DRBD's agents report that only a peer has current data.
+const DRBD_REMOTE_SCORE: i64 = 10;
+
+/// A reason for which a node cannot take over a primitive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Obstacle {
+    /// The primitive.
+    pub resource: String,
+    /// The node.
+    pub node: String,
+    /// A clause that names both.
+    pub reason: String,
+    /// What to do.
+    pub remedy: String,
+}
+
+/// A fence device that has failed a test.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedTest {
+    /// Its resource.
+    pub device: String,
+    /// The member that has run it.
+    pub from: String,
+    /// The node that it cannot fence; none if it does not work at all.
+    pub target: Option<String>,
+    /// Why.
+    pub reason: String,
+}
+
+/// Adds a ban for each obstacle that applies, and returns those. An instance that already runs is not affected.
+pub fn apply(cib: &mut Element, cluster: &Cluster, reported: &[Obstacle]) -> Vec<Obstacle> {
+    let applies = |it: &&Obstacle| {
+        let Some(node) = cluster.node_named(&it.node) else { return false };
+        cluster[node].running.iter().all(|&rsc| *cluster[rsc].xml_id != *it.resource)
+    };
+    let mut all: Vec<(Obstacle, Element)> = Vec::new();
+    for obstacle in reported.iter().filter(applies) {
+        let Some(rsc) =
+            cluster.all_resources().find(|&rsc| *cluster[rsc].xml_id == *obstacle.resource)
+        else {
+            continue;
+        };
+        let top = &cluster[cluster.top_of(rsc)];
+        // A constraint cannot name what is inside a clone.
+        let subject = if top.variant.is_many() { &*top.xml_id } else { &obstacle.resource };
+        all.push((obstacle.clone(), ban(subject, &obstacle.node)));
+    }
+    all.extend(cluster.top.iter().flat_map(|&top| stale_copies(cluster, top)));
+    for (number, (_, ban)) in all.iter().enumerate() {
+        let constraints = cib.child_or_insert("configuration").child_or_insert("constraints");
+        constraints.push(ban.clone().with("id", format!("crm-not-ready-{number}")));
+    }
+    all.into_iter().map(|(obstacle, _)| obstacle).collect()
+}
+
+fn ban(resource: &str, node: &str) -> Element {
+    Element::new("rsc_location").with("rsc", resource).with("node", node).with("score", "-INFINITY")
+}
+
+/// The secondaries of a DRBD clone that depend on the data of its primary.
+fn stale_copies(cluster: &Cluster, top: RscIx) -> Vec<(Obstacle, Element)> {
+    let mut leaves = if cluster[top].promotable { cluster.leaves(top) } else { Vec::new() };
+    leaves.retain(|&leaf| &*cluster[leaf].agent.kind == "drbd");
+    let Some(&primary) = leaves.iter().find(|&&leaf| cluster[leaf].role == Role::Promoted) else {
+        return Vec::new();
+    };
+    let (id, params) = (&cluster[primary].xml_id, cluster.params(primary, None));
+    let scores = params.get("adjust_master_score").into_iter().flat_map(str::split_whitespace);
+    let limit =
+        Score::new(match scores.filter_map(|word| word.parse().ok()).collect::<Vec<i64>>()[..] {
+            [_, remote, current, _] => remote.min(current.saturating_sub(1)),
+            _ => DRBD_REMOTE_SCORE,
+        });
+    let attribute = format!("master-{id}");
+    let is_stale =
+        |node: &&Node| node.attr(&attribute).is_some_and(|it| cluster.options.score(it) <= limit);
+    let secondaries = leaves.iter().filter(|&&leaf| cluster[leaf].role != Role::Promoted);
+    let nodes = secondaries.flat_map(|&leaf| &cluster[leaf].active_on).map(|&node| &cluster[node]);
+    let obstacle = |Node { name: node, .. }: &Node| {
+        let reason = format!("{id} has no up-to-date copy of the data on {node}");
+        let remedy = format!("let DRBD resynchronize, or repair the disk of {node}");
+        let ban = ban(&cluster[top].xml_id, node).with("role", "Master");
+        (Obstacle { resource: id.to_string(), node: node.to_string(), reason, remedy }, ban)
+    };
+    nodes.filter(is_stale).map(obstacle).collect()
+}

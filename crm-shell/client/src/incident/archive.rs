@@ -1,0 +1,209 @@
+//! The archive: the result of the analysis up to a checkpoint, so that only the later events have to be analyzed again.
+//!
+//! Its index has a summary of each incident, and the state in which the analysis continues. The details of each incident
+//! are a record of their own.
+
+use crm_api::event::Code;
+use crm_api::proto::Event;
+use serde::{Deserialize, Serialize};
+
+use super::availability::Coverage;
+use super::lives::Replay;
+use super::log::Log;
+use super::services::{Catalog, Running};
+use super::types::{Bounds, Cause, Class, Incident, Outage, OutageKind};
+use super::{Analysis, compose, words};
+use crate::history::{Entry, Merged};
+
+const DAY_MS: u64 = 86_400_000;
+/// How long an incident is kept after its end.
+const KEPT_MS: u64 = 366 * DAY_MS;
+/// Beyond this number the minor incidents go, and then the oldest.
+const MAX_INCIDENTS: usize = 5000;
+/// The most steps in a record. Those in the middle go.
+const MAX_STEPS: usize = 60;
+/// After this time without an event, nothing more is learned about an incident whose nodes are all back.
+const QUIET_MS: u64 = 600_000;
+/// So many events are archived even if their incidents are not over, long before the history would drop them.
+const MAX_PENDING: usize = 2000;
+
+/// The index of an archive. That of an empty one is the default.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Index {
+    pub(super) checkpoint: Checkpoint,
+    pub(super) coverage: Coverage,
+    /// Oldest first, without their details.
+    pub(super) incidents: Vec<Incident>,
+}
+
+/// Where an analysis has ended.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Checkpoint {
+    /// The number of the last of this node's own events.
+    pub seq: u64,
+    pub time_ms: u64,
+    pub running: Vec<Running>,
+    /// The first events of the states of services that had not ended.
+    pub states: Vec<Event>,
+}
+
+/// What an analysis has read since the checkpoint.
+#[derive(Clone, Debug, Default)]
+pub struct Pending {
+    pub events: usize,
+    pub last_ms: u64,
+    /// No node's history is missing.
+    pub is_complete: bool,
+}
+
+impl Checkpoint {
+    /// Reduces a history to what has followed. Events of other nodes that are older than this node's oldest one go too: what
+    /// has answered them is no longer known, so they would look like an outage that has never ended.
+    pub fn trim(&self, merged: &mut Merged) {
+        let is_own = |entry: &Entry| entry.event.recorder.is_empty();
+        let entries = &mut merged.entries;
+        let archived = entries
+            .iter()
+            .rposition(|it| is_own(it) && it.event.seq == self.seq)
+            .filter(|_| self.seq > 0);
+        let oldest = entries.iter().position(is_own).filter(|at| entries[*at].event.seq > 1);
+        entries.drain(..archived.map(|at| at + 1).or(oldest).unwrap_or(0));
+        // The checkpoint has already seen what the other nodes had recorded after this node's last event.
+        entries.retain(|it| is_own(it) || it.event.time_ms > self.time_ms);
+        let carried = |event: &Event| Entry {
+            event: event.clone(),
+            uncertainty_ms: Some(0),
+            recorded_by: Vec::new(),
+        };
+        entries.splice(..0, self.states.iter().map(carried));
+    }
+}
+
+impl Index {
+    /// The names of its records.
+    pub fn records(&self) -> impl Iterator<Item = String> {
+        self.incidents.iter().map(Incident::record_name)
+    }
+}
+
+impl Incident {
+    /// The name of its record in the archive.
+    pub fn record_name(&self) -> String {
+        format!("{}-{}", self.began_ms, self.id)
+    }
+
+    fn summary(mut self) -> Incident {
+        if let Cause::OperationFailed { output, .. } = &mut self.cause {
+            output.clear();
+        }
+        let (evidence, steps, placements, advice, unknown) = Default::default();
+        Incident { evidence, steps, placements, advice, unknown, is_summary: true, ..self }
+    }
+
+    fn record(mut self) -> Incident {
+        let surplus = self.steps.len().saturating_sub(MAX_STEPS);
+        if surplus > 0 {
+            self.steps.drain(MAX_STEPS / 2..MAX_STEPS / 2 + surplus);
+            self.unknown.push(format!("{surplus} steps in the middle were not archived."));
+        }
+        self
+    }
+
+    /// Completes a summary, which has the newer times if an outage has outlasted the checkpoint.
+    pub(super) fn add_details(&mut self, record: Incident) {
+        let Incident { cause, evidence, steps, placements, advice, unknown, .. } = record;
+        *self = Incident {
+            cause,
+            evidence,
+            steps,
+            placements,
+            advice,
+            unknown,
+            is_summary: false,
+            ..self.clone()
+        };
+    }
+}
+
+impl Analysis {
+    /// Whether it is time to archive what has happened since the checkpoint.
+    pub fn is_ripe(&self) -> bool {
+        let Pending { events, last_ms, is_complete } = self.pending;
+        let is_over = self.incidents.iter().all(|it| it.is_summary || it.ended_ms.is_some());
+        events >= MAX_PENDING || is_complete && is_over && last_ms + QUIET_MS <= self.end.time_ms
+    }
+
+    /// The next index, and the records that it adds.
+    pub fn into_archive(self) -> (Index, Vec<Incident>) {
+        let Analysis { mut incidents, mut coverage, end, .. } = self;
+        // The next analysis derives these again.
+        incidents.retain(|it| end.states.iter().all(|state| compose::id(state) != it.id));
+        let mut horizon = end.time_ms.saturating_sub(KEPT_MS);
+        incidents.retain(|it| it.ended_ms.is_none_or(|ended| ended >= horizon));
+        let surplus = incidents.len().saturating_sub(MAX_INCIDENTS);
+        incidents.extract_if(.., |it| it.class == Class::Minor).take(surplus).for_each(drop);
+        let surplus = incidents.len().saturating_sub(MAX_INCIDENTS);
+        for dropped in incidents.extract_if(.., |it| it.ended_ms.is_some()).take(surplus) {
+            horizon = horizon.max(dropped.ended_ms.unwrap_or(0));
+        }
+        coverage.forget_before(horizon);
+        let records =
+            incidents.iter().filter(|it| !it.is_summary).cloned().map(Incident::record).collect();
+        let incidents = incidents.into_iter().map(Incident::summary).collect();
+        (Index { checkpoint: end, coverage, incidents }, records)
+    }
+}
+
+/// Ends or prolongs the outages of an archived incident that were open at the checkpoint.
+pub fn resume(incident: &mut Incident, log: &Log<'_>, catalog: &Catalog, replay: &Replay<'_>) {
+    incident.is_summary = true;
+    if incident.outages.iter().all(|it| it.ended.is_some()) {
+        return;
+    }
+    for outage in incident.outages.iter_mut().filter(|it| it.ended.is_none()) {
+        let end = end_of(outage, log, catalog, replay).map(|time| time.max(log.since));
+        let more = end.unwrap_or(log.now).saturating_sub(log.since);
+        outage.ended = end.map(|time| Bounds { earliest_ms: time, latest_ms: time });
+        for time in [&mut outage.at_least_ms, &mut outage.at_most_ms, &mut outage.phases.waiting_ms]
+        {
+            *time = time.saturating_add(more);
+        }
+        if outage.kind == OutageKind::Disabled && end.is_some() {
+            outage.kind = OutageKind::Down;
+        }
+    }
+    let ends = incident
+        .outages
+        .iter()
+        .filter(|it| it.kind != OutageKind::Disabled)
+        .map(|it| Some(it.ended?.latest_ms));
+    let ends: Option<Vec<u64>> = ends.collect();
+    incident.ended_ms = ends.and_then(|all| all.into_iter().chain(incident.ended_ms).max());
+    incident.impact = words::impact(&incident.cause, &incident.outages);
+}
+
+fn end_of(outage: &Outage, log: &Log<'_>, catalog: &Catalog, replay: &Replay<'_>) -> Option<u64> {
+    if outage.kind == OutageKind::RanTwice {
+        return Some(log.since);
+    }
+    let parts = catalog.parts.iter().enumerate();
+    let own = || {
+        parts
+            .clone()
+            .filter(|(_, it)| it.is_needed && catalog.services[it.service].name == outage.service)
+    };
+    let first_life =
+        |part| replay.lives.iter().filter(|it| it.part == part).map(|it| it.up.latest_ms).min();
+    let returned = own()
+        .map(|(part, _)| first_life(part))
+        .collect::<Option<Vec<u64>>>()
+        .and_then(|all| all.into_iter().max());
+    // It was disabled or deleted instead of repaired.
+    let is_given_up = outage.kind == OutageKind::Down
+        && own().all(|(part, it)| it.is_disabled || first_life(part).is_some());
+    let last_commit =
+        || log.facts.iter().rfind(|it| it.is(Code::Commit)).map_or(log.since, |it| it.time);
+    returned.or_else(|| is_given_up.then(last_commit))
+}

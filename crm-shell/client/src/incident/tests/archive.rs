@@ -1,0 +1,70 @@
+//! An archive gives the same answers as the whole history, although the events before its checkpoint are gone.
+
+use super::*;
+
+const DAY: u64 = 86_400_000;
+
+/// The analysis of n2 at each of these times is archived, except the last.
+fn in_stages(story: &Story, times: &[u64]) -> Analysis {
+    let mut whole = story.merged();
+    for (seq, entry) in
+        (1..).zip(whole.entries.iter_mut().filter(|it| it.recorded_by.contains(&"n2".into())))
+    {
+        (entry.event.seq, entry.event.recorder) = (seq, String::new());
+    }
+    times.iter().fold(Analysis::default(), |previous, time| {
+        let index: Index =
+            serde_json::from_str(&serde_json::to_string(&previous.into_archive().0).unwrap())
+                .unwrap();
+        let mut part = whole.clone();
+        part.entries.retain(|it| it.event.time_ms <= T0 + time);
+        index.checkpoint.trim(&mut part);
+        Analysis::after(index, &part, Some(&cib()), T0 + time)
+    })
+}
+
+#[test]
+fn a_checkpoint_changes_neither_the_incidents_nor_the_availability() {
+    let (mut stranded, mut failed) = (Story::new(), Story::new());
+    stranded.state(Code::ServiceDown, 100_000, 700_000);
+    failed.fail(60_000, "monitor", "mail", "n2", 0);
+    failed.request(700_000, "start");
+    let facts = |it: Analysis| {
+        let incidents = it
+            .incidents
+            .iter()
+            .map(|it| (it.id.clone(), it.title.clone(), it.began_ms, it.ended_ms));
+        (Vec::from_iter(incidents), it.availability(None, None))
+    };
+    for story in [Story::failover().0, Story::blackout(), stranded, failed] {
+        for times in [&[30_000, 1_000_000][..], &[200_000, 400_000, 900_000, 1_000_000]] {
+            assert_eq!(facts(in_stages(&story, times)), facts(story.analyze()), "{times:?}");
+        }
+    }
+}
+
+#[test]
+fn an_incident_is_archived_when_it_is_over_and_kept_for_a_year() {
+    let (mut story, _) = Story::failover();
+    assert_eq!([100_000, 700_000].map(|time| in_stages(&story, &[time]).is_ripe()), [false, true]);
+    assert_eq!(
+        [365, 367].map(|days| in_stages(&story, &[DAY, days * DAY, days * DAY]).incidents.len()),
+        [1, 0]
+    );
+    story.missing = "n1";
+    assert!(!in_stages(&story, &[DAY]).is_ripe());
+}
+
+#[test]
+fn what_a_peer_has_recorded_before_the_oldest_own_event_is_no_outage() {
+    let mut story = Story::new();
+    story.start(70_000, "n1", "reset");
+    story.by(ALL).add(900_000, Code::Commit, "n2", &[]).recorder.clear();
+    let mut merged = story.merged();
+    Index::default().checkpoint.trim(&mut merged);
+    let analysis = Analysis::new(&merged, Some(&cib()), T0 + 1_000_000);
+    assert_eq!(
+        (analysis.incidents.len(), analysis.availability(None, None).observed_ms),
+        (0, 100_000)
+    );
+}

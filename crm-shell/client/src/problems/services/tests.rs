@@ -1,0 +1,204 @@
+//! A pair with fencing: `disk` is a promotable DRBD clone, and the group `web` of `ip` and `db` runs with its primary on n1.
+
+use crm_api::observation::{Check, FenceDefect, Need, NodeReport, Outcome};
+use crm_api::proto::{Member, StateReply};
+use crm_core::cib::{Element, parse};
+use crm_core::model::status::StatusMut;
+use crm_core::scheduler::Recorded;
+
+use super::*;
+use crate::access::Sight;
+use crate::clock::now;
+use crate::service::Observed;
+
+struct Pair {
+    cib: Element,
+    daemon: Daemon,
+}
+
+impl Pair {
+    fn new() -> Pair {
+        Pair::with_quorum("two_node: 1")
+    }
+
+    fn with_quorum(quorum: &str) -> Pair {
+        let [disk, ip, db] =
+            [("disk", "drbd"), ("ip", "IPaddr2"), ("db", "mysql")].map(|(id, kind)| {
+                format!("<primitive id='{id}' class='ocf' provider='crm' type='{kind}'/>")
+            });
+        let text = format!(
+            "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1'><configuration><crm_config/>\
+             <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources>\
+             <primitive id='power' class='stonith' type='fence_x'/><group id='web'>{ip}{db}</group>\
+             <clone id='disks'><meta_attributes id='m'><nvpair id='p' name='promotable' value='true'/></meta_attributes>{disk}</clone>\
+             </resources><constraints><rsc_colocation id='c' rsc='web' with-rsc='disks' with-rsc-role='Promoted' score='INFINITY'/>\
+             <rsc_location id='home' rsc='disks' role='Promoted' node='n1' score='100'/></constraints></configuration><status/></cib>"
+        );
+        let (cib, nodes_up) = (parse(&text).unwrap(), vec!["n1".into(), "n2".into()]);
+        let question = crm_assess::Question { nodes_up, ..Default::default() };
+        let cib = crm_assess::predict(&cib, &Recorded::of(&cib), &Default::default(), &question)
+            .unwrap()
+            .cib;
+        let member = |id| Member { id, name: format!("n{id}"), online: true, ..Member::default() };
+        let state = StateReply {
+            dc: "n1".into(),
+            quorate: true,
+            members: vec![member(1), member(2)],
+            ..Default::default()
+        };
+        let nodes = [1, 2]
+            .map(|n| format!("node {{\nname: n{n}\nnodeid: {n}\nring0_addr: 127.0.0.{n}\n}}\n"))
+            .concat();
+        let conf = format!(
+            "totem {{\ncluster_name: t\n}}\nquorum {{\n{quorum}\n}}\nnodelist {{\n{nodes}}}\n"
+        );
+        Pair { cib, daemon: Daemon { reply: Ok(state), conf, observed: Observed::default() } }
+    }
+
+    fn attribute(mut self, node: &str, name: &str, value: &str) -> Pair {
+        StatusMut::new(&mut self.cib).set_transient(node, name, Some(value));
+        self
+    }
+
+    fn report(mut self, node: &str, change: impl FnOnce(&mut NodeReport)) -> Pair {
+        change(self.daemon.observed.reports.entry(node.into()).or_default());
+        self
+    }
+
+    fn check(self, node: &str, id: &str, need: Need, outcome: Outcome) -> Pair {
+        let check = Check {
+            need,
+            subject: "x".into(),
+            resources: vec![id.into()],
+            outcome,
+            inputs: String::new(),
+        };
+        self.report(node, |it| it.checks.push(check))
+    }
+
+    fn assess(&self) -> Assessment {
+        Assessment::for_user(&self.cib, Sight::Whole, Some(&self.daemon), now())
+    }
+
+    /// Checks the state of `web`, and the codes of the problems.
+    #[track_caller]
+    fn expect(&self, summary: &str, codes: &str) -> Vec<Problem> {
+        let Assessment { services, problems, .. } = self.assess();
+        let mut found = Vec::from_iter(problems.iter().map(|it| it.code.as_str()));
+        found.dedup();
+        let web = services.iter().find(|it| it.name == "web").unwrap();
+        assert_eq!((web.summary(), &*found.join(" ")), (summary, codes), "{problems:#?}");
+        problems
+    }
+}
+
+const EXPOSED: &str = "up, not protected";
+
+fn present(digest: &str) -> Outcome {
+    Outcome::Present(digest.into())
+}
+
+#[test]
+fn a_hold_is_a_notice_and_a_failure_is_a_warning() {
+    Pair::new().expect("up, protected", "");
+    let held = Pair::new().attribute("n2", "standby", "on").expect(EXPOSED, "service-unprotected");
+    assert!(held[0].help.contains("'crm node online n2'"), "{held:?}");
+    Pair::new().attribute("n1", "maintenance", "on").expect("unknown", "node-maintenance");
+    Pair::new()
+        .attribute("n2", "maintenance", "on")
+        .expect(EXPOSED, "node-maintenance service-unprotected");
+    Pair::with_quorum("").expect(EXPOSED, "service-unprotected");
+}
+
+#[test]
+fn one_copy_of_the_data_is_no_protection() {
+    let problems =
+        Pair::new().attribute("n2", "master-disk", "10").expect(EXPOSED, "protection-lost");
+    assert_eq!(
+        problems[0].text,
+        "disks, web would not survive if n1 fails: disk has no up-to-date copy of the data on n2"
+    );
+}
+
+#[test]
+fn something_absent_counts_only_if_another_node_has_it_and_the_service_may_move() {
+    let absent =
+        || Pair::new().check("n2", "db", Need::File, Outcome::Absent("x does not exist".into()));
+    absent().expect("up, protected", "");
+    let mut pair = absent().check("n1", "db", Need::File, present(""));
+    assert_eq!(
+        pair.expect(EXPOSED, "node-not-ready protection-lost")[0].text,
+        "n2 is not ready for db: x does not exist"
+    );
+    let ban = parse("<rsc_location id='never' rsc='disks' node='n2' score='-INFINITY'/>").unwrap();
+    pair.cib.at_mut(&["configuration", "constraints"]).unwrap().push(ban);
+    pair.expect(EXPOSED, "service-unprotected");
+}
+
+#[test]
+fn another_uid_is_fatal_and_another_file_is_a_notice() {
+    let differing = |need| {
+        Pair::new().check("n1", "db", need, present("uid 1")).check(
+            "n2",
+            "db",
+            need,
+            present("uid 2"),
+        )
+    };
+    let problems = differing(Need::Owner).expect(EXPOSED, "node-not-ready protection-lost");
+    assert_eq!(
+        problems[0].text,
+        "n2 is not ready for db: the user x has uid 2 there, but uid 1 on n1"
+    );
+    differing(Need::File).expect("up, protected", "service-files-differ");
+}
+
+#[test]
+fn a_node_without_the_witness_is_named() {
+    let pair = Pair::with_quorum("device {\nmodel: net\nvotes: 1\nnet {\nhost: 127.0.0.9\n}\n}");
+    pair.expect("up, protected", "");
+    let problems = pair
+        .report("n2", |it| it.witness = Some("is unreachable".into()))
+        .expect(EXPOSED, "quorum-device protection-lost");
+    assert!(
+        problems[0].text.ends_with("(on n2)")
+            && problems[1].text.ends_with("n2 cannot reach the witness"),
+        "{problems:?}"
+    );
+}
+
+#[test]
+fn a_failed_fence_test_concerns_the_other_node() {
+    let defect =
+        || vec![FenceDefect { device: "power".into(), target: None, reason: "no login".into() }];
+    Pair::new()
+        .report("n2", |it| it.fence_defects = defect())
+        .expect(EXPOSED, "protection-lost node-not-fenceable");
+    let problems = Pair::new()
+        .report("n1", |it| it.fence_defects = defect())
+        .expect("up, protected", "node-not-fenceable");
+    assert_eq!(
+        problems[0].text,
+        "n2 cannot be fenced: power has failed its last test on n1: no login"
+    );
+}
+
+#[test]
+fn an_outage_becomes_critical_whatever_its_reason() {
+    let mut pair =
+        Pair::new().check("n1", "ip", Need::Interface, Outcome::Failed("no carrier".into()));
+    pair.expect("down", "node-not-ready service-interrupted");
+    pair.daemon.observed.bulletin.down_since.insert("web".into(), now() - LASTING_S);
+    pair.expect("down", "service-down node-not-ready");
+}
+
+#[test]
+fn the_coordinators_prediction_holds_until_one_of_its_inputs_changes() {
+    let mut pair = Pair::new();
+    let mut forecast = pair.assess().forecast.unwrap();
+    forecast.result = Err("planted".into());
+    pair.daemon.observed.bulletin.forecast = Some(forecast);
+    let pair = pair.attribute("n2", "db-position", "17");
+    pair.expect("up", "protection-unknown");
+    pair.attribute("n2", "master-disk", "9000").expect("up, protected", "");
+}

@@ -1,0 +1,212 @@
+//! Whether each service serves its clients, whatever the cluster is doing about it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_api::observation::{Need, Outcome};
+use crm_api::trouble::Trouble;
+use crm_core::model::status::{self, NodeState, history::base};
+use crm_core::scalar::condition::Severity;
+use crm_core::scheduler::model::{History, NodeIx, Role, RscIx, Task, View as _};
+
+use super::resources::is_enabled;
+use super::{Assessment, Code, Daemon, Problem};
+use crate::service::{Service, Serving, is_monitored, since};
+
+/// The state of an instance, a part or a service.
+struct State {
+    serving: Serving,
+    since: Option<i64>,
+    reason: Option<String>,
+}
+
+impl State {
+    fn new(serving: Serving, reason: String) -> State {
+        State { serving, since: None, reason: Some(reason) }
+    }
+}
+
+impl Daemon {
+    /// Why primitives serve nobody although they may run, by ID and node.
+    pub fn impairments(&self) -> BTreeMap<(String, String), String> {
+        let mut all = BTreeMap::new();
+        for trouble in self.troubles() {
+            if let Trouble::Condition {
+                resource, node, severity: Severity::Critical, text, ..
+            } = trouble
+            {
+                all.insert((base(&resource).to_string(), node), text);
+            }
+        }
+        for (node, report) in &self.observed.reports {
+            for check in report.checks.iter().filter(|it| it.need == Need::Interface) {
+                if let Outcome::Failed(reason) = &check.outcome {
+                    all.extend(
+                        check
+                            .resources
+                            .iter()
+                            .map(|id| ((id.clone(), node.clone()), reason.clone())),
+                    );
+                }
+            }
+        }
+        all
+    }
+}
+
+struct Judge<'a> {
+    it: &'a Assessment,
+    impairments: BTreeMap<(String, String), String>,
+    /// Those of the active instances.
+    histories: BTreeMap<(RscIx, NodeIx), &'a History>,
+    /// The nodes whose daemon is restarting.
+    away: BTreeSet<&'a str>,
+    subjects: BTreeSet<(Code, &'a str)>,
+}
+
+/// `problems` are those of the resources.
+pub(super) fn all(it: &Assessment, daemon: Option<&Daemon>, problems: &[Problem]) -> Vec<Service> {
+    let cluster = &*it.cluster;
+    let histories = cluster
+        .histories
+        .iter()
+        .filter_map(|history| Some(((history.rsc?, history.node), history)));
+    let judge = Judge {
+        it,
+        impairments: daemon.map(Daemon::impairments).unwrap_or_default(),
+        histories: histories
+            .filter(|((rsc, node), _)| cluster[*rsc].active_on.contains(node))
+            .collect(),
+        away: status::away(&it.cib).filter_map(NodeState::name).collect(),
+        subjects: problems
+            .iter()
+            .filter_map(|it| Some((it.code, base(it.subject.as_deref()?))))
+            .collect(),
+    };
+    let mut all: Vec<Service> = cluster.top.iter().filter_map(|&top| judge.service(top)).collect();
+    let Some(bulletin) = daemon.map(|it| &it.observed.bulletin) else { return all };
+    for service in all.iter_mut().filter(|it| it.wanted && it.serving != Serving::Up) {
+        let times =
+            if service.has_outage() { &bulletin.down_since } else { &bulletin.unknown_since };
+        service.since = times.get(&service.name).copied().or(service.since);
+    }
+    all
+}
+
+impl Judge<'_> {
+    fn service(&self, top: RscIx) -> Option<Service> {
+        let cluster = &*self.it.cluster;
+        let primitives = crm_assess::primitives(cluster, top);
+        if primitives.is_empty() || cluster[top].orphan || cluster[top].internal {
+            return None;
+        }
+        let ids = cluster
+            .descendants(top)
+            .into_iter()
+            .chain([top])
+            .map(|rsc| cluster[rsc].xml_id.to_string());
+        let parts = Vec::from_iter(BTreeSet::from_iter(ids));
+        // The members of a group after a disabled one are stopped with it.
+        let wanted = primitives
+            .iter()
+            .take_while(|leaves| leaves.iter().any(|&leaf| is_enabled(self.it, leaf)));
+        let states: Vec<State> = wanted.map(|leaves| self.part(leaves)).collect();
+        let serving = states.iter().map(|it| it.serving).min().unwrap_or(Serving::Down);
+        let deciding = || states.iter().filter(|it| it.serving == serving);
+        let times = deciding().filter_map(|it| it.since);
+        let lacks_ticket =
+            parts.iter().any(|id| self.subjects.contains(&(Code::ResourceAwaitsTicket, id)));
+        Some(Service {
+            name: cluster[top].xml_id.to_string(),
+            serving,
+            since: if serving == Serving::Up { times.max() } else { times.min() },
+            // An operation that is under way says more than the parts that wait for it.
+            reason: deciding().min_by_key(|it| it.since.is_none()).and_then(|it| it.reason.clone()),
+            wanted: !states.is_empty() && !lacks_ticket,
+            protected: None,
+            risk: None,
+            parts,
+        })
+    }
+
+    /// The best instance decides.
+    fn part(&self, leaves: &[RscIx]) -> State {
+        let cluster = &*self.it.cluster;
+        let places = leaves
+            .iter()
+            .flat_map(|&leaf| cluster[leaf].active_on.iter().map(move |&node| (leaf, node)));
+        let states = places.filter_map(|(leaf, node)| self.instance(leaf, node));
+        let best = states.max_by_key(|it| (it.serving, it.since.map(std::cmp::Reverse)));
+        best.unwrap_or_else(|| {
+            let (id, all) =
+                (&*cluster[leaves[0]].xml_id, || leaves.iter().map(|&leaf| &cluster[leaf]));
+            match () {
+                () if self.subjects.contains(&(Code::ResourceProbing, id)) => {
+                    State::new(Serving::Unknown, format!("{id} is being probed"))
+                }
+                // It may have been started or promoted by hand.
+                () if all().all(|it| !it.managed && !it.failed) => {
+                    State::new(Serving::Unknown, format!("{id} is unmanaged"))
+                }
+                () if all().any(|it| !it.active_on.is_empty()) => {
+                    State::new(Serving::Down, format!("{id} is not promoted"))
+                }
+                () => State::new(Serving::Down, format!("{id} does not run")),
+            }
+        })
+    }
+
+    /// None if it lacks the promoted role.
+    fn instance(&self, leaf: RscIx, node: NodeIx) -> Option<State> {
+        let cluster = &*self.it.cluster;
+        let (resource, host) = (&cluster[leaf], &*cluster[node].name);
+        if resource.role != Role::Promoted && self.needs_promotion(leaf) {
+            return None;
+        }
+        let (id, history) = (&*resource.xml_id, self.histories.get(&(leaf, node)));
+        let operations = || history.into_iter().flat_map(|it| &it.ops);
+        let pending = operations().filter(|op| op.status == -1).find_map(|op| {
+            let verb = match op.task.as_ref()? {
+                Task::Start => "starting",
+                Task::Stop => "stopping",
+                Task::Promote => "being promoted",
+                Task::Demote => "being demoted",
+                _ => return None,
+            };
+            Some((verb, op.last_change))
+        });
+        let down = |reason, since| State { since, ..State::new(Serving::Down, reason) };
+        Some(if self.away.contains(host) {
+            State::new(Serving::Unknown, format!("the daemon of {host} is restarting"))
+        } else if !is_monitored(cluster, leaf, node) {
+            State::new(Serving::Unknown, format!("{id} is not monitored during maintenance"))
+        } else if cluster[node].unclean || !cluster[node].online {
+            State::new(
+                if resource.managed { Serving::Down } else { Serving::Unknown },
+                format!("{host} is lost"),
+            )
+        } else if let Some((verb, since)) = pending {
+            down(format!("{id} is {verb} on {host}"), since)
+        } else if resource.failed {
+            down(
+                format!("{id} has failed on {host}"),
+                operations().filter_map(|op| op.last_change).max(),
+            )
+        } else if let Some(reason) = self.impairments.get(&(id.to_string(), host.to_string())) {
+            down(format!("{id} on {host}: {reason}"), None)
+        } else {
+            State {
+                serving: Serving::Up,
+                since: history.and_then(|it| since::of(it)).map(|it| it.at_s),
+                reason: None,
+            }
+        })
+    }
+
+    fn needs_promotion(&self, leaf: RscIx) -> bool {
+        let cluster = &*self.it.cluster;
+        let top = &cluster[cluster.top_of(leaf)];
+        let limit = top.clone_data().filter(|it| it.promotable).map(|it| it.promoted_max);
+        limit.or(top.bundle_data().map(|it| it.promoted_max)) > Some(0)
+            && cluster[leaf].goal.is_none()
+    }
+}

@@ -1,0 +1,74 @@
+//! What the daemon and the members have reported, in the terms of the predictor.
+
+use std::time::Duration;
+
+use crm_api::observation::{FenceDefect, Need};
+use crm_api::proto::StateReply;
+use crm_api::trouble::Trouble;
+use crm_assess::{FailedTest, Obstacle, Settings};
+use crm_core::cib::Element;
+use crm_messaging::config::ClusterConf;
+
+use super::Daemon;
+use crate::clock::moment;
+use crate::service::Observed;
+use crate::service::readiness::Readiness;
+
+fn obstacles(cib: &Element, observed: &Observed) -> Vec<Obstacle> {
+    let mut all = Vec::new();
+    for defect in
+        Readiness::new(cib, observed).defects.iter().filter(|it| it.check.need != Need::Alert)
+    {
+        all.extend(defect.check.resources.iter().map(|id| Obstacle {
+            resource: id.clone(),
+            node: defect.node.into(),
+            reason: format!("{} is not ready for {id}: {}", defect.node, defect.reason),
+            remedy: defect.remedy(),
+        }));
+    }
+    all
+}
+
+/// The quorum settings, and what the daemon and the members have reported. A report names what is assumed instead.
+pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
+    let state = daemon.and_then(Daemon::state);
+    let has_started_alone = |state: &StateReply| {
+        state.typed_troubles().iter().any(|trouble| matches!(trouble, Trouble::StartedAlone { .. }))
+    };
+    let reports = || daemon.into_iter().flat_map(|it| &it.observed.reports);
+    let members = || state.into_iter().flat_map(|it| &it.members);
+    let without_witness: Vec<String> =
+        reports().filter(|(_, it)| it.witness.is_some()).map(|it| it.0.clone()).collect();
+    let failed_tests = reports().flat_map(|(node, report)| {
+        let test = |FenceDefect { device, target, reason }| FailedTest {
+            device,
+            from: node.clone(),
+            target,
+            reason,
+        };
+        report.fence_defects.iter().cloned().map(test)
+    });
+    // The file of this machine says nothing about another cluster that the socket leads to.
+    let is_own = |conf: &ClusterConf| {
+        members().all(|member| conf.nodes.iter().any(|it| it.name == member.name))
+    };
+    Settings {
+        now: moment(),
+        conf: daemon
+            .and_then(|it| ClusterConf::parse("cluster.conf", &it.conf).ok())
+            .filter(is_own),
+        is_witness_down: match without_witness.is_empty() {
+            true => state.and_then(|state| state.device.as_ref()).is_some_and(|it| it.in_trouble),
+            false => members().all(|it| !it.online || without_witness.contains(&it.name)),
+        },
+        without_witness,
+        obstacles: daemon.map(|it| obstacles(cib, &it.observed)).unwrap_or_default(),
+        failed_tests: failed_tests.collect(),
+        is_outdated: state.is_some_and(|state| state.quorate && has_started_alone(state)),
+        fence_time: None,
+        reported_timeout: state
+            .and_then(|state| state.ring.as_ref())
+            .map(|ring| Duration::from_millis(ring.failure_timeout_ms))
+            .filter(|timeout| !timeout.is_zero()),
+    }
+}

@@ -1,0 +1,103 @@
+//! The state of each service: whether it serves, and whether it would survive the loss of a node.
+//!
+//! A service is a top-level resource, other than a fence device or the connection to a remote node. Its state is a function
+//! of the CIB and of what the members have [`Observed`], so it is the same on every node. An
+//! [`Assessment`](crate::problems::Assessment) derives it.
+
+mod observed;
+pub(crate) mod readiness;
+pub(crate) mod since;
+
+use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+pub use observed::{Bulletin, Forecast, Observed};
+
+/// After this many seconds an outage is critical, whatever the cluster is doing about it.
+pub const LASTING_S: i64 = 60;
+
+/// Whether clients are served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Serving {
+    /// A member of a group does not work, a clone has no working instance, or a promotable clone has no promoted one.
+    Down,
+    /// It is not monitored, or is still being probed.
+    Unknown,
+    /// All of its parts work.
+    Up,
+}
+
+impl Serving {
+    /// The name in JSON and metrics.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Serving::Down => "down",
+            Serving::Unknown => "unknown",
+            Serving::Up => "up",
+        }
+    }
+}
+
+/// Why a service would not survive the loss of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceRisk")]
+pub struct Risk {
+    /// The failure, and the reason.
+    pub text: String,
+    /// What to do.
+    pub help: String,
+    /// It follows from the configuration or a hold, and not from a failure.
+    pub chosen: bool,
+}
+
+/// The state of one service.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceState")]
+pub struct Service {
+    /// The primitive, group, clone or bundle.
+    pub name: String,
+    /// Whether clients are served.
+    pub serving: Serving,
+    /// Since when at least, in seconds of the epoch; none if that is not known.
+    pub since: Option<i64>,
+    /// Why it is not up.
+    pub reason: Option<String>,
+    /// False if it is stopped on purpose, or waits for a ticket.
+    pub wanted: bool,
+    /// Whether it survives the loss of any one node. None if it is down, or if that has not been computed.
+    pub protected: Option<bool>,
+    /// Why it is not protected.
+    pub risk: Option<Risk>,
+    /// The IDs of the service and of everything in it.
+    #[serde(skip)]
+    pub parts: Vec<String>,
+}
+
+impl Service {
+    /// Whether it is down although it should run.
+    pub fn has_outage(&self) -> bool {
+        self.wanted && self.serving == Serving::Down
+    }
+
+    /// Whether a resource, or an instance of one, belongs to it.
+    pub fn has_part(&self, resource: &str) -> bool {
+        self.parts.iter().any(|id| id == crm_core::model::status::history::base(resource))
+    }
+
+    /// Both halves of the state in a few words, such as `up, not protected`.
+    pub fn summary(&self) -> &'static str {
+        match (self.serving, self.protected) {
+            _ if !self.wanted => "disabled",
+            (Serving::Up, Some(true)) => "up, protected",
+            (Serving::Up, Some(false)) => "up, not protected",
+            (other, _) => other.as_str(),
+        }
+    }
+}
+
+/// Whether the cluster would notice the failure of an instance on a node, as far as holds decide that.
+pub fn is_monitored(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
+    !(cluster[leaf].maintenance || cluster[node].maintenance || cluster.options.maintenance)
+}

@@ -1,0 +1,140 @@
+//! The coordinator's duty: it renews the prediction, records lasting states in the history, and sends notifications.
+//!
+//! What it has to remember is in the [`Ledger`], of which every member has a copy.
+
+mod incidents;
+mod states;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_api::observation::Output;
+use crm_api::proto::{EventQuery, StateReply};
+use crm_client::access::Access;
+use crm_client::incident::{self, Analysis, Incident};
+use crm_client::notifications::{self, MAX_RECIPIENTS};
+use crm_client::problems::{Assessment, Daemon};
+use crm_client::service::Bulletin;
+use crm_core::alerts::Recipient;
+use crm_core::cib::upgrade;
+use serde::{Deserialize, Serialize};
+
+use self::incidents::Reported;
+use self::states::{Situation, States};
+use crate::notify::{self, Message, Queue};
+use crate::{Result, history};
+
+/// How long the prediction for a large cluster may take.
+const BUDGET: Duration = Duration::from_secs(120);
+/// A partition with quorum raises the serial number by this much, so that its ledger replaces that of a minority.
+const QUORATE_STEP: u64 = 1 << 20;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct Ledger {
+    bulletin: Bulletin,
+    states: States,
+    /// None while there is no recipient.
+    incidents: Option<Reported>,
+    /// By the ID of the recipient.
+    queues: BTreeMap<String, Queue>,
+}
+
+pub fn run(access: &mut dyn Access) -> Result<Output> {
+    let stored = access.observations()?;
+    let previous: Ledger = serde_json::from_slice(&stored.ledger).unwrap_or_default();
+    let cib = upgrade(&access.cib()?)?;
+    let daemon = Daemon::ask(access).ok_or("there is no daemon")?;
+    let (state, now) = (daemon.reply.clone()?, crm_client::predict::now());
+    if state.dc != state.local_node {
+        return Ok(Output::default());
+    }
+    // A large cluster is not simulated while it is recovering.
+    let budget = if state.idle { BUDGET } else { Duration::ZERO };
+    let it = Assessment::new(&cib, Some(&daemon), now).with_protection(Some(&daemon), budget);
+    let (recipients, mut history) = (notifications::recipients(&cib), history()?);
+    let needs_history = !recipients.is_empty() || has_recorded_states(access)?;
+    let analysis =
+        if needs_history { incident::read(&mut history, access)? } else { Analysis::default() };
+
+    let mut ledger = previous.clone();
+    let situation = Situation {
+        services: &it.services,
+        problems: &it.problems,
+        is_idle: state.idle,
+        is_quorate: state.quorate,
+        now,
+    };
+    let changes = ledger.states.update(&situation, &analysis.incidents, analysis.open_states());
+    let mut describe =
+        |it: &Incident| incident::text(&incident::complete(it, &mut history, access));
+    ledger.incidents = (!recipients.is_empty())
+        .then(|| ledger.incidents.take().unwrap_or_else(|| Reported::new(now)));
+    let news = ledger
+        .incidents
+        .as_mut()
+        .map(|reported| reported.update(&analysis.incidents, &mut describe));
+    ledger.deliver(
+        &recipients,
+        &[news.unwrap_or_default(), changes.messages].concat(),
+        &state,
+        now,
+    );
+    ledger.states.publish(&mut ledger.bulletin);
+    ledger.bulletin.forecast = it.forecast.or(ledger.bulletin.forecast);
+
+    let waits =
+        ledger.queues.values().filter_map(|queue| queue.due_in(now)).chain(changes.again_in);
+    let serial = stored.ledger_serial.saturating_add(if state.quorate { QUORATE_STEP } else { 1 });
+    Ok(Output {
+        again_in_ms: waits.min().map(|seconds| seconds.unsigned_abs() * 1000),
+        ledger: (ledger != previous).then_some((serial, serde_json::to_string(&ledger)?)),
+        events: changes.events,
+        ..Output::default()
+    })
+}
+
+fn has_recorded_states(access: &mut dyn Access) -> Result<bool> {
+    let query = EventQuery {
+        kinds: vec!["service".into()],
+        limit: 1,
+        recent_only: true,
+        ..EventQuery::default()
+    };
+    Ok(!access.events(&query)?.is_empty())
+}
+
+impl Ledger {
+    fn deliver(
+        &mut self,
+        recipients: &[Recipient],
+        news: &[Message],
+        sender: &StateReply,
+        now: i64,
+    ) {
+        let (served, surplus) = recipients.split_at(recipients.len().min(MAX_RECIPIENTS));
+        self.queues.retain(|id, _| served.iter().any(|it| it.id == *id));
+        let mut batches = Vec::new();
+        for recipient in served {
+            let queue = self.queues.entry(recipient.id.clone()).or_default();
+            queue.push(news);
+            batches.extend(queue.batch(now).map(|batch| (recipient, batch)));
+        }
+        for ((recipient, _), result) in batches.iter().zip(notify::send_all(&batches, sender)) {
+            self.queues.entry(recipient.id.clone()).or_default().record(result, now);
+        }
+        let too_many = format!("there are more than {MAX_RECIPIENTS} recipients");
+        let errors = served.iter().filter_map(|it| Some((it, self.queues.get(&it.id)?.error()?)));
+        let entry = |(it, error): (&Recipient, &str)| {
+            (
+                it.id.clone(),
+                format!(
+                    "notifications for {} are not delivered: {error}",
+                    notifications::label(it)
+                ),
+            )
+        };
+        self.bulletin.undelivered =
+            errors.chain(surplus.iter().map(|it| (it, &*too_many))).map(entry).collect();
+    }
+}

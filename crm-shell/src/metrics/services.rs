@@ -1,0 +1,48 @@
+//! The state of each service, and the last fencing of each node.
+
+use std::collections::BTreeMap;
+
+use crm_client::service::{Service, Serving};
+use crm_core::cib::Element;
+use crm_core::model::status::fencing;
+
+use super::prometheus::Page;
+
+pub fn text(services: &[Service], cib: &Element) -> String {
+    let mut page = Page(String::new());
+    type Pick = fn(&Service) -> Option<i64>;
+    let all: [(&str, &str, Pick); 3] = [
+        (
+            "crm_service_up",
+            "Whether a service that should run serves its clients; absent while that is unknown.",
+            |it| (it.serving != Serving::Unknown).then_some((it.serving == Serving::Up).into()),
+        ),
+        (
+            "crm_service_protected",
+            "Whether a service would survive the loss of any one node.",
+            |it| it.protected.map(Into::into),
+        ),
+        (
+            "crm_service_since_timestamp_seconds",
+            "Since when a service has been up, down or unknown.",
+            |it| it.since,
+        ),
+    ];
+    for (name, help, pick) in all {
+        page.metric(name, "gauge", help);
+        for (service, value) in
+            services.iter().filter(|it| it.wanted).filter_map(|it| Some((it, pick(it)?)))
+        {
+            page.value(name, &[("service", &service.name)], value);
+        }
+    }
+    let name = "crm_last_fencing_timestamp_seconds";
+    page.metric(name, "gauge", "When a node was last fenced.");
+    let fenced = fencing::attempts(cib)
+        .filter(fencing::Attempt::has_fenced)
+        .map(|it| (it.target, it.completed));
+    for (node, time) in BTreeMap::from_iter(fenced) {
+        page.value(name, &[("node", node)], time);
+    }
+    page.0
+}

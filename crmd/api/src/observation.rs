@@ -1,0 +1,160 @@
+//! What each member has found out about its own machine, and how a daemon talks to its observer (`crm observe`).
+//!
+//! All of it travels as JSON. None of it enters the CIB, so it causes no plan and cannot delay a recovery.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::proto::Event;
+
+/// The most bytes of a report or a ledger.
+pub const MAX_BYTES: usize = 1 << 20;
+/// The directory of the archived incidents, in that of the history.
+pub const ARCHIVE: &str = "incidents";
+/// The name of the archive's index. Like each record, it is a file with the extension `json`.
+pub const INDEX: &str = "index";
+
+/// What one member shares with the others.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeReport {
+    /// The last readiness checks.
+    pub checks: Vec<Check>,
+    /// What the last tests of the fence devices have found.
+    pub fence_defects: Vec<FenceDefect>,
+    /// Why this member gets no vote from the quorum device.
+    pub witness: Option<String>,
+    /// Why the last call of an alert program has failed, by the ID of its recipient.
+    pub alerts: BTreeMap<String, String>,
+    /// The observer's duties that keep failing, each in a sentence.
+    pub errors: Vec<String>,
+}
+
+/// Something that a node needs to start resources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Need {
+    /// An agent or a systemd unit.
+    Agent,
+    /// The value of a secret parameter.
+    Secret,
+    /// An executable.
+    Program,
+    /// A configuration file.
+    File,
+    /// A user account.
+    User,
+    /// The numeric IDs of a user who owns files on shared storage. They must be equal on all nodes.
+    Owner,
+    /// A network interface with a carrier.
+    Interface,
+    /// A block device.
+    Disk,
+    /// The program of an alert. The resources of such a check are recipients.
+    Alert,
+    /// Something that only a newer release knows.
+    #[serde(other)]
+    Other,
+}
+
+/// The result of a check.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Outcome {
+    /// It is there. The digest or version, if there is one, is compared with those of the other nodes.
+    Present(String),
+    /// It is lacking, for this reason. That counts only if it is present on another node: otherwise it may be on shared
+    /// storage, or not be needed at all.
+    Absent(String),
+    /// It is certainly unusable, for this reason.
+    Failed(String),
+}
+
+/// One readiness check. Those that cannot be made on a node are not listed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Check {
+    /// What kind of thing was checked.
+    pub need: Need,
+    /// Its name or path.
+    pub subject: String,
+    /// The primitives that need it.
+    pub resources: Vec<String>,
+    /// What was found.
+    pub outcome: Outcome,
+    /// For an expensive check: the digest of its inputs. It is repeated when they change.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub inputs: String,
+}
+
+/// A fence device that has not worked from this member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FenceDefect {
+    /// Its resource.
+    pub device: String,
+    /// The node that it cannot fence; none if it does not work at all.
+    pub target: Option<String>,
+    /// Why.
+    pub reason: String,
+}
+
+/// What a daemon starts its observer for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Duty {
+    /// Check whether this node could start the resources.
+    Readiness,
+    /// On the coordinator: follow the state of the services, and send notifications.
+    Watch,
+    /// Move finished incidents into this node's archive.
+    Archive,
+    /// Send a test notification to every recipient.
+    Test,
+}
+
+impl Duty {
+    /// All of them.
+    pub const ALL: [Duty; 4] = [Duty::Readiness, Duty::Watch, Duty::Archive, Duty::Test];
+
+    /// The argument of `crm observe`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Duty::Readiness => "readiness",
+            Duty::Watch => "watch",
+            Duty::Archive => "archive",
+            Duty::Test => "test",
+        }
+    }
+}
+
+/// The observer's standard input.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Order {
+    /// The name of this node.
+    pub node: String,
+    /// A user waits for the result.
+    pub is_urgent: bool,
+    /// The previous readiness checks.
+    pub checks: Vec<Check>,
+}
+
+/// The observer's standard output.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Output {
+    /// The new readiness checks.
+    pub checks: Option<Vec<Check>>,
+    /// The coordinator's ledger, if it has changed, with its serial number.
+    pub ledger: Option<(u64, String)>,
+    /// For the history of all members.
+    pub events: Vec<Event>,
+    /// The result of a test for each recipient.
+    pub deliveries: Deliveries,
+    /// When the duty is due again although nothing has happened, if that is sooner than usual.
+    pub again_in_ms: Option<u64>,
+    /// The processor time that it has used.
+    pub cpu_ms: u64,
+}
+
+/// Each recipient, with the result of sending it a message.
+pub type Deliveries = Vec<(String, Result<(), String>)>;

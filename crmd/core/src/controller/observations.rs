@@ -1,0 +1,86 @@
+//! Distributes what the members' observers have found. No decision of the controller reads it.
+//!
+//! A report ends with its node's membership. The ledger outlives the coordinator that has written it: every member keeps the
+//! one with the highest serial number.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use crm_api::observation::MAX_BYTES;
+use crm_api::proto::ObservationReply;
+use crm_messaging::group::{NodeId, View};
+use crm_messaging::proto::peer::{Observation, envelope::Body};
+
+use super::context::Context;
+use super::outbox::Outbox;
+
+/// See the module's description.
+#[derive(Debug, Default)]
+pub struct Observations {
+    reports: BTreeMap<NodeId, Bytes>,
+    ledger: (u64, Bytes),
+}
+
+impl Observations {
+    /// The report of each member.
+    pub fn reports(&self) -> &BTreeMap<NodeId, Bytes> {
+        &self.reports
+    }
+
+    /// The newest ledger with its serial number, which is 0 if there is none.
+    pub fn ledger(&self) -> &(u64, Bytes) {
+        &self.ledger
+    }
+
+    pub(super) fn reply(&self, cx: &Context) -> ObservationReply {
+        let reports = self.reports.iter().map(|(node, report)| (cx.name_of(*node), report.clone()));
+        let (ledger_serial, ledger) = self.ledger.clone();
+        ObservationReply { reports: reports.collect(), ledger, ledger_serial }
+    }
+
+    pub(super) fn publish(&mut self, local: NodeId, own: Observation, out: &mut Outbox) {
+        self.accept(local, &own);
+        out.send(Body::Observation(own));
+    }
+
+    pub(super) fn accept(&mut self, from: NodeId, message: &Observation) {
+        // A copy does not keep the buffer of a whole batch of messages alive.
+        let bounded = |data: &Bytes| {
+            (1..=MAX_BYTES).contains(&data.len()).then(|| Bytes::copy_from_slice(data))
+        };
+        self.reports.extend(bounded(&message.report).map(|report| (from, report)));
+        if let Some(ledger) = bounded(&message.ledger) {
+            self.ledger = std::mem::take(&mut self.ledger).max((message.ledger_serial, ledger));
+        }
+    }
+
+    pub(super) fn begin_view(&mut self, local: NodeId, view: &View, out: &mut Outbox) {
+        view.departed.iter().for_each(|(node, _)| _ = self.reports.remove(node));
+        let report = self.reports.get(&local).cloned().unwrap_or_default();
+        let (ledger_serial, ledger) = self.ledger.clone();
+        let has_news = !report.is_empty() || !ledger.is_empty();
+        if has_news && !view.joined.is_empty() {
+            out.send(Body::Observation(Observation { report, ledger, ledger_serial }));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ledger_of_a_node_that_returns_does_not_replace_a_newer_one() {
+        let mut all = Observations::default();
+        let message = |report: &'static str, ledger_serial, ledger: &'static str| Observation {
+            report: report.into(),
+            ledger: ledger.into(),
+            ledger_serial,
+        };
+        all.accept(NodeId(1), &message("one", 0, ""));
+        all.accept(NodeId(1), &message("", 7, "new"));
+        all.accept(NodeId(2), &message("two", 6, "old"));
+        assert_eq!(*all.ledger(), (7, Bytes::from("new")));
+        assert_eq!(Vec::from_iter(all.reports().values().cloned()), ["one", "two"]);
+    }
+}

@@ -1,0 +1,275 @@
+//! Starts the observer for its duties, and shares what it finds. `docs/design/observer.md` has the design.
+
+mod devices;
+mod process;
+mod schedule;
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::Duration;
+
+use bytes::Bytes;
+use crm_api::event::Code;
+use crm_api::observation::{Duty, NodeReport, Order, Output};
+use crm_api::proto::{Event, QuorumDevice};
+use crm_lrm::Lrm;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::{Finding, Observation};
+use crmd_core::controller::{Controller, Input};
+
+use self::devices::Devices;
+use self::schedule::{Pace, Schedule};
+use super::background::{Background, Observed};
+use super::node_queries::answered;
+
+const DEVICE_TIMEOUT: Duration = Duration::from_secs(60);
+/// A duty that has failed is repeated after this time. Only a repeated failure is a problem.
+const RETRY: Duration = Duration::from_secs(15);
+/// A daemon that starts has this time to find its peers, before it reports the services as down.
+const JOIN_TIME: Duration = Duration::from_secs(60);
+/// Queries that may wait for one duty.
+const MAX_WAITING: usize = 64;
+
+struct Task {
+    schedule: Schedule,
+    /// The queries that the current run answers, and those that have arrived since it began.
+    answers: Vec<Finding>,
+    waiting: Vec<Finding>,
+    has_failed: bool,
+    error: Option<String>,
+}
+
+impl Task {
+    fn new(duty: Duty) -> Task {
+        let seconds = if duty == Duty::Archive { [660, 900, 86_400] } else { [2, 10, 30] };
+        let [quiet, max_delay, period] = seconds.map(Duration::from_secs);
+        let schedule = Schedule::new(Pace { quiet, max_delay, period }, quiet);
+        Task { schedule, answers: Vec::new(), waiting: Vec::new(), has_failed: false, error: None }
+    }
+
+    fn problem(&self, duty: Duty, now: Duration) -> Option<String> {
+        let hangs = self
+            .schedule
+            .running_since()
+            .is_some_and(|since| now > since + process::TIMEOUT + RETRY);
+        let reason = hangs.then(process::overdue).or(self.error.clone())?;
+        let what = match duty {
+            Duty::Readiness => "readiness is not checked",
+            Duty::Watch => "services are not watched, and notifications are not sent",
+            Duty::Archive => "incidents are not archived",
+            Duty::Test => return None,
+        };
+        Some(format!("{what}: {reason}"))
+    }
+}
+
+/// See the module's description.
+pub struct Observer {
+    tasks: BTreeMap<Duty, Task>,
+    devices: Devices,
+    /// The fence devices may have changed since they were last read.
+    has_new_configuration: bool,
+    has_had_quorum: bool,
+    report: NodeReport,
+    published: NodeReport,
+    /// The ledger from this node's disk, until the controller has it.
+    stored_ledger: Option<(u64, Bytes)>,
+    /// The reports of all members, as they were a second ago.
+    reports: BTreeMap<NodeId, Bytes>,
+    lrm: Lrm,
+    background: Background,
+}
+
+impl Observer {
+    /// `lrm` runs the fence agents.
+    pub fn new(stored_ledger: Option<(u64, Bytes)>, lrm: Lrm, background: Background) -> Observer {
+        Observer {
+            tasks: Duty::ALL.map(|duty| (duty, Task::new(duty))).into(),
+            devices: Devices::new(Duration::from_secs(RandomState::new().hash_one(0) % 300)),
+            has_new_configuration: true,
+            has_had_quorum: false,
+            report: NodeReport::default(),
+            published: NodeReport::default(),
+            stored_ledger,
+            reports: BTreeMap::new(),
+            lrm,
+            background,
+        }
+    }
+
+    fn task(&mut self, duty: Duty) -> &mut Task {
+        self.tasks.entry(duty).or_insert_with(|| Task::new(duty))
+    }
+
+    pub(super) fn on_event(&mut self, event: &Event, now: Duration) {
+        if event.is_routine() {
+            return;
+        }
+        self.task(Duty::Watch).schedule.note_change(now);
+        self.task(Duty::Archive).schedule.note_change(now);
+        if matches!(event.code(), Some(Code::Commit | Code::Cleanup | Code::Joined)) {
+            self.task(Duty::Readiness).schedule.note_change(now);
+            self.has_new_configuration = true;
+        }
+        if event.code() == Some(Code::Cleanup) {
+            self.devices.retry(now);
+        }
+    }
+
+    pub(super) fn on_quorum(&mut self) {
+        self.has_had_quorum = true;
+    }
+
+    pub(super) fn on_witness(&mut self, device: &QuorumDevice) {
+        self.report.witness = device.in_trouble.then(|| device.says.clone());
+    }
+
+    /// Runs a duty as soon as possible, for a member that waits for `reply`.
+    pub(super) fn request(
+        &mut self,
+        duty: Duty,
+        reply: Finding,
+        controller: &Controller,
+        now: Duration,
+    ) {
+        let waiting = &mut self.task(duty).waiting;
+        // The oldest has timed out.
+        waiting.drain(..waiting.len().saturating_sub(MAX_WAITING));
+        waiting.push(reply);
+        self.start_if_due(duty, controller, now);
+    }
+
+    /// `alerts` are the failures of alert programs.
+    pub(super) fn every_second(
+        &mut self,
+        controller: &Controller,
+        alerts: BTreeMap<String, String>,
+        now: Duration,
+    ) -> Option<Input> {
+        if !controller.is_in_sync() {
+            return None;
+        }
+        if let Some(ledger) = self.stored_ledger.take() {
+            return Some(share_ledger(ledger));
+        }
+        if self.reports != *controller.observations().reports() {
+            self.reports.clone_from(controller.observations().reports());
+            self.task(Duty::Watch).schedule.note_change(now);
+        }
+        if !controller.is_coordinator() {
+            self.task(Duty::Watch).error = None;
+        }
+        Duty::ALL.into_iter().for_each(|duty| self.start_if_due(duty, controller, now));
+        if let Some(device) = self.devices.take_due(now) {
+            let lrm = self.lrm.clone();
+            self.background.observe(async move {
+                let result = lrm.check_idle_device(&device, DEVICE_TIMEOUT).await;
+                Observed::Device(
+                    device,
+                    result.map(|it| if it.confirmed() { Ok(()) } else { Err(it.reason) }),
+                )
+            });
+        }
+        self.report.alerts = alerts;
+        self.news(now)
+    }
+
+    fn start_if_due(&mut self, duty: Duty, controller: &Controller, now: Duration) {
+        let is_regular = match duty {
+            Duty::Readiness | Duty::Archive => true,
+            Duty::Watch => controller.is_coordinator() && (self.has_had_quorum || now >= JOIN_TIME),
+            Duty::Test => false,
+        };
+        let task = self.task(duty);
+        let is_urgent = !task.waiting.is_empty() && task.schedule.running_since().is_none();
+        if !(is_urgent || is_regular && task.schedule.is_due(now)) {
+            return;
+        }
+        task.schedule.begin(now);
+        task.answers = std::mem::take(&mut task.waiting);
+        let checks = if duty == Duty::Readiness { self.report.checks.clone() } else { Vec::new() };
+        let order = Order { node: controller.local_name(), is_urgent, checks };
+        self.background
+            .observe(async move { Observed::Duty(duty, process::run(duty, order).await) });
+    }
+
+    /// A reply follows the report, so that the client that has waited for it finds the new state.
+    pub(super) fn on_result(
+        &mut self,
+        result: Observed,
+        controller: &Controller,
+        now: Duration,
+    ) -> Vec<Input> {
+        if std::mem::take(&mut self.has_new_configuration) {
+            self.devices.configure(controller.devices_here(), now);
+        }
+        let inputs = match result {
+            Observed::Duty(duty, result) => {
+                let inputs = self.finish(duty, result, now);
+                self.start_if_due(duty, controller, now);
+                inputs
+            }
+            Observed::Device(device, result) => {
+                self.devices.checked(&device, result, now);
+                Vec::new()
+            }
+            Observed::FenceTest(surveys, reply) => {
+                self.devices.tested(&surveys, now);
+                vec![answered(
+                    reply,
+                    serde_json::to_vec(&surveys).map_err(|error| error.to_string()),
+                )]
+            }
+        };
+        self.news(now).into_iter().chain(inputs).collect()
+    }
+
+    fn finish(&mut self, duty: Duty, result: Result<Output, String>, now: Duration) -> Vec<Input> {
+        let task = self.task(duty);
+        let answer = result.as_ref().map_err(String::clone).map(|output| match duty {
+            Duty::Test => serde_json::to_vec(&output.deliveries).unwrap_or_default(),
+            _ => Vec::new(),
+        });
+        let replies: Vec<Input> =
+            task.answers.drain(..).map(|reply| answered(reply, answer.clone())).collect();
+        task.error = answer.err().filter(|_| task.has_failed);
+        task.has_failed = result.is_err();
+        let Ok(Output { checks, ledger, events, again_in_ms, cpu_ms, .. }) = result else {
+            task.schedule.end(now, Duration::ZERO, Some(RETRY));
+            return replies;
+        };
+        task.schedule.end(
+            now,
+            Duration::from_millis(cpu_ms),
+            again_in_ms.map(Duration::from_millis),
+        );
+        if let Some(checks) = checks {
+            self.report.checks = checks;
+        }
+        let events = events.into_iter().map(|event| Input::Share(Box::new(event)));
+        events
+            .chain(ledger.map(|(serial, text)| share_ledger((serial, text.into()))))
+            .chain(replies)
+            .collect()
+    }
+
+    /// This node's report, if it has changed.
+    fn news(&mut self, now: Duration) -> Option<Input> {
+        self.report.fence_defects = self.devices.defects();
+        self.report.errors =
+            self.tasks.iter().filter_map(|(duty, task)| task.problem(*duty, now)).collect();
+        if self.report == self.published {
+            return None;
+        }
+        for error in self.report.errors.iter().filter(|it| !self.published.errors.contains(it)) {
+            tracing::warn!("{error}");
+        }
+        self.published.clone_from(&self.report);
+        let report = serde_json::to_vec(&self.report).ok()?.into();
+        Some(Input::Observed(Box::new(Observation { report, ..Observation::default() })))
+    }
+}
+
+fn share_ledger((ledger_serial, ledger): (u64, Bytes)) -> Input {
+    Input::Observed(Box::new(Observation { ledger, ledger_serial, ..Observation::default() }))
+}

@@ -1,0 +1,147 @@
+//! What is known of the fence devices that this node may run, and when each is checked again.
+//!
+//! A device's monitor runs on one node only, which may be the very node that it would have to fence.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crm_api::observation::FenceDefect;
+use crm_lrm::fencing::Surveys;
+use crm_lrm::{FenceDevice, Survey};
+
+/// Management controllers are slow, and lock an account after too many failed logins.
+const INTERVAL: Duration = Duration::from_secs(3600);
+/// Before the first check, and after a failure.
+const SHORT_INTERVAL: Duration = Duration::from_secs(600);
+/// A failure counts only if it is repeated after this time: another node may have had the device's only session.
+const CONFIRMATION: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+struct Known {
+    device: FenceDevice,
+    due: Duration,
+    has_failed: bool,
+    defects: Vec<FenceDefect>,
+}
+
+#[derive(Debug, Default)]
+pub struct Devices {
+    all: BTreeMap<String, Known>,
+    /// Differs between the nodes, so that they do not log in together.
+    offset: Duration,
+    is_checking: bool,
+}
+
+impl Devices {
+    pub fn new(offset: Duration) -> Devices {
+        Devices { offset, ..Devices::default() }
+    }
+
+    /// What is known of a device ends when its parameters change.
+    pub fn configure(&mut self, devices: Vec<FenceDevice>, now: Duration) {
+        let mut old = std::mem::take(&mut self.all);
+        for device in devices {
+            let known = match old.remove(&device.id) {
+                Some(known) if known.device == device => known,
+                changed => {
+                    let is_repair = changed.is_some_and(|it| it.has_failed);
+                    let due = if is_repair { now } else { now + SHORT_INTERVAL + self.offset };
+                    Known { device, due, has_failed: is_repair, defects: Vec::new() }
+                }
+            };
+            self.all.insert(known.device.id.clone(), known);
+        }
+    }
+
+    /// An administrator may have repaired the failed ones.
+    pub fn retry(&mut self, now: Duration) {
+        self.all.values_mut().filter(|it| it.has_failed).for_each(|it| it.due = now);
+    }
+
+    /// The next device to check. Only one is checked at a time.
+    pub fn take_due(&mut self, now: Duration) -> Option<FenceDevice> {
+        let known = self.all.values().find(|it| !self.is_checking && it.due <= now)?;
+        self.is_checking = true;
+        Some(known.device.clone())
+    }
+
+    /// The result is none if the device was in use.
+    pub fn checked(
+        &mut self,
+        device: &FenceDevice,
+        result: Option<Result<(), String>>,
+        now: Duration,
+    ) {
+        self.is_checking = false;
+        let Some(known) = self.all.get_mut(&device.id).filter(|it| it.device == *device) else {
+            return;
+        };
+        let pause = match result {
+            None => CONFIRMATION,
+            Some(Ok(())) => {
+                known.defects.retain(|it| it.target.is_some());
+                known.has_failed = false;
+                INTERVAL
+            }
+            Some(Err(reason)) if known.has_failed => {
+                known.defects =
+                    vec![FenceDefect { device: device.id.clone(), target: None, reason }];
+                SHORT_INTERVAL
+            }
+            Some(Err(_)) => {
+                known.has_failed = true;
+                CONFIRMATION
+            }
+        };
+        known.due = now + pause;
+    }
+
+    /// An administrator has tested all devices.
+    pub fn tested(&mut self, surveys: &Surveys, now: Duration) {
+        for Survey { device, trouble, hosts, is_asked, .. } in &surveys.devices {
+            let Some(known) = self.all.get_mut(device) else { continue };
+            let defect = |target, reason| FenceDefect { device: device.clone(), target, reason };
+            let unlisted = surveys.levels.keys().filter(|node| *is_asked && !hosts.contains(node));
+            known.has_failed = !trouble.is_empty();
+            known.due =
+                now + self.offset + if known.has_failed { SHORT_INTERVAL } else { INTERVAL };
+            known.defects = match known.has_failed {
+                true => vec![defect(None, trouble.clone())],
+                false => unlisted
+                    .map(|node| defect(Some(node.clone()), format!("it does not list {node}")))
+                    .collect(),
+            };
+        }
+    }
+
+    pub fn defects(&self) -> Vec<FenceDefect> {
+        self.all.values().flat_map(|it| it.defects.clone()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_lrm::operation::AgentName;
+
+    use super::*;
+
+    #[test]
+    fn a_failure_counts_when_it_is_repeated_and_ends_with_a_new_password() {
+        let device = |password: &str| FenceDevice {
+            id: "f".into(),
+            agent: AgentName::parse("stonith:fence_x").unwrap(),
+            params: [("password".into(), password.into())].into(),
+        };
+        let (mut devices, mut checks) = (Devices::default(), Vec::new());
+        for second in 0..5000 {
+            let now = Duration::from_secs(second);
+            devices.configure(vec![device(if second < 1300 { "wrong" } else { "right" })], now);
+            if let Some(due) = devices.take_due(now) {
+                let result = if due == device("right") { Ok(()) } else { Err("no login".into()) };
+                devices.checked(&due, Some(result), now);
+                checks.push((second, devices.defects().len()));
+            }
+        }
+        assert_eq!(checks, [(600, 0), (660, 1), (1260, 1), (1300, 0), (4900, 0)]);
+    }
+}

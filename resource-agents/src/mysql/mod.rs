@@ -1,5 +1,7 @@
 //! `mysql`: MariaDB or MySQL, as a single server or replicated with GTIDs.
 
+use crm_scalar::condition::{Condition, SUPPORTED, Severity};
+
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 
@@ -288,20 +290,45 @@ fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
         return Ok(if replication.is_primary() { Code::RunningPromoted } else { Code::Ok });
     }
     if replication.is_primary() {
-        let problem = match (replication.check_primary()?, replication.check_events()) {
-            (Some(semi_sync), Some(events)) => Some(format!("{events}; {semi_sync}")),
-            (semi_sync, events) => semi_sync.or(events),
-        };
+        let (semi_sync, events) = (replication.check_primary()?, replication.check_events());
         set_readable(context, true);
-        let degraded = |reason| Err(Failure::new(Code::DegradedPromoted, reason));
-        return problem.map_or(Ok(Code::RunningPromoted), degraded);
+        let all = Vec::from_iter(
+            events.map(|text| warning("events-disabled", text)).into_iter().chain(semi_sync),
+        );
+        return with_conditions(context, &all, Code::RunningPromoted, Code::DegradedPromoted);
     }
     replication.stop_events()?;
     let verdict = replication.monitor_replica()?;
     set_readable(context, verdict.problem.is_none());
     let evict = verdict.is_outdated && context.is_true("evict_outdated_slaves");
-    let code = if evict { Code::Error } else { Code::Degraded };
-    verdict.problem.map_or(Ok(Code::Ok), |reason| Err(Failure::new(code, reason)))
+    match verdict.problem {
+        Some(reason) if evict => Err(Failure::new(Code::Error, reason)),
+        reason => with_conditions(
+            context,
+            reason.map(|text| warning("replica-not-promotable", text)).as_slice(),
+            Code::Ok,
+            Code::Degraded,
+        ),
+    }
+}
+
+fn warning(code: &str, text: String) -> Condition {
+    Condition::new(
+        Severity::Warning,
+        code,
+        text,
+        "the manual's page on MySQL replication has the repair",
+    )
+}
+
+/// Where conditions reach nobody, the monitor is degraded instead.
+fn with_conditions(context: &Context, all: &[Condition], running: Code, degraded: Code) -> Outcome {
+    if context.variable(SUPPORTED).is_some() {
+        crate::condition::report(all);
+        return Ok(running);
+    }
+    let text = Vec::from_iter(all.iter().map(|it| it.text.as_str())).join("; ");
+    if text.is_empty() { Ok(running) } else { Err(Failure::new(degraded, text)) }
 }
 
 fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use crm_scalar::condition::{Condition, PEER_UNREACHABLE, Severity};
+
 use super::database::{Channel, Database};
 use super::eligibility::{Facts, History, Verdict};
 use super::events::{self, Record};
@@ -13,6 +15,7 @@ use super::primary::{Mode, Primary};
 use super::scheduler::Scheduler;
 use super::semi_sync::SemiSync;
 use super::server::Server;
+use super::warning;
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
 use crate::state::StateFile;
@@ -322,26 +325,37 @@ impl<'a> Replication<'a> {
         successor
     }
 
-    /// The periodic check of the primary. Returns why it is degraded.
-    pub fn check_primary(&self) -> Result<Option<String>, Failure> {
+    /// The periodic check of the primary. Returns what is wrong although it runs.
+    pub fn check_primary(&self) -> Result<Option<Condition>, Failure> {
         let (position, is_blocked) = self.committed()?;
         if let Some(node) = self.publish_primary(&position) {
-            return Ok(Some(format!("{node} has become the primary, so this server is demoted")));
+            return Ok(Some(warning(
+                "primary-replaced",
+                format!("{node} has become the primary, so this server is demoted"),
+            )));
         }
         let problem = self.check_semi_sync(&position)?;
-        Ok(is_blocked.then(|| DISK_FULL.to_owned()).or(problem))
+        let full = || {
+            Condition::new(
+                Severity::Critical,
+                "disk-full",
+                DISK_FULL,
+                "free space on the disk of the data directory",
+            )
+        };
+        Ok(is_blocked.then(full).or(problem))
     }
 
-    fn check_semi_sync(&self, position: &Position) -> Result<Option<String>, Failure> {
+    fn check_semi_sync(&self, position: &Position) -> Result<Option<Condition>, Failure> {
+        const SUSPENDED: &str = "no replica acknowledges commits: semi-synchronous replication is suspended, and \
+                                 failover is impossible until a replica has caught up";
         let Some(semi_sync) = self.semi_sync()? else { return Ok(None) };
         match self.supervise(&semi_sync, position) {
             Ok(true) => Ok(None),
-            Ok(false) => Ok(Some(
-                "no replica acknowledges commits: semi-synchronous replication is suspended, and \
-                 failover is impossible until a replica has caught up"
-                    .to_owned(),
-            )),
-            Err(Failure { code: Code::Degraded, reason }) => Ok(Some(reason)),
+            Ok(false) => Ok(Some(warning(PEER_UNREACHABLE, SUSPENDED.into()))),
+            Err(Failure { code: Code::Degraded, reason }) => {
+                Ok(Some(warning("semi-sync-unknown", reason)))
+            }
             Err(failure) => Err(failure),
         }
     }

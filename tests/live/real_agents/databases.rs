@@ -158,9 +158,9 @@ impl Pair {
         self.until(node, &format!("test {found_readable} = {readable} -a {found_score} = {score}"))
     }
 
-    /// Waits until a monitor on this node is degraded for a reason.
+    /// Waits until a monitor on this node has failed, or reports a condition, for a reason.
     pub fn until_reported(&self, node: &str, reason: &str) -> Done {
-        self.until(node, &format!("cibadmin -Q -o status | grep -q 'exit-reason=\"[^\"]*{reason}'"))
+        self.until(node, &format!("crm status | grep -q '^  [*] .*{reason}'"))
     }
 
     pub fn until_mode(&self, node: &str, mode: &str) -> Done {

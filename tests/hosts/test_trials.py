@@ -18,6 +18,9 @@ class Laws(unittest.TestCase):
     def assert_breaks(self, laws: str, **changes) -> None:
         self.assertEqual(list(judge(replace(GOOD, **changes))), laws.split(), changes)
 
+    def test_an_outage_must_reach_somebody(self) -> None:
+        self.assert_breaks("honest", is_untold=True)
+
     def test_safe(self) -> None:
         self.assert_breaks("safe", lost={9})
         self.assert_breaks("safe", conflicts=[50])

@@ -7,6 +7,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from enum import Enum
 
+from inbox import Inbox
 from lab import CURRENT, FOR_COROSYNC, OLD, Host, Lab, corosync_conf, wait_until
 
 from . import checks
@@ -82,7 +83,10 @@ class Cluster:
             self.settle()
             # An older release cannot export; the upgrade that comes first then does.
             self.is_exported = False
+            self.inbox = Inbox(lab)
+            stack.callback(self.inbox.close)
             if not from_old:
+                self.inbox.subscribe(self.hosts)
                 self.export()
             # The events that have been judged. Later ones count against the next action.
             self.checked = self.events()
@@ -206,6 +210,7 @@ class Cluster:
             faults.append(str(error))
         self.checked = units, addresses = self.events()
         faults += checks.fencing(self.lab.power_log())
+        faults += [f"false alarm: {subject}" for subject in self.inbox.failures()]
         faults += checks.ran_twice(units + addresses)
         faults += checks.restarts(units[len(before[0]) :] + addresses[len(before[1]) :], self.moves)
         if faults:

@@ -1,4 +1,4 @@
-"""The judge. Its evidence comes only from the client, the power switch and exit statuses."""
+"""The judge. Its evidence comes only from the client, the power switch, the inbox and exit statuses."""
 
 import math
 from collections.abc import Callable, Iterator
@@ -27,6 +27,8 @@ class Evidence:
     successes: list[float] = field(default_factory=list)
     # The client was served after the failure, without an administrator.
     has_survived: bool = False
+    # An outage that nobody had asked for has not reached both the mail server and the webhook.
+    is_untold: bool = False
     # When the lost rows were acknowledged, and when two hosts answered for the service address.
     lost: set[float] = field(default_factory=set)
     conflicts: list[float] = field(default_factory=list)
@@ -55,6 +57,8 @@ def honest(evidence: Evidence) -> Iterator[str]:
         yield "a problem was reported for a healthy cluster"
     if not evidence.is_reported and not evidence.has_survived:
         yield "no problem was reported, but the service did not survive"
+    if evidence.is_untold:
+        yield "no notification reported the outage"
     for began, ended in evidence.all_clears:
         # A client needs a moment to notice that the service is back.
         if not any(began - evidence.checking_interval <= at <= ended + 10 for at in evidence.successes):

@@ -3,8 +3,10 @@
 import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing
+from itertools import pairwise
 
-from lab import Host, wait_until
+from inbox import Inbox
+from lab import Host, Lab, wait_until
 
 from .administrator import Administrator
 from .ailments import AILMENTS, Ailment
@@ -17,6 +19,9 @@ from .service import Service
 
 # Seconds between health checks.
 POLL = 5.0
+# Seconds within which a notification is retried.
+RETRY = 90.0
+PLANNED = {"standby", "reboot"}
 
 
 def holds_within(seconds: float, condition: Callable[[], bool]) -> bool:
@@ -48,12 +53,17 @@ class Trial:
             self.client = stack.enter_context(closing(self.service.start(self.manager.configure)))
             conflicts = stack.enter_context(closing(Probe(self.service.lab, "conflict", self.service.address)))
             self.prepare()
+            inbox = stack.enter_context(closing(Inbox(self.service.lab))) if self.is_ours and self.service.lab_type is Lab else None
+            if inbox:
+                inbox.subscribe(self.manager.nodes)
             self.ail()
             self.fail()
             if repair:
                 self.evidence.unrepaired = self.repair() or self.switch_over()
                 if not self.ailment.is_repaired_offline:
                     self.count_resets()
+            if inbox:
+                self.read(inbox)
             self.evidence.successes = self.client.successes()
             self.evidence.conflicts = conflicts.times()
         return self.evidence
@@ -101,6 +111,9 @@ class Trial:
             return time.monotonic() > earliest and self.failure.is_complete() and self.client.is_served()
 
         self.evidence.has_survived = holds_within(self.service.failover_limit, has_recovered) or self.client.is_served()
+        served = [began, *(at for at in self.client.successes() if at > began)]
+        is_interrupted = any(later - earlier > Client.GAP for earlier, later in pairwise(served))
+        self.has_unplanned_outage = not self.evidence.has_survived or (is_interrupted and self.plan.failure not in PLANNED)
         # Pacemaker is held to the promise of the service that it is compared with.
         if SERVICES[self.plan.service].is_asynchronous:
             since = self.ailing_since if self.evidence.has_ailment else began
@@ -149,6 +162,11 @@ class Trial:
         has_moved = holds_within(self.service.failover_limit, lambda: self.service.holder() not in (None, standby.node) and self.client.is_served())
         self.look_for_lost_rows()
         return None if has_moved else "a switchover fails after the repair"
+
+    def read(self, inbox: Inbox) -> None:
+        if self.has_unplanned_outage:
+            self.evidence.is_untold = not holds_within(RETRY, lambda: bool(inbox.failures() and inbox.subjects("mail")))
+        self.administrator.note("\n".join(["=== notifications", *inbox.subjects("incident", "outage", "protection")]))
 
     def active(self) -> Host:
         return wait_until("a node has the service address", self.service.holder)

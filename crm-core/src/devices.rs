@@ -112,6 +112,11 @@ pub fn is_sbd(kind: &str) -> bool {
     kind.ends_with("sbd")
 }
 
+/// Whether a type of fence agent relies on the target to reset itself.
+pub fn is_self_fencing(kind: &str) -> bool {
+    is_sbd(kind) || kind.ends_with("watchdog")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,12 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crm_core::devices::is_sbd;
-use crm_lrm::fencing::Surveys;
+use crm_core::devices::{is_sbd, is_self_fencing};
+use crm_lrm::fencing::{PowerStatus, Surveys};
+use crm_lrm::stonith::allows_status_query;
 use crm_lrm::{FenceDevice, Lrm, Survey};
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// How long a device may take for everything that it is asked.
 const LIMIT: Duration = Duration::from_secs(20);
+
+/// Another member may have the only session of a device, so a failed query is repeated after this time.
+const PAUSE: Duration = Duration::from_secs(2);
 
 /// Asks all devices at a time. Nothing is switched. `levels` has the fencing levels of every node, `watchdog` says
 /// that nodes end by their own. The nodes `ignoring_sbd` do not watch their slot.
@@ -20,6 +25,7 @@ pub(crate) async fn ask(
     watchdog: bool,
     ignoring_sbd: Vec<String>,
 ) -> Surveys {
+    let deadline = Instant::now() + LIMIT;
     let nodes: Arc<Vec<String>> = Arc::new(levels.keys().cloned().collect());
     let asked: Vec<_> = devices
         .into_iter()
@@ -33,7 +39,10 @@ pub(crate) async fn ask(
             };
             tokio::spawn(async move {
                 let survey = lrm.survey(&device, &nodes, LIMIT);
-                tokio::time::timeout(LIMIT, survey).await.unwrap_or(late)
+                let mut survey = timeout_at(deadline, survey).await.unwrap_or(late);
+                // The outlets that a slow device has no time for stay as its list has them.
+                let _ = timeout_at(deadline, check_outlets(&lrm, &device, &mut survey)).await;
+                survey
             })
         })
         .collect();
@@ -48,4 +57,20 @@ pub(crate) async fn ask(
             .extend(ignoring.map(|host| format!("{host}: it does not watch its SBD slot")));
     }
     Surveys { devices, levels, watchdog }
+}
+
+/// The monitor of a device for several nodes does not notice a wrong outlet or name of a virtual machine.
+async fn check_outlets(lrm: &Lrm, device: &FenceDevice, survey: &mut Survey) {
+    let has_outlets = survey.agent.starts_with("fence_") && !is_self_fencing(&survey.agent);
+    if survey.hosts.len() < 2 || !has_outlets || !allows_status_query(&device.params) {
+        return;
+    }
+    for host in survey.hosts.clone() {
+        let PowerStatus::Failed(_) = lrm.power_status(device, &host, LIMIT).await else { continue };
+        sleep(PAUSE).await;
+        if let PowerStatus::Failed(reason) = lrm.power_status(device, &host, LIMIT).await {
+            survey.hosts.retain(|it| *it != host);
+            survey.doubts.push(format!("{host}: {reason}"));
+        }
+    }
 }

@@ -20,6 +20,8 @@ pub enum PowerStatus {
     Off,
     /// The device does not cover the host, or its agent cannot report the status of a host.
     Unsupported,
+    /// Another agent is using the device, so it was not asked.
+    Busy,
     /// The device gave no valid answer, for this reason.
     Failed(String),
     /// The same, and the agent was killed at its timeout, so it may have left a session open.
@@ -96,7 +98,7 @@ impl Query<'_> {
             lrm.ask_for(Purpose::Query, device, Some(agent), request, timeout, never).await;
         let finished = answer.map_err(|error| PowerStatus::Failed(error.to_string()))?.finished;
         match finished.ending {
-            Ending::Aborted => Err(PowerStatus::Failed(format!("{} is in use", device.id))),
+            Ending::Aborted => Err(PowerStatus::Busy),
             Ending::TimedOut => {
                 let timeout = stonith::timeout(&device.params, request.action()).unwrap_or(timeout);
                 Err(PowerStatus::TimedOut(judge(device, finished, timeout).reason))

@@ -26,6 +26,13 @@ pub struct Survey {
     pub is_asked: bool,
 }
 
+impl Survey {
+    /// Why a node is not among the hosts, if the device has failed to tell.
+    pub fn doubt_about(&self, node: &str) -> Option<&str> {
+        self.doubts.iter().find_map(|doubt| doubt.strip_prefix(node)?.strip_prefix(": "))
+    }
+}
+
 /// What a node has heard from all devices that it may run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Surveys {

@@ -80,7 +80,7 @@ async fn fencing_does_not_wait_for_a_query_and_no_second_query_starts() {
         (second, fenced.confirmed())
     };
     let results = tokio::join!(lrm.power_status(&device, "slow", LONG), beside);
-    assert_eq!(results, (PowerStatus::On, (PowerStatus::Failed("power is in use".into()), true)));
+    assert_eq!(results, (PowerStatus::On, (PowerStatus::Busy, true)));
     assert_eq!(log(&root), "list \nstatus slow\noff n1\n");
 }
 

@@ -98,17 +98,26 @@ impl Devices {
 
     /// An administrator has tested all devices.
     pub fn tested(&mut self, surveys: &Surveys, now: Duration) {
-        for Survey { device, trouble, hosts, is_asked, .. } in &surveys.devices {
+        for survey @ Survey { device, trouble, hosts, is_asked, .. } in &surveys.devices {
             let Some(known) = self.all.get_mut(device) else { continue };
             let defect = |target, reason| FenceDefect { device: device.clone(), target, reason };
-            let unlisted = surveys.levels.keys().filter(|node| *is_asked && !hosts.contains(node));
+            let of_target = |node: &String| {
+                let unlisted = is_asked.then(|| format!("it does not list {node}"));
+                Some(defect(
+                    Some(node.clone()),
+                    survey.doubt_about(node).map(String::from).or(unlisted)?,
+                ))
+            };
             known.has_failed = !trouble.is_empty();
             known.due =
                 now + self.offset + if known.has_failed { SHORT_INTERVAL } else { INTERVAL };
             known.defects = match known.has_failed {
                 true => vec![defect(None, trouble.clone())],
-                false => unlisted
-                    .map(|node| defect(Some(node.clone()), format!("it does not list {node}")))
+                false => surveys
+                    .levels
+                    .keys()
+                    .filter(|node| !hosts.contains(node))
+                    .filter_map(of_target)
                     .collect(),
             };
         }

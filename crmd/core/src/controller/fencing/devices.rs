@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crm_core::Score;
 use crm_core::cib::Element;
-use crm_core::devices::{self, Devices, is_sbd};
+use crm_core::devices::{self, Devices, is_self_fencing};
 use crm_core::model::status::history::{self, ResourceHistory};
 use crm_core::rules::Moment;
 use crm_core::scalar::milliseconds;
@@ -91,11 +91,6 @@ impl Device {
         }
         self
     }
-}
-
-/// Whether an agent relies on the target to reset itself.
-pub fn is_self_fencing(kind: &str) -> bool {
-    is_sbd(kind) || kind.ends_with(WATCHDOG)
 }
 
 /// One thing that a device has to do.

@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::devices::is_sbd;
+use crm_core::devices::is_self_fencing;
 use crm_core::model::status;
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Hello};
 
-use super::devices::is_self_fencing;
 use super::{SCHEDULER, WATCHDOG, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::roster::removed::find_node;

@@ -2,12 +2,12 @@
 
 use crm_core::cib::Element;
 use crm_core::devices::Devices;
+use crm_core::devices::is_self_fencing;
 use crm_core::model::status::fencing::{Attempt, State, attempts};
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Fenced, Forget};
 
-use super::devices::is_self_fencing;
 use super::orders::Orders;
 use super::{SCHEDULER, WATCHDOG};
 use crate::controller::Effect;

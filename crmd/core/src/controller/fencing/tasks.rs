@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crm_core::devices::is_self_fencing;
 use crm_lrm::FenceDevice;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::FenceOrder;
 
 use super::WATCHDOG;
-use super::devices::{is_self_fencing, local_devices};
+use super::devices::local_devices;
 use super::orders::Orders;
 use super::power::ReportedOff;
 use crate::controller::context::Context;

@@ -199,11 +199,17 @@ impl Searches {
         let name = cx.name_of(node);
         let is_timeout = matches!(search.wait, Some(Wait::Timeout(_)));
         let entry = |code, text| Entry { resource: device.into(), ..Entry::new(code, &name, text) };
+        let unknown = |why: &str| {
+            let text = format!("the power status of {name} is unknown: {why}");
+            Entry { reason: why.into(), ..entry(Code::PowerUnknown, text) }
+        };
         match &status {
             _ if search.was_queried || !is_timeout => {}
             PowerStatus::Failed(why) | PowerStatus::TimedOut(why) => {
-                let text = format!("the power status of {name} is unknown: {why}");
-                out.record(Entry { reason: why.clone(), ..entry(Code::PowerUnknown, text) });
+                out.record(unknown(why));
+            }
+            PowerStatus::Busy => {
+                out.record(unknown(&format!("{device} is in use")));
             }
             PowerStatus::On => {
                 let text = format!("{name} has power according to {device}");

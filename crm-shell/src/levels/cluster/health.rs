@@ -5,6 +5,7 @@ mod nagios;
 
 use std::time::Duration;
 
+use crm_client::access::AccessError;
 use crm_client::problems::{self, Assessment, Code, Problem, Severity, agents, units};
 use crm_core::cib::upgrade_fully;
 use crm_core::rules::Moment;
@@ -55,13 +56,13 @@ pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
 }
 
-fn assess(session: &mut Session) -> Result<Assessment, Failure> {
+fn assess(session: &mut Session) -> Result<Assessment, AccessError> {
     let cib = session.access.cib()?;
-    Ok(problems::assess(&cib, session.access.as_mut())?)
+    problems::assess(&cib, session.access.as_mut())
 }
 
 /// Until its probes have finished, as after an upgrade, the cluster does not know whether a resource is healthy.
-fn assess_after_probes(session: &mut Session) -> Result<Assessment, Failure> {
+fn assess_after_probes(session: &mut Session) -> Result<Assessment, AccessError> {
     let first = assess(session)?;
     let is_probing = first.problems.iter().any(|problem| problem.code == Code::ResourceProbing);
     if !is_probing || !session.access.is_live() {
@@ -72,24 +73,34 @@ fn assess_after_probes(session: &mut Session) -> Result<Assessment, Failure> {
     assess(session)
 }
 
+/// The assessment with everything that the members have to be asked for, and notes about what could not be checked.
+fn examine(session: &mut Session) -> Result<(Assessment, Vec<String>), AccessError> {
+    let first = assess_after_probes(session)?;
+    let access = session.access.as_mut();
+    let renewal = problems::renew_readiness(&first, access);
+    let mut it = problems::assess_within(&access.cib()?, access, PREDICTION_LIMIT)?;
+    let (units, agents) = (units::survey(&it, access), agents::survey(&it, access));
+    it.problems.extend(units.problems.into_iter().chain(agents.problems));
+    it.problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    Ok((it, [renewal.notes, units.notes, agents.notes].concat()))
+}
+
 /// Lists every problem, and fails if one has at least the severity `lowest`.
 fn report(session: &mut Session, lowest: Severity) -> Outcome {
-    let renewal =
-        problems::renew_readiness(&assess_after_probes(session)?, session.access.as_mut());
-    let assessment =
-        problems::assess_within(&session.access.cib()?, session.access.as_mut(), PREDICTION_LIMIT)?;
+    let (assessment, notes) = examine(session)?;
     let advice = advice::collect(session, &assessment)?;
     let daemon = problems::Daemon::ask(session.access.as_mut());
     let failover = daemon.as_ref().and_then(|it| problems::failover_advice(&assessment.cib, it));
-    let units = units::survey(&assessment, session.access.as_mut());
-    let agents = agents::survey(&assessment, session.access.as_mut());
-    let mut all = [assessment.problems, units.problems, agents.problems].concat();
-    all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    let all = assessment.problems;
     let worst = problems::worst(&all);
     let healthy = worst < Some(lowest);
     if session.printer.json {
         let findings: Vec<&str> = all.iter().map(|problem| &*problem.text).collect();
-        let value = json!({ "healthy": healthy, "severity": worst, "findings": findings, "problems": all, "services": assessment.services, "advice": Vec::from_iter(advice.iter().map(|it| json!({ "text": it.text, "help": it.help }))) });
+        let advice = advice.iter().map(|it| json!({ "text": it.text, "help": it.help }));
+        let value = json!({
+            "healthy": healthy, "severity": worst, "findings": findings, "problems": all,
+            "services": assessment.services, "advice": Vec::from_iter(advice),
+        });
         session.printer.print_json(&value)?;
     } else if all.is_empty() {
         session.printer.print("no problems found");
@@ -99,13 +110,7 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
         session.printer.say(&Message::warning(text).help(help));
     }
     advice.iter().for_each(|message| session.printer.say(message));
-    renewal
-        .notes
-        .into_iter()
-        .chain(units.notes)
-        .chain(agents.notes)
-        .chain(failover)
-        .for_each(|text| session.note(text));
+    notes.into_iter().chain(failover).for_each(|text| session.note(text));
     let state = daemon.as_ref().and_then(problems::Daemon::state);
     if let Some(advice) = state.and_then(problems::realtime_advice) {
         session.note(advice);

@@ -1,4 +1,4 @@
-//! `cluster health --nagios`. A plug-in has only seconds, so this waits for no other node.
+//! `cluster health --nagios`: the same check in the format of a monitoring plug-in.
 
 use crm_client::access::AccessError;
 use crm_client::problems::{self, Assessment, Severity};
@@ -12,9 +12,8 @@ pub(super) fn check(session: &mut Session) -> Outcome {
     if session.printer.json {
         return Err("choose either --json or --nagios".into());
     }
-    let access = session.access.as_mut();
-    let (status, text) = match access.cib().and_then(|cib| problems::assess(&cib, access)) {
-        Ok(it) => verdict(&it),
+    let (status, text) = match super::examine(session) {
+        Ok((it, _)) => verdict(&it),
         Err(error @ (AccessError::NoDaemon { .. } | AccessError::TimedOut(_))) => {
             (2, plain(&error.to_string()))
         }

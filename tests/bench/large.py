@@ -65,10 +65,27 @@ def timed(what: str, *commands: list[str]) -> None:
     print(f'{what}: {time.monotonic() - start:.0f} s', flush=True)
 
 
+def observers() -> None:
+    """Prints the processor time of the coordinator's periodic duties, and their share of the pauses that the daemon makes."""
+    first = nodes()[0]['name']
+    while 'protection-unknown' in (status := lab('exec', first, '--', 'crm', '--json', 'status', capture=True)):
+        print('waiting for the prediction ...', flush=True)
+        time.sleep(20)
+    coordinator = json.loads(status)['coordinator']
+    for duty in 'readiness', 'watch':
+        command = f"echo '{json.dumps({'node': coordinator})}' | crm observe {duty}"
+        cpu_ms = json.loads(lab('exec', coordinator, '--', 'sh', '-c', command, capture=True))['cpu_ms']
+        period_ms = max(30_000, 200 * cpu_ms)
+        print(f'{duty}: {cpu_ms} ms every {period_ms // 1000} s, or {cpu_ms / period_ms:.2%} of a core', flush=True)
+
+
 def run(options: argparse.Namespace, file: Path) -> None:
     file.write_text(configuration(options.resources))
     timed('formation, probes and starts', ['load', str(file), f'--nodes={options.nodes}', f'--token={options.token}'])
     expect_running(options.resources)
+    observers()
+    if not options.minutes:
+        return
 
     seed = [] if options.seed is None else [f'--seed={options.seed}']
     lab('chaos', f'--minutes={options.minutes}', *seed)
@@ -83,7 +100,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--nodes', type=int, default=32)
     parser.add_argument('--resources', type=int, default=1000)
-    parser.add_argument('--minutes', type=int, default=15, help='of random faults')
+    parser.add_argument('--minutes', type=int, default=15, help='of random faults; with 0, only the start is measured')
     parser.add_argument('--token', type=int, default=10000, help='the failure timeout in milliseconds')
     parser.add_argument('--seed', type=int)
     options = parser.parse_args()

@@ -53,6 +53,7 @@ def lose_redundancy(active: Host, standby: Host, ipvs: Ipvs) -> None:
     for server in ipvs.real_servers:
         server.run("ip link set eth0 down")
     require_condition(active, "disk-failed")
+    active.wait_for("crm status | grep 'no up-to-date copy.*protection-lost'")
     require_condition(standby, "no-real-server")
     for server in ipvs.real_servers:
         server.run("ip link set eth0 up")

@@ -137,12 +137,12 @@ fn notifications(s: &Stage) -> Result<(), Failed> {
     let is_first = s.sh("n1", "crm status | grep 'coordinator n1'").is_ok();
     let [old, new] = if is_first { PAIR } else { ["n2", "n1"] };
     s.sh(old, "crm cluster notify add admin@example.com http://127.0.0.1:1/T0KEN && ! crm cluster notify test")?;
-    s.sh(new, "! { crm cluster notify; crm cluster notify test; cibadmin -Q; crm history events; } 2>&1 | grep T0KEN")?;
+    s.sh(new, "! { crm cluster notify; crm cluster notify test; crm cibadmin -Q; crm history events; } 2>&1 | grep T0KEN")?;
     s.sh(
         old,
         "crm cluster notify remove 127.0.0.1 && crm cluster notify test && touch /srv/no-mail",
     )?;
-    s.sh(new, "grep -x 'To: admin@example.com' /srv/mail && crm_resource --fail -r app -N n1")?;
+    s.sh(new, "grep -x 'To: admin@example.com' /srv/mail && crm crm_resource --fail -r app -N n1")?;
     until(s, new, "crm status | grep 'for admin@example.com are not delivered: .*no relay'")?;
 
     s.lab.power_off(old)?;

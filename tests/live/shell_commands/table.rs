@@ -229,6 +229,8 @@ pub const TABLE: &[Try] = &[
     bad("cluster init", ""),
     good("cluster token", "-"),
     Try("cluster fence-test", ANY, ""),
+    good("cluster notify", ""),
+    bad("cluster notify add ftp://x", ""),
     bad("cluster join", ""),
     bad("cluster join c1 --token 1", "32 hexadecimal digits"),
     good("cluster token --remote", "-"),

@@ -67,6 +67,8 @@ pub enum Outcome {
     /// It is lacking, for this reason. That counts only if it is present on another node: otherwise it may be on shared
     /// storage, or not be needed at all.
     Absent(String),
+    /// The same for something that a start certainly needs. That also counts if the node that runs the resource lacks it.
+    Missing(String),
     /// It is certainly unusable, for this reason.
     Failed(String),
 }

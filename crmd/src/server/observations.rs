@@ -27,7 +27,9 @@ pub(super) fn restricted(all: ObservationReply, visible: &Element) -> Observatio
             match outcome {
                 _ if *need == Need::Agent => return !resources.is_empty(),
                 Outcome::Present(digest) => replace(digest),
-                Outcome::Absent(reason) | Outcome::Failed(reason) => *reason = HIDDEN.into(),
+                Outcome::Absent(reason) | Outcome::Missing(reason) | Outcome::Failed(reason) => {
+                    *reason = HIDDEN.into()
+                }
             }
             replace(subject);
             !resources.is_empty()

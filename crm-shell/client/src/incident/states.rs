@@ -11,7 +11,7 @@ use super::services::Catalog;
 use super::types::{Bounds, Cause, Class, Incident, Outage, OutageKind, Phases, Step};
 use super::{compose, words};
 
-/// How much later than its beginning or end the coordinator may notice a state.
+/// How long after a node has reported its beginning or end the coordinator may notice a state.
 const LAG_MS: u64 = 10_000;
 
 /// Returns the first events of the states that have not ended.

@@ -46,7 +46,7 @@ impl<'a> Readiness<'a> {
     fn compare(&mut self, cib: &Element, checks: &[(&'a str, &'a Check)]) {
         let present = |&(node, check): &(&'a str, &'a Check)| match &check.outcome {
             Outcome::Present(digest) => Some((node, digest.as_str())),
-            Outcome::Absent(_) | Outcome::Failed(_) => None,
+            Outcome::Absent(_) | Outcome::Missing(_) | Outcome::Failed(_) => None,
         };
         let variants: Vec<(&str, &str)> = checks.iter().filter_map(present).collect();
         let differs = variants.iter().map(|it| it.1).collect::<BTreeSet<_>>().len() > 1;
@@ -55,10 +55,18 @@ impl<'a> Readiness<'a> {
         let owner = variants.iter().find(|it| {
             differs && first.need == Need::Owner && runs_any(cib, it.0, &first.resources)
         });
+        // The node that runs a resource skips what is on its shared storage.
+        let is_nowhere = checks.iter().any(|(node, it)| {
+            matches!(it.outcome, Outcome::Missing(_)) && runs_any(cib, node, &it.resources)
+        });
         for &(node, check) in checks {
             let reason = match (&check.outcome, owner) {
                 (Outcome::Failed(reason), _) => reason.clone(),
-                (Outcome::Absent(reason), _) if !variants.is_empty() => reason.clone(),
+                (Outcome::Absent(reason) | Outcome::Missing(reason), _)
+                    if is_nowhere || !variants.is_empty() =>
+                {
+                    reason.clone()
+                }
                 (Outcome::Present(ids), Some((active, right))) if ids != right => {
                     format!("the user {} has {ids} there, but {right} on {active}", check.subject)
                 }

@@ -1,5 +1,5 @@
 //! Follows a configuration file to the files and users that it names. The few directives that matter have the same shape in
-//! nginx, Apache, HAProxy, DRBD and MySQL: a keyword and a value at the beginning of a line.
+//! nginx, Apache, HAProxy, DRBD and MySQL: a keyword and a value at the beginning of a statement.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,14 @@ const MAX_FILES: usize = 200;
 pub struct Content {
     pub lines: Vec<String>,
     /// Some of it was not read, for example because it is on shared storage.
-    pub is_partial: bool,
+    is_partial: bool,
+}
+
+impl Content {
+    /// Whether a server could parse it without leaving the operating system's storage.
+    pub fn is_whole(&self) -> bool {
+        !self.is_partial && !self.lines.is_empty()
+    }
 }
 
 impl Host<'_> {
@@ -39,7 +46,9 @@ impl Host<'_> {
                 continue;
             }
             let lines = self.file(&file, shared);
-            for (keyword, value) in lines.iter().filter_map(|line| directive(line)) {
+            for (keyword, value) in lines.iter().flat_map(|line| directives(line)) {
+                content.is_partial |=
+                    keyword.starts_with("ssl") && !self.storage.is_local(&root.join(value));
                 match keyword.as_str() {
                     "serverroot" => root = value.into(),
                     "includeoptional" if !value.contains('*') => {}
@@ -49,6 +58,9 @@ impl Host<'_> {
                         drop(self.file(&root.join(value), |_| true))
                     }
                     "ssl_certificate_key" | "sslcertificatekeyfile" => self.path(&root.join(value)),
+                    "access_log" | "error_log" | "errorlog" | "customlog" => {
+                        Path::new(value).parent().into_iter().for_each(|it| self.path(it))
+                    }
                     "user" => self.user(value, false),
                     _ => {}
                 }
@@ -88,11 +100,15 @@ impl Host<'_> {
     }
 }
 
+fn directives(line: &str) -> impl Iterator<Item = (String, &str)> {
+    line.split('#').next().unwrap_or_default().split([';', '{', '}']).filter_map(directive)
+}
+
 /// The keyword in lowercase, and a value without variables.
-fn directive(line: &str) -> Option<(String, &str)> {
-    let mut words = line.split(' ');
-    let (keyword, value) = (words.next()?, words.next()?.trim_matches([';', '"', '\'']));
-    (!value.is_empty() && !value.contains(['$', '=']))
+fn directive(statement: &str) -> Option<(String, &str)> {
+    let mut words = statement.split_whitespace();
+    let (keyword, value) = (words.next()?, words.next()?.trim_matches(['"', '\'']));
+    (!value.is_empty() && !value.contains(['$', '=', ':', '?', '[']))
         .then(|| (keyword.to_ascii_lowercase(), value))
 }
 
@@ -119,6 +135,7 @@ mod tests {
             ["no-such-user", "a.key"]
         );
         assert_eq!(checks(b"# \xe4\r\n\tlisten  80;\r\nssl_certificate_key a.key;"), found);
+        assert!(checks(b"server { ssl_certificate_key a.key; }").contains(found.last().unwrap()));
         assert_ne!(checks(b"listen 81;\nssl_certificate_key a.key;\n"), found);
     }
 }

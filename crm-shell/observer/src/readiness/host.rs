@@ -20,7 +20,7 @@ const MAX_FILE: u64 = 1 << 20;
 pub struct Host<'a> {
     pub storage: Storage,
     /// The results of the last run.
-    pub previous: &'a [Check],
+    previous: &'a [Check],
     /// Those for the current resource.
     pub found: Vec<Check>,
 }
@@ -52,6 +52,36 @@ impl<'a> Host<'a> {
             need,
             subject,
             if is_present { Outcome::Present(String::new()) } else { Outcome::Absent(reason) },
+        );
+    }
+
+    /// Makes checks of things without which a start certainly fails.
+    pub fn required<T>(&mut self, checks: impl FnOnce(&mut Self) -> T) -> T {
+        let first = self.found.len();
+        let result = checks(self);
+        for check in &mut self.found[first..] {
+            if let Outcome::Absent(reason) = &check.outcome {
+                check.outcome = Outcome::Missing(reason.clone());
+            }
+        }
+        result
+    }
+
+    /// Has a server parse its configuration, unless neither has changed since the last run.
+    pub fn syntax(
+        &mut self,
+        server: &Path,
+        config: &str,
+        lines: &[String],
+        parse: fn(&Path, &str) -> Option<Outcome>,
+    ) {
+        let installed = format!("{:?}", server.metadata().and_then(|file| file.modified()).ok());
+        let (subject, inputs) =
+            (format!("the server with {config}"), digest(lines.iter().chain([&installed])));
+        let known = self.previous.iter().find(|it| it.subject == subject && it.inputs == inputs);
+        let outcome = known.map(|it| it.outcome.clone()).or_else(|| parse(server, config));
+        self.found.extend(
+            outcome.map(|outcome| Check { inputs, ..check(Need::File, &subject, outcome) }),
         );
     }
 

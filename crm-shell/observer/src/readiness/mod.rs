@@ -7,6 +7,7 @@ mod configuration;
 mod host;
 mod mysql;
 mod needs;
+mod nginx;
 mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,7 +48,10 @@ pub fn check(
     let storage =
         Storage::new(&String::from_utf8_lossy(&std::fs::read("/proc/self/mountinfo")?), managed);
     let catalog = Catalog { paths: AgentPaths::default(), built_in };
-    let mut survey = Survey::new(&cib, &cluster, catalog, Host::new(storage, &order.checks))?;
+    // A user who asks may have repaired something that is not among the inputs of a check, such as a plug-in.
+    let mut previous = order.checks.clone();
+    previous.retain(|it| !order.is_urgent || matches!(it.outcome, Outcome::Present(_)));
+    let mut survey = Survey::new(&cib, &cluster, catalog, Host::new(storage, &previous))?;
     let mut checks = Checks::default();
     for (rsc, params) in &all {
         let (resource, mode) = (&cluster[*rsc], cluster[*rsc].meta.get("readiness-checks"));

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crm_api::observation::{Check, Need, Outcome};
+use crm_api::observation::Outcome;
 use crm_lrm::process::Ending;
 
-use super::host::{Host, check, digest};
+use super::host::Host;
 use crate::program;
 
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -22,6 +22,28 @@ const OWN_OPTIONS: [&str; 10] = [
     "increment_offset",
     "wsrep_node",
     "passw",
+];
+
+/// The exit statuses for an unknown option or variable, an unknown suffix, and an invalid value.
+const BAD_OPTION: [i32; 4] = [2, 7, 9, 13];
+/// Parts of the names of options that are unknown without the data directory, in which their plug-in may be registered.
+const PLUGIN_OPTIONS: [&str; 16] = [
+    "audit",
+    "semi_sync",
+    "password",
+    "rocksdb",
+    "spider",
+    "mroonga",
+    "tokudb",
+    "s3_",
+    "connect_",
+    "connection_control",
+    "group_replication",
+    "clone_",
+    "query_response",
+    "sql_error_log",
+    "pam_",
+    "gssapi",
 ];
 
 fn is_shared(line: &str) -> bool {
@@ -47,21 +69,9 @@ impl Host<'_> {
         };
         let config = config.unwrap_or(usual);
         let content = self.configuration(Path::new(config), is_shared);
-        let Some(server) = server.filter(|_| !content.is_partial && !content.lines.is_empty())
-        else {
-            return;
-        };
-        let installed = format!("{:?}", server.metadata().and_then(|file| file.modified()).ok());
-        let (subject, inputs) =
-            (format!("the server with {config}"), digest(content.lines.iter().chain([&installed])));
-        let known = self.previous.iter().find(|it| it.subject == subject && it.inputs == inputs);
-        // A failure may have had another cause, such as a missing plug-in.
-        let known =
-            known.map(|it| it.outcome.clone()).filter(|it| matches!(it, Outcome::Present(_)));
-        let outcome = known.or_else(|| parse(&server, config));
-        self.found.extend(
-            outcome.map(|outcome| Check { inputs, ..check(Need::File, &subject, outcome) }),
-        );
+        if let Some(server) = server.filter(|_| content.is_whole()) {
+            self.syntax(&server, config, &content.lines, parse);
+        }
     }
 }
 
@@ -84,8 +94,12 @@ fn parse(server: &Path, config: &str) -> Option<Outcome> {
             "version {}",
             help.split_whitespace().skip_while(|it| *it != "Ver").nth(1)?
         ))),
-        Ending::Exited(_) => {
-            Some(Outcome::Absent(format!("the server rejects {config}: {}", complaint(&log))))
+        Ending::Exited(status) => {
+            let complaint = complaint(&log);
+            let is_certain = BAD_OPTION.contains(&status)
+                && !PLUGIN_OPTIONS.iter().any(|part| complaint.replace('-', "_").contains(part));
+            let reason = format!("the server rejects {config}: {complaint}");
+            Some(if is_certain { Outcome::Missing(reason) } else { Outcome::Absent(reason) })
         }
         _ => None,
     }

@@ -147,8 +147,8 @@ impl<'a> Survey<'a> {
                 }
             }
             "drbd" => self.server(&["drbdadm"], get("drbdconf").unwrap_or("/etc/drbd.conf")),
-            "nginx" => self.server(
-                &[get("httpd").unwrap_or("nginx")],
+            "nginx" => self.host.nginx(
+                get("httpd").unwrap_or("nginx"),
                 get("configfile").unwrap_or("/etc/nginx/nginx.conf"),
             ),
             "apache" => self.server(
@@ -238,7 +238,7 @@ impl<'a> Survey<'a> {
         };
         let mut owns_shared_files = false;
         match program.rsplit('/').next().unwrap_or_default() {
-            "nginx" => self.server(&[program], option("-c").unwrap_or("/etc/nginx/nginx.conf")),
+            "nginx" => self.host.nginx(program, option("-c").unwrap_or("/etc/nginx/nginx.conf")),
             "haproxy" => {
                 self.server(&[program], option("-f").unwrap_or("/etc/haproxy/haproxy.cfg"))
             }

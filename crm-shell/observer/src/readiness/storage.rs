@@ -4,7 +4,7 @@
 use std::path::{Component, Path, PathBuf};
 
 /// The usual mount points of an operating system.
-const SYSTEM: [&str; 12] = [
+const SYSTEM: [&str; 13] = [
     "/",
     "/bin",
     "/etc",
@@ -17,6 +17,7 @@ const SYSTEM: [&str; 12] = [
     "/usr/local",
     "/var",
     "/var/lib",
+    "/var/log",
 ];
 /// What is there may exist only while a service runs.
 const VOLATILE: [&str; 2] = ["/run", "/tmp"];

@@ -26,23 +26,30 @@ impl Reported {
         Reported { since_ms: (now - SETUP_S).max(0).unsigned_abs() * 1000, known: Vec::new() }
     }
 
-    /// A failure that is over when it is first seen has only one message.
+    /// A failure that is over when it is first seen has only one message. One that has interrupted no service, such as a
+    /// full disk, is not over while one of its nodes is `ailing`.
     pub fn update(
         &mut self,
         incidents: &[Incident],
+        ailing: &[&str],
         describe: &mut dyn FnMut(&Incident) -> String,
     ) -> Vec<Message> {
         let mut messages = Vec::new();
         for it in incidents {
             // Its ID changes when the histories of two partitions are merged.
             let at = self.known.iter().position(|(id, _)| *id == it.id || it.aliases.contains(id));
+            let is_resolved = at.is_some_and(|at| self.known[at].1.is_some());
+            let persists = !is_resolved
+                && it.outages.is_empty()
+                && it.nodes.iter().any(|node| ailing.contains(&node.as_str()));
+            let ended_ms = it.ended_ms.filter(|_| !persists);
             let id = match at.map(|at| &mut self.known[at]) {
-                Some((_, end)) if end.is_some() == it.ended_ms.is_some() => {
-                    *end = it.ended_ms.max(*end);
+                Some((_, end)) if end.is_some() == ended_ms.is_some() => {
+                    *end = ended_ms.max(*end);
                     continue;
                 }
                 Some((id, end)) => {
-                    *end = it.ended_ms;
+                    *end = ended_ms;
                     id.clone()
                 }
                 None if it.class != Class::Failure
@@ -51,7 +58,7 @@ impl Reported {
                     continue;
                 }
                 None => {
-                    self.known.push((it.id.clone(), it.ended_ms));
+                    self.known.push((it.id.clone(), ended_ms));
                     it.id.clone()
                 }
             };
@@ -61,13 +68,7 @@ impl Reported {
             } else {
                 format!("{}; {}", it.impact, it.title)
             };
-            messages.push(Message::new(
-                Kind::Incident,
-                &id,
-                it.ended_ms.is_some(),
-                &subject,
-                &body,
-            ));
+            messages.push(Message::new(Kind::Incident, &id, ended_ms.is_some(), &subject, &body));
         }
         self.forget(incidents);
         messages
@@ -112,12 +113,22 @@ mod tests {
     }
 
     #[test]
+    fn a_full_disk_is_resolved_when_its_node_is_well() {
+        let (mut reported, mut disk) = (Reported::new(0), [incident("a", "", "failure", Some(5))]);
+        disk[0].nodes = vec!["n2".into()];
+        let news = ["n2", "n2", "n1", "n2"].map(|ailing| {
+            reported.update(&disk, &[ailing], &mut |_| String::new()).pop().map(|it| it.resolved)
+        });
+        assert_eq!(news, [Some(false), None, Some(true), None]);
+    }
+
+    #[test]
     fn a_failure_is_reported_when_it_begins_and_ends_even_if_its_id_changes() {
         let mut reported = Reported::new(100);
         let mut news = |all: &[Incident]| {
             Vec::from_iter(
                 reported
-                    .update(all, &mut |_| String::new())
+                    .update(all, &[], &mut |_| String::new())
                     .into_iter()
                     .map(|it| (it.id, it.resolved)),
             )

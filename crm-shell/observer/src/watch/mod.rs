@@ -13,7 +13,7 @@ use crm_api::proto::{EventQuery, StateReply};
 use crm_client::access::Access;
 use crm_client::incident::{self, Analysis, Incident};
 use crm_client::notifications::{self, MAX_RECIPIENTS};
-use crm_client::problems::{Assessment, Daemon};
+use crm_client::problems::{Assessment, Daemon, Scope, Severity};
 use crm_client::service::Bulletin;
 use crm_core::alerts::Recipient;
 use crm_core::cib::upgrade;
@@ -70,10 +70,13 @@ pub fn run(access: &mut dyn Access) -> Result<Output> {
         |it: &Incident| incident::text(&incident::complete(it, &mut history, access));
     ledger.incidents = (!recipients.is_empty())
         .then(|| ledger.incidents.take().unwrap_or_else(|| Reported::new(now)));
+    let of_nodes =
+        it.problems.iter().filter(|it| it.scope == Scope::Node && it.severity > Severity::Notice);
+    let ailing: Vec<&str> = of_nodes.filter_map(|it| it.subject.as_deref()).collect();
     let news = ledger
         .incidents
         .as_mut()
-        .map(|reported| reported.update(&analysis.incidents, &mut describe));
+        .map(|reported| reported.update(&analysis.incidents, &ailing, &mut describe));
     ledger.deliver(
         &recipients,
         &[news.unwrap_or_default(), changes.messages].concat(),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::event::Code as EventCode;
 use crm_api::proto::Event;
-use crm_client::describe::{ctime, duration, node_list};
+use crm_client::describe::{ctime, node_list};
 use crm_client::incident::{Class, Incident};
 use crm_client::problems::{Code, Problem, Scope, Severity};
 use crm_client::service::{Bulletin, LASTING_S, Service, Serving};
@@ -191,6 +191,12 @@ impl States {
     ) {
         let outages =
             incidents.iter().filter(|it| it.class == Class::Failure).flat_map(|it| &it.outages);
+        // A node that is alone after a blackout knows only the failure of its own services. The others go into the same message.
+        let hold_s = if it.is_quorate || outages.clone().all(|it| it.ended.is_some()) {
+            LASTING_S
+        } else {
+            0
+        };
         let explained: BTreeSet<&String> =
             outages.filter(|it| it.ended.is_none()).map(|it| &it.service).collect();
         let new = self
@@ -198,11 +204,11 @@ impl States {
             .iter()
             .filter(|(name, _)| !explained.contains(name) && !self.reported_down.contains(*name));
         let new: Vec<_> =
-            new.filter(|(_, since)| changes.has_lasted(**since, LASTING_S, it.now)).collect();
+            new.filter(|(_, since)| changes.has_lasted(**since, hold_s, it.now)).collect();
         if let Some(since) = new.iter().map(|it| *it.1).min() {
             let subject = format!(
-                "down for {}: {}",
-                duration((it.now - since) * 1000),
+                "down since {} or earlier: {}",
+                ctime(since),
                 names(new.iter().map(|it| it.0))
             );
             changes.messages.push(Message::new(
@@ -379,7 +385,10 @@ mod tests {
         let outage = |length| [(length, web(Serving::Down, None)), (9, web(Serving::Up, None))];
         assert_eq!(
             play(false, &outage(80)),
-            ["60 PROBLEM: down for 60s: web", "80 RESOLVED: web is up, protected"]
+            [
+                &format!("60 PROBLEM: down since {} or earlier: web", ctime(0)),
+                "80 RESOLVED: web is up, protected"
+            ]
         );
         assert_eq!(play(true, &outage(40)), ["15 service-down", "40 state-ended"]);
     }

@@ -122,6 +122,8 @@ codes! {
     Attribute = "attribute", "attribute", false;
     /// The monitor of `resource` on `node` has begun to report the warning or critical condition `action`, with the text `reason`.
     Condition = "condition", "condition", false;
+    /// It no longer reports that condition.
+    ConditionEnded = "condition-ended", "condition", false;
     /// The service `resource` has been down for `duration_ms`, for `reason`, and nothing is under way that would bring it back.
     /// `action` names this state, as it does in the next three codes.
     ServiceDown = "service-down", "service", true;

@@ -49,8 +49,14 @@ impl NodeTroubles {
                 _ => out.warn(new.to_string()),
             }
         }
-        for ended in self.own.iter().filter(|it| !troubles.contains(it)) {
-            if let Trouble::DiskFull { node } = ended {
+        for ended in self.own.iter().filter(|it| !is_among(it, &troubles)) {
+            if let Trouble::Condition { resource, node, severity, code, .. } = ended
+                && *severity > Severity::Notice
+            {
+                let text = format!("the monitor of {resource} on {node} no longer reports {code}");
+                let entry = Entry::new(Code::ConditionEnded, node, text);
+                out.share(Entry { resource: resource.clone(), action: code.clone(), ..entry });
+            } else if let Trouble::DiskFull { node } = ended {
                 out.share(Entry::new(
                     Code::DiskRecovered,
                     node,

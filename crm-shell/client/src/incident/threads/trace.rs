@@ -90,6 +90,7 @@ impl<'a> Tracer<'_, 'a> {
             }
             Code::TransitionEnded | Code::Output | Code::Stopped | Code::Exited => return None,
             Code::Condition
+            | Code::ConditionEnded
             | Code::ServiceDown
             | Code::ServiceDegraded
             | Code::Unmonitored

@@ -202,3 +202,11 @@ fn the_coordinators_prediction_holds_until_one_of_its_inputs_changes() {
     pair.expect("up", "protection-unknown");
     pair.attribute("n2", "master-disk", "9000").expect("up, protected", "");
 }
+
+#[test]
+fn the_same_mistake_on_both_nodes_counts_but_shared_storage_does_not() {
+    let missing = || Outcome::Missing("x does not exist".into());
+    let pair = Pair::new().check("n2", "db", Need::File, missing());
+    pair.expect("up, protected", "");
+    pair.check("n1", "db", Need::File, missing()).expect(EXPOSED, "node-not-ready protection-lost");
+}

@@ -29,7 +29,7 @@ pub(super) fn outages(it: &Assessment, now: i64, all: &mut Vec<Problem>) {
             true => (
                 Code::ServiceDown,
                 format!(
-                    "{name} has been down for {}: {reason}",
+                    "{name} has been down for at least {}: {reason}",
                     duration(seconds.saturating_mul(1000))
                 ),
             ),

@@ -92,7 +92,7 @@ impl Defect<'_> {
         match self.check.need {
             Need::Agent | Need::Program | Need::Alert => format!("install or repair it on {node}"),
             Need::File => {
-                format!("correct the configuration on {node}, or copy it from another node")
+                format!("restore what is missing on {node}, or correct the configuration")
             }
             Need::User => format!("create the user on {node}"),
             Need::Owner => format!(

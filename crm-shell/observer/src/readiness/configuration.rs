@@ -94,7 +94,12 @@ impl Host<'_> {
             .filter(|it| self.storage.is_local(it))
             .map(|it| it.to_string_lossy().into_owned())
             .collect();
-        let listing = format!("{} files ({})", local.len(), digest(&local));
+        let listing = format!(
+            "{} file{} ({})",
+            local.len(),
+            if local.len() == 1 { "" } else { "s" },
+            digest(&local)
+        );
         self.add(Need::File, &pattern.to_string_lossy(), Outcome::Present(listing));
         files
     }

@@ -9,7 +9,7 @@ use crm_core::model::status::history::base;
 use super::forecast::forecast;
 use super::nodes::MEMBERSHIP;
 use super::{Assessment, Cause, Code, Daemon, Problem, Scope, Severity};
-use crate::describe::{duration, node_list};
+use crate::describe::{ctime, node_list};
 use crate::service::{LASTING_S, Risk, Serving};
 
 /// Makes every outage at least a warning, and a lasting one critical.
@@ -28,10 +28,7 @@ pub(super) fn outages(it: &Assessment, now: i64, all: &mut Vec<Problem>) {
         let (code, text) = match seconds >= LASTING_S {
             true => (
                 Code::ServiceDown,
-                format!(
-                    "{name} has been down for at least {}: {reason}",
-                    duration(seconds.saturating_mul(1000))
-                ),
+                format!("{name} has been down since {} or earlier: {reason}", ctime(now - seconds)),
             ),
             false => (Code::ServiceInterrupted, format!("{name} is down: {reason}")),
         };

@@ -5,6 +5,7 @@
 //! executes, which must hold up nobody else, and what belongs to a run happens in one place, without
 //! a thread that wakes another one (a third of the cost of a monitor).
 
+mod exits;
 mod inherited;
 mod runs;
 mod shortage;
@@ -120,6 +121,7 @@ struct State {
     /// By resource: a run that was reported as overdue. Its channel closes when it really ends.
     blocked: BTreeMap<String, watch::Sender<Abort>>,
     unstarted: shortage::Unstarted,
+    exits: exits::Exits,
     /// What recurring calls run, and the agent that it was made for.
     programs: BTreeMap<CallId, (Agent, Program)>,
     /// The agents that wait for the next run of their recurring call.
@@ -157,6 +159,7 @@ impl Lrm {
                 runs: BTreeMap::new(),
                 blocked: BTreeMap::new(),
                 unstarted: shortage::Unstarted::default(),
+                exits: exits::Exits::default(),
                 programs: BTreeMap::new(),
                 residents: BTreeMap::new(),
                 devices: BTreeSet::new(),

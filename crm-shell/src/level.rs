@@ -37,6 +37,8 @@ pub enum Level {
     Assist,
     /// Watchdogs and shared disks.
     Sbd,
+    /// Repairs of replicated data.
+    Repair,
 }
 
 impl Level {
@@ -59,6 +61,7 @@ impl Level {
         Level::CibStatus,
         Level::Assist,
         Level::Sbd,
+        Level::Repair,
     ];
 
     /// Its name, as in the prompt.
@@ -81,6 +84,7 @@ impl Level {
             Level::CibStatus => "cibstatus",
             Level::Assist => "assist",
             Level::Sbd => "sbd",
+            Level::Repair => "repair",
         }
     }
 
@@ -109,6 +113,7 @@ impl Level {
             Level::CibStatus => "a simulated status for testing the configuration",
             Level::Assist => "refactor the configuration",
             Level::Sbd => "self-fencing with watchdogs and shared disks (SBD)",
+            Level::Repair => "guided repairs of DRBD copies and database replicas",
         }
     }
 }

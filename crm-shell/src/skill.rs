@@ -14,6 +14,7 @@ const FOR_ADMINISTRATORS: &[Level] = &[
     Level::Template,
     Level::Assist,
     Level::Sbd,
+    Level::Repair,
 ];
 
 /// Commands for experts.

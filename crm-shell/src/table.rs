@@ -32,6 +32,7 @@ impl Level {
             Level::CibStatus => cibstatus::COMMANDS,
             Level::Assist => assist::COMMANDS,
             Level::Sbd => sbd::COMMANDS,
+            Level::Repair => crate::repair::COMMANDS,
         }
     }
 }

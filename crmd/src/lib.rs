@@ -5,6 +5,7 @@ mod adopt;
 mod agent_survey;
 mod agent_updates;
 mod alerts;
+mod child;
 mod clock;
 mod connections;
 mod driver;

@@ -1,4 +1,4 @@
-//! Runs commands and writes configuration files on this node for an administrator on any node.
+//! Runs commands and tasks, and writes configuration files on this node for an administrator on any node.
 //!
 //! The requesting node has checked that the user may write the whole CIB. This node applies section `security` of its
 //! own cluster.conf.
@@ -8,6 +8,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use crm_api::task::Task;
 use crm_core::redact;
 use crm_messaging::config::ClusterConf;
 use crm_messaging::proto::peer::{CommandWanted, FileGiven};
@@ -37,13 +38,25 @@ impl Drop for Running {
 
 /// Runs a command unless `config` (cluster.conf) forbids it. Returns its output and an error text, empty on success.
 pub async fn run(wanted: &CommandWanted, author: &str, config: PathBuf) -> (Vec<u8>, String) {
-    let check = tokio::task::spawn_blocking(move || commands_allowed(&config));
-    let verdict = check.await.unwrap_or_else(|error| Err(error.to_string()));
     let action = format!("run: {}", crmd_core::audit::shell_command(&wanted.command));
-    if let Err(why) = audit(author, &action, verdict) {
+    if let Err(why) = admit(author, &action, config).await {
         return (Vec::new(), why);
     }
     execute(wanted).await
+}
+
+/// Carries out a task. One that changes the machine is as powerful as a command, and is forbidden with commands.
+pub async fn perform(task: Box<Task>, author: String, config: PathBuf) -> Result<Vec<u8>, String> {
+    if let Some(action) = task.change() {
+        admit(&author, &action, config).await?;
+    }
+    let input = serde_json::to_vec(&task).map_err(|error| error.to_string())?;
+    crate::child::run(&["host-task"], &input, task.timeout()).await
+}
+
+async fn admit(author: &str, action: &str, config: PathBuf) -> Result<(), String> {
+    let check = tokio::task::spawn_blocking(move || commands_allowed(&config));
+    audit(author, action, check.await.unwrap_or_else(|error| Err(error.to_string())))
 }
 
 /// Logs a request at warning level, which is written even without a logfile.

@@ -43,6 +43,7 @@ mod state;
 mod stateful;
 mod sys;
 mod vrrp;
+pub mod watch;
 mod web;
 
 use declare::{Agent, Code, Context, Failure, Outcome};

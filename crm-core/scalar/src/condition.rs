@@ -12,6 +12,10 @@ pub const PREFIX: &str = "crm-condition:";
 pub const SUPPORTED: &str = "CRM_CONDITIONS";
 /// The code for an instance of a clone that misses another one. That is expected while no other instance runs.
 pub const PEER_UNREACHABLE: &str = "peer-unreachable";
+/// The code for a copy of the data that is catching up by itself. Planned work waits for it.
+pub const RESYNC: &str = "resync";
+/// The beginning of another line, with which a monitor names a process ID. It runs again as soon as that process exits.
+pub const WATCH_PREFIX: &str = "crm-watch:";
 const MAX_CODE: usize = 64;
 
 /// How urgent a condition is.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until};
 
-use super::{Shared, State, perform_described};
+use super::{Shared, State, is_recurring_monitor, perform_described};
 use crate::calls;
 use crate::operation::{CallId, ExecutionStatus, ExitCode, Operation, OperationResult};
 use crate::process::Abort;
@@ -127,6 +127,7 @@ fn perform_next(shared: &Arc<Shared>, permit: mpsc::Permit<'_, OperationResult>)
             let ended = (result.status == ExecutionStatus::Cancelled).then_some(result.call_id);
             let resident = ended.and_then(|call| {
                 state.programs.remove(&call);
+                state.exits.forget(call);
                 state.residents.remove(&call)
             });
             if let Some(resident) = resident {
@@ -160,6 +161,14 @@ async fn run(
     let mut state = shared.state();
     if is_awaited(&state) {
         state.runs.remove(&call);
+        if is_recurring_monitor(&operation) {
+            let shared = Arc::clone(&shared);
+            state.exits.follow(call, &end.stderr, move || {
+                shared.change(|schedule, now| {
+                    schedule.expedite(|it| std::ptr::eq(it, &*operation), now)
+                });
+            });
+        }
         state.schedule.finished(call, end, shared.now());
         shared.work.notify_one();
     }

@@ -24,7 +24,7 @@ const POLL: Duration = Duration::from_millis(200);
 const COMMAND_TIMEOUT_MS: u64 = 60_000;
 
 /// The state of a cluster that has quorum.
-fn quorate_state(session: &mut Session) -> Result<StateReply, Failure> {
+pub(crate) fn quorate_state(session: &mut Session) -> Result<StateReply, Failure> {
     crate::editor::settle(session)?;
     session.editor = None;
     let state = session.access.state(None)?;
@@ -36,7 +36,7 @@ fn quorate_state(session: &mut Session) -> Result<StateReply, Failure> {
 }
 
 /// The listed nodes that are not full members now.
-fn absent(state: &StateReply) -> Vec<&str> {
+pub(crate) fn absent(state: &StateReply) -> Vec<&str> {
     let absent = state.members.iter().filter(|member| !member.online || member.pending);
     absent.map(|member| member.name.as_str()).collect()
 }
@@ -51,7 +51,7 @@ fn state_if_up(session: &mut Session) -> Result<Option<StateReply>, Failure> {
 }
 
 /// Waits until `check` has a result. `what` completes "waiting for".
-fn wait_for<T>(
+pub(crate) fn wait_for<T>(
     session: &mut Session,
     what: &str,
     timeout: Duration,
@@ -121,7 +121,7 @@ pub(crate) fn commit(session: &mut Session, change: impl FnMut(&mut Element)) ->
 }
 
 /// Adds advice to a failure that has none.
-fn advise(failure: Failure, help: impl Into<String>) -> Failure {
+pub(crate) fn advise(failure: Failure, help: impl Into<String>) -> Failure {
     match failure {
         Failure::Message(message) if message.help.is_none() => message.help(help).into(),
         other => other,

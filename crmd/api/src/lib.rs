@@ -9,6 +9,7 @@ pub mod history_query;
 pub mod legacy;
 pub mod observation;
 mod state;
+pub mod task;
 pub mod topic;
 pub mod trouble;
 pub mod unit_query;

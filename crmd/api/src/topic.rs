@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::history_query::Part;
+use crate::task::Task;
 
 /// The most units or agents that one query may name.
 pub const MAX_NAMES: usize = 1000;
@@ -46,6 +47,8 @@ pub enum Topic {
     Readiness,
     /// Sends a test notification. The reply is [`Deliveries`](crate::observation::Deliveries) in JSON.
     TestNotification,
+    /// A step of a setup or a repair. The reply is its result in JSON.
+    Task(Box<Task>),
 }
 
 impl Topic {
@@ -97,13 +100,14 @@ impl Topic {
     }
 
     /// What the history records; none if it changes nothing.
-    pub fn audited_action(&self) -> Option<&'static str> {
+    pub fn audited_action(&self) -> Option<String> {
         match self {
-            Topic::StopDaemon => Some("stop the daemon"),
-            Topic::RestartDaemon => Some("restart the daemon"),
+            Topic::StopDaemon => Some("stop the daemon".into()),
+            Topic::RestartDaemon => Some("restart the daemon".into()),
             Topic::KeyRotation(step) if !step.is_empty() => {
-                Some("carry out a step of a key rotation")
+                Some("carry out a step of a key rotation".into())
             }
+            Topic::Task(task) => task.change(),
             _ => None,
         }
     }
@@ -113,6 +117,7 @@ impl Topic {
         Duration::from_secs(match self {
             Topic::FenceDevices | Topic::AgentLog(_) | Topic::TestNotification => 25,
             Topic::Readiness => 10,
+            Topic::Task(task) => task.timeout().as_secs() + 15,
             _ => 15,
         })
     }

@@ -45,7 +45,7 @@ impl NodeQueries {
         let Inquiry { request, author, what, .. } = query;
         let mut reply = Finding { to: to.0, request, ..Finding::default() };
         if let Some(topic) = topic {
-            return self.answer(topic, reply, controller, keys);
+            return self.answer(topic, author, reply, controller, keys);
         }
         let config = self.config.clone();
         match what {
@@ -77,7 +77,14 @@ impl NodeQueries {
         }
     }
 
-    fn answer(&self, topic: Topic, reply: Finding, controller: &Controller, keys: &Keys) {
+    fn answer(
+        &self,
+        topic: Topic,
+        author: String,
+        reply: Finding,
+        controller: &Controller,
+        keys: &Keys,
+    ) {
         let (lrm, crm) = (self.lrm.clone(), self.history.run.join("bin/crm"));
         match topic {
             Topic::KeyRotation(step) => {
@@ -126,6 +133,9 @@ impl NodeQueries {
             }
             Topic::TestNotification => {
                 self.background.complete(Completion::Requested(Duty::Test, reply))
+            }
+            Topic::Task(task) => {
+                self.later(reply, remote::perform(task, author, self.config.clone()))
             }
             Topic::Drbd => self.later(reply, host_queries::drbd()),
         }

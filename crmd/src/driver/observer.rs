@@ -1,7 +1,6 @@
 //! Starts the observer for its duties, and shares what it finds. `docs/design/observer.md` has the design.
 
 mod devices;
-mod process;
 mod schedule;
 
 use std::collections::BTreeMap;
@@ -21,7 +20,9 @@ use self::devices::Devices;
 use self::schedule::{Pace, Schedule};
 use super::background::{Background, Observed};
 use super::node_queries::answered;
+use crate::child;
 
+const DUTY_TIMEOUT: Duration = Duration::from_secs(180);
 const DEVICE_TIMEOUT: Duration = Duration::from_secs(60);
 /// A duty that has failed is repeated after this time. Only a repeated failure is a problem.
 const RETRY: Duration = Duration::from_secs(15);
@@ -48,11 +49,9 @@ impl Task {
     }
 
     fn problem(&self, duty: Duty, now: Duration) -> Option<String> {
-        let hangs = self
-            .schedule
-            .running_since()
-            .is_some_and(|since| now > since + process::TIMEOUT + RETRY);
-        let reason = hangs.then(process::overdue).or(self.error.clone())?;
+        let hangs =
+            self.schedule.running_since().is_some_and(|since| now > since + DUTY_TIMEOUT + RETRY);
+        let reason = hangs.then(|| child::overdue(DUTY_TIMEOUT)).or(self.error.clone())?;
         let what = match duty {
             Duty::Readiness => "readiness is not checked",
             Duty::Watch => "services are not watched, and notifications are not sent",
@@ -189,8 +188,7 @@ impl Observer {
         task.answers = std::mem::take(&mut task.waiting);
         let checks = if duty == Duty::Readiness { self.report.checks.clone() } else { Vec::new() };
         let order = Order { node: controller.local_name(), is_urgent, checks };
-        self.background
-            .observe(async move { Observed::Duty(duty, process::run(duty, order).await) });
+        self.background.observe(async move { Observed::Duty(duty, observe(duty, order).await) });
     }
 
     /// A reply follows the report, so that the client that has waited for it finds the new state.
@@ -268,6 +266,12 @@ impl Observer {
         let report = serde_json::to_vec(&self.report).ok()?.into();
         Some(Input::Observed(Box::new(Observation { report, ..Observation::default() })))
     }
+}
+
+async fn observe(duty: Duty, order: Order) -> Result<Output, String> {
+    let order = serde_json::to_vec(&order).map_err(|error| error.to_string())?;
+    let output = child::run(&["observe", duty.name()], &order, DUTY_TIMEOUT).await?;
+    serde_json::from_slice(&output).map_err(|error| format!("invalid output: {error}"))
 }
 
 fn share_ledger((ledger_serial, ledger): (u64, Bytes)) -> Input {

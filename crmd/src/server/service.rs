@@ -304,10 +304,8 @@ impl Cluster for Service {
             true => self.access.reader(origin).await?,
             false => drop(self.access.local_administrator(origin).await?),
         }
-        match self
-            .controller
-            .ask(Wanted::QueryNodes(Box::new(topic), nodes, author), REQUEST_TIMEOUT)
-            .await?
+        let limit = topic.timeout() + REQUEST_TIMEOUT;
+        match self.controller.ask(Wanted::QueryNodes(Box::new(topic), nodes, author), limit).await?
         {
             Reply::Files(copies) => Ok(Response::new(proto::FileReply { copies })),
             other => Err(unexpected(&other)),

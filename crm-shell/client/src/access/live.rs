@@ -557,8 +557,9 @@ impl Access for LiveAccess {
 
     fn query_nodes(&mut self, topic: &Topic, nodes: &[String]) -> Result<Vec<proto::FileCopy>> {
         let query = proto::NodeQuery { topic: topic.encode(), nodes: nodes.into() };
+        let work = if matches!(topic, Topic::Task(_)) { topic.timeout() } else { Duration::ZERO };
         if let Some(reply) =
-            self.call(self.timeout, async |c| if_supported(c.query_nodes(query).await))?
+            self.call(self.timeout + work, async |c| if_supported(c.query_nodes(query).await))?
         {
             return Ok(reply.copies);
         }

@@ -84,6 +84,14 @@ pub const COMMANDS: &[Command] = &[
         Action::Level(Level::Site),
     ),
     Command::new(
+        "repair",
+        "repair [<command>]",
+        "guided repairs of DRBD copies and database replicas",
+        (0, None),
+        &[],
+        Action::Level(Level::Repair),
+    ),
+    Command::new(
         "sbd",
         "sbd [<command>]",
         "watchdogs and shared disks that fence nodes",

@@ -325,7 +325,7 @@ pub fn on_node_query(cx: &Context, from: NodeId, inquiry: Inquiry, out: &mut Out
 /// What a query does, if that is logged.
 fn audited_action(inquiry: &Inquiry) -> Option<String> {
     if let Some(topic) = topic_of(inquiry) {
-        return topic.audited_action().map(str::to_string);
+        return topic.audited_action();
     }
     match inquiry.what.as_ref()? {
         inquiry::What::Command(wanted) => {

@@ -5,6 +5,7 @@
 //! executes, which must hold up nobody else, and what belongs to a run happens in one place, without
 //! a thread that wakes another one (a third of the cost of a monitor).
 
+mod drbd;
 mod exits;
 mod inherited;
 mod runs;
@@ -112,6 +113,8 @@ pub(crate) struct Shared {
     work: Notify,
     /// Something ended.
     ended: Notify,
+    /// A DRBD resource is monitored.
+    uses_drbd: Notify,
 }
 
 #[derive(Debug)]
@@ -122,6 +125,7 @@ struct State {
     blocked: BTreeMap<String, watch::Sender<Abort>>,
     unstarted: shortage::Unstarted,
     exits: exits::Exits,
+    drbd: drbd::Reading,
     /// What recurring calls run, and the agent that it was made for.
     programs: BTreeMap<CallId, (Agent, Program)>,
     /// The agents that wait for the next run of their recurring call.
@@ -160,6 +164,7 @@ impl Lrm {
                 blocked: BTreeMap::new(),
                 unstarted: shortage::Unstarted::default(),
                 exits: exits::Exits::default(),
+                drbd: Ok(Vec::new()),
                 programs: BTreeMap::new(),
                 residents: BTreeMap::new(),
                 devices: BTreeSet::new(),
@@ -171,6 +176,7 @@ impl Lrm {
             silent: Silent::default(),
             work: Notify::new(),
             ended: Notify::new(),
+            uses_drbd: Notify::new(),
         });
         let (alive, gone) = watch::channel(());
         // Held before anything can be asked for.
@@ -184,6 +190,7 @@ impl Lrm {
                 leftovers.into_iter().for_each(|left| await_leftover(&own, left));
                 tokio::spawn(crate::threads::keep_one_ready());
                 tokio::spawn(watch_units(Arc::clone(&own)));
+                tokio::spawn(watch_drbd(Arc::clone(&own)));
                 // As a task: to wake what `block_on` itself waits for takes a system call.
                 let _ = tokio::spawn(runs::drive(own, results, gone)).await;
             });
@@ -193,6 +200,9 @@ impl Lrm {
 
     /// Accepts an operation and returns its number; never waits.
     pub fn execute(&self, operation: Operation) -> CallId {
+        if drbd::monitored_by(&operation).is_some() {
+            self.shared.uses_drbd.notify_one();
+        }
         self.shared.change(|schedule, now| schedule.execute(operation, now))
     }
 
@@ -213,7 +223,23 @@ impl Lrm {
 
     /// What the recurring monitors have last reported beside their results, each with its resource instance.
     pub fn conditions(&self) -> Vec<(String, Condition)> {
-        self.shared.state().schedule.conditions()
+        let state = self.shared.state();
+        let mut all = state.schedule.conditions();
+        let monitors = state
+            .schedule
+            .recurring()
+            .filter_map(|it| Some((&it.resource, drbd::monitored_by(it)?)));
+        for (resource, name) in BTreeMap::from_iter(monitors) {
+            all.extend(
+                drbd::conditions(&state.drbd, name).into_iter().map(|it| (resource.clone(), it)),
+            );
+        }
+        all
+    }
+
+    /// The DRBD resources that are known to be up on this node.
+    pub fn drbd(&self) -> Vec<crm_drbd::Status> {
+        self.shared.state().drbd.clone().unwrap_or_default()
     }
 
     /// The recurring calls.
@@ -374,6 +400,16 @@ async fn watch_units(shared: Arc<Shared>) {
         shared.change(|schedule, now| schedule.expedite(monitors_it, now));
     };
     shared.systemd.watch(suspect).await;
+}
+
+async fn watch_drbd(shared: Arc<Shared>) {
+    shared.uses_drbd.notified().await;
+    let publish = |reading, has_changed: &dyn Fn(&str) -> bool| {
+        shared.state().drbd = reading;
+        let is_affected = |it: &Operation| drbd::monitored_by(it).is_some_and(has_changed);
+        shared.change(|schedule, now| schedule.expedite(is_affected, now));
+    };
+    drbd::Follower { environment: shared.around.environment() }.run(publish).await;
 }
 
 /// Nothing of a resource is run while an agent of an earlier executor still changes it.

@@ -404,6 +404,14 @@ impl Schedule {
             .collect()
     }
 
+    /// The operations of the recurring calls.
+    pub fn recurring(&self) -> impl Iterator<Item = &Operation> {
+        self.calls
+            .values()
+            .filter(|call| call.recurring() && !call.cancelled)
+            .map(|call| &*call.operation)
+    }
+
     /// Nothing runs and nothing is due.
     pub fn is_idle(&self) -> bool {
         self.busy.is_empty() && self.queue.is_empty()

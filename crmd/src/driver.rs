@@ -11,6 +11,7 @@ mod conditions;
 mod configuration;
 mod disk;
 mod disk_probe;
+mod drbd;
 mod events;
 mod fencer;
 mod group;
@@ -353,7 +354,9 @@ impl Driver {
             Effect::SetTakeover(takeover) => parts.group.engine().set_takeover(takeover),
             Effect::SetNodes(list) => parts.configuration.prepare_node_list(list),
 
-            Effect::Execute(operation) => parts.executor.execute(*operation),
+            Effect::Execute(operation) => parts
+                .executor
+                .execute(drbd::with_fenced_nodes(*operation, self.controller.replica().cib())),
             Effect::Cancel { resource, action, interval } => {
                 parts.executor.cancel(&resource, &action, interval);
             }

@@ -36,10 +36,10 @@ pub(crate) fn addresses() -> Answer {
 }
 
 pub(crate) async fn drbd() -> Answer {
-    if !Path::new("/proc/drbd").exists() {
+    if !Path::new(crm_drbd::MODULE).exists() {
         return Ok(Vec::new());
     }
-    output(Path::new("drbdsetup"), &["events2", "--now", "--statistics", "all"], 5).await
+    output(Path::new("drbdsetup"), &crm_drbd::QUERY, 5).await
 }
 
 /// The end of what a program prints.

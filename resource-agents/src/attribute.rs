@@ -84,7 +84,7 @@ pub fn promotion(context: &Context, score: Option<u32>) {
     set_promotion(context, score.map(|score| score.to_string()).as_deref());
 }
 
-/// Whether the cluster has this score, for an operation that does not recur. The daemon's file may not show the
+/// Whether the cluster has this score. The daemon's file may not show the
 /// agent's latest change yet, so the agent's own record must agree with it.
 pub fn has_promotion_score(context: &Context, score: u32) -> bool {
     let recorded = last_score(context).and_then(|path| std::fs::read_to_string(path).ok());
@@ -121,10 +121,9 @@ fn set_promotion(context: &Context, score: Option<&str>) {
     }
 }
 
-/// Whether a recurring monitor states the score that the daemon has already. The daemon's file may be a moment late,
-/// which only an operation that recurs can afford.
+/// Whether a recurring monitor states the score that the daemon has already.
 fn is_repeated(context: &Context, score: u32) -> bool {
-    run_directory_if_recurring(context).is_some() && is_published(context, score)
+    run_directory_if_recurring(context).is_some() && has_promotion_score(context, score)
 }
 
 /// Whether the daemon's file has this score.

@@ -1,14 +1,10 @@
-//! Reads the state of DRBD volumes from the output of `drbdsetup events2`, which DRBD 9 and 8.4.6 or later provide.
+//! The state of DRBD volumes, as the API presents it.
 
 use std::collections::BTreeSet;
 
 use crm_core::scheduler::model::{Cluster, View as _};
 use schemars::JsonSchema;
 use serde::Serialize;
-
-/// A shell command that prints the state, or nothing if DRBD is not loaded.
-pub const COMMAND: &str =
-    "[ ! -e /proc/drbd ] || timeout 5 drbdsetup events2 --now --statistics all";
 
 #[derive(Debug, PartialEq, Serialize, JsonSchema)]
 #[schemars(rename = "DrbdVolume")]
@@ -61,63 +57,35 @@ pub fn name_peers(volumes: &mut [Volume], node: &str, cluster: &Cluster) {
     }
 }
 
-/// The words of one line.
-struct Object<'a>(Vec<&'a str>);
-
-impl Object<'_> {
-    fn get(&self, key: &str) -> &str {
-        self.0.iter().find_map(|word| word.strip_prefix(key)?.strip_prefix(':')).unwrap_or_default()
-    }
-
-    fn is(&self, kind: &str) -> bool {
-        self.0.starts_with(&["exists", kind])
-    }
-
-    fn shares(&self, other: &Object<'_>, keys: &[&str]) -> bool {
-        keys.iter().all(|key| self.get(key) == other.get(key))
-    }
-}
-
+/// `text` is the output of `drbdsetup`.
 pub fn volumes(text: &str) -> Vec<Volume> {
-    let all: Vec<Object<'_>> =
-        text.lines().map(|l| Object(l.split_whitespace().collect())).collect();
-    let volume = |device: &Object<'_>| {
-        let resource = all.iter().find(|o| o.is("resource") && o.shares(device, &["name"]));
-        let connections = all.iter().filter(|o| o.is("connection") && o.shares(device, &["name"]));
-        let peer = |connection: &Object<'_>| {
-            let mut disks = all.iter().filter(|o| o.is("peer-device"));
-            let disk = disks.find(|o| {
-                o.shares(connection, &["name", "conn-name"]) && o.shares(device, &["volume"])
-            });
-            peer(device, connection, disk.unwrap_or(&Object(Vec::new())))
-        };
-        Volume {
-            resource: device.get("name").into(),
-            volume: device.get("volume").into(),
-            role: resource.map_or("Unknown", |resource| resource.get("role")).into(),
-            disk: device.get("disk").into(),
-            peers: connections.map(peer).collect(),
-        }
-    };
-    all.iter().filter(|o| o.is("device")).map(volume).collect()
+    let mut all = Vec::new();
+    for status in crm_drbd::read(text) {
+        all.extend(status.volumes.iter().map(|volume| Volume {
+            resource: status.name.clone(),
+            volume: volume.number.to_string(),
+            role: role(status.primary).into(),
+            disk: volume.disk.to_string(),
+            peers: status.peers.iter().map(|it| peer(it, volume.number)).collect(),
+        }));
+    }
+    all
 }
 
-fn peer(device: &Object<'_>, connection: &Object<'_>, disk: &Object<'_>) -> Peer {
-    let number = |text: &str| text.parse::<f64>().ok().filter(|n| n.is_finite());
-    // DRBD 8.4 does not print `done`.
-    let estimate = || {
-        let size = number(device.get("size")).filter(|size| *size > 0.0)?;
-        Some(100.0 * (1.0 - number(disk.get("out-of-sync"))? / size))
-    };
-    let is_syncing = disk.get("replication").contains("Sync");
+fn role(is_primary: bool) -> &'static str {
+    if is_primary { "Primary" } else { "Secondary" }
+}
+
+fn peer(peer: &crm_drbd::Peer, number: u32) -> Peer {
+    let volume = peer.volumes.iter().find(|it| it.number == number);
     Peer {
-        name: connection.get("conn-name").into(),
-        connection: connection.get("connection").into(),
-        role: connection.get("role").into(),
-        disk: disk.get("peer-disk").into(),
-        replication: disk.get("replication").into(),
-        percent_in_sync: number(disk.get("done")).or_else(estimate).filter(|_| is_syncing),
-        out_of_sync_kib: disk.get("out-of-sync").parse().ok(),
+        name: peer.name.as_deref().unwrap_or(UNNAMED).into(),
+        connection: peer.connection.to_string(),
+        role: if peer.is_connected() { role(peer.primary) } else { "Unknown" }.into(),
+        disk: volume.map(|it| it.disk.to_string()).unwrap_or_default(),
+        replication: volume.map(|it| it.replication.clone()).unwrap_or_default(),
+        percent_in_sync: volume.and_then(|it| it.in_sync).map(|done| f64::from(done) / 100.0),
+        out_of_sync_kib: volume.and_then(|it| it.out_of_sync_kib),
     }
 }
 

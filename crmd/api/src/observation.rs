@@ -29,6 +29,8 @@ pub struct NodeReport {
     pub alerts: BTreeMap<String, String>,
     /// The observer's duties that keep failing, each in a sentence.
     pub errors: Vec<String>,
+    /// The DRBD resources that are up.
+    pub drbd: Vec<crm_drbd::Status>,
 }
 
 /// Something that a node needs to start resources.

@@ -253,6 +253,7 @@ impl Observer {
 
     /// This node's report, if it has changed.
     fn news(&mut self, now: Duration) -> Option<Input> {
+        self.report.drbd = self.lrm.drbd();
         self.report.fence_defects = self.devices.defects();
         self.report.errors =
             self.tasks.iter().filter_map(|(duty, task)| task.problem(*duty, now)).collect();

@@ -21,12 +21,16 @@ case "$*" in
     [ "$disk" = UpToDate ] || [ "$other" = UpToDate ] || { echo 'State change failed' >&2; exit 17; }
     echo Primary $connection $peer $disk $other > "$state" ;;
 *secondary*) echo Secondary $connection $peer $disk $other > "$state" ;;
+*dump*) printf 'resource r0 {\n on n1 {\n }\n on n2 {\n }\n}\n' ;;
 *down*) rm -f "$state" ;;
 esac
 "#;
 const SETUP: &str = r#"#!/bin/sh
 read -r role connection peer disk other < "$(dirname "$0")/state" || exit 10
-printf '_cstate=%s\n_role=%s\n_peer=%s\n_disk=%s\n_pdsk=%s\n' $connection $role $peer $disk $other
+echo "exists resource name:r0 role:$role
+exists connection name:r0 connection:$connection role:$peer
+exists device name:r0 disk:$disk
+exists peer-device name:r0 peer-disk:$other"
 "#;
 const MASTER: &str = "#!/bin/sh\necho \"$*\" >> \"$(dirname \"$0\")/scores\"\n";
 
@@ -115,7 +119,7 @@ fn a_change_of_role_takes_one_call_unless_the_resource_is_stacked() {
 fn bad_data_is_never_promoted() {
     let stand = Stand::new();
     for disk in ["Outdated", "Inconsistent"] {
-        stand.state(&format!("Secondary WFConnection Unknown {disk} DUnknown\n"));
+        stand.state(&format!("Secondary Connecting Unknown {disk} DUnknown\n"));
         let failure = stand.call("promote", BRIEF).unwrap_err();
         assert!(failure.reason.contains(&format!("is {disk}")), "{}", failure.reason);
         assert_eq!(stand.call("monitor", &[]), Ok(Code::Ok));
@@ -129,7 +133,26 @@ fn a_split_brain_is_explained() {
     stand.state("Primary StandAlone Unknown UpToDate DUnknown\n");
     let failure = stand.call("monitor", &[]).unwrap_err();
     assert_eq!(failure.code, Code::DegradedPromoted);
-    assert!(failure.reason.contains("--discard-my-data r0"));
+    assert!(failure.reason.contains("split brain"));
+}
+
+#[test]
+fn only_the_connection_to_a_fenced_peer_is_dropped() {
+    for (fenced, expected) in [("", 0), ("n3", 0), ("n3 n2", 2)] {
+        for action in ["promote", "notify"] {
+            let stand = Stand::new();
+            stand.state("Secondary Connected Primary UpToDate UpToDate\n");
+            let pairs = [
+                ("CRM_meta_on_node", "n1"),
+                ("CRM_meta_fenced_uname", fenced),
+                ("CRM_meta_notify_type", "post"),
+                ("CRM_meta_notify_operation", "stop"),
+            ];
+            assert_eq!(stand.call(action, &pairs), Ok(Code::Ok));
+            let calls = fs::read_to_string(stand.place.path().join("calls")).unwrap_or_default();
+            assert_eq!(calls.matches("connect ").count(), expected, "{action}: {calls}");
+        }
+    }
 }
 
 #[test]
@@ -159,6 +182,7 @@ fn only_a_recurring_monitor_keeps_quiet_about_a_score_that_the_cluster_has() {
         let stand = Stand::new();
         stand.state("Secondary Connected Secondary UpToDate UpToDate\n");
         fs::write(stand.place.path().join("promotion-scores"), known).unwrap();
+        fs::write(stand.place.path().join("promotion-score.data"), "10000").unwrap();
         assert_eq!(stand.call("monitor", &[("CRM_meta_interval", interval)]), Ok(Code::Ok));
         assert_eq!(stand.last_score(), told, "{known}, every {interval} ms");
     }
@@ -177,12 +201,12 @@ fn a_notification_sets_the_score_unless_the_daemon_and_the_agent_agree_on_it() {
         (WELL, "", "-Q -l reboot -v 10000"),
         // In these two, the daemon's file is late.
         (
-            "Secondary WFConnection Unknown UpToDate DUnknown\n",
+            "Secondary Connecting Unknown UpToDate DUnknown\n",
             "data 10000\n",
             "-Q -l reboot -v 10000",
         ),
         (
-            "Secondary WFConnection Unknown Outdated DUnknown\n",
+            "Secondary Connecting Unknown Outdated DUnknown\n",
             "data 10000\n",
             "-Q -l reboot -v 10000",
         ),

@@ -10,22 +10,22 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use crm_drbd::{Connection, Disk, Peer, Status, version};
+
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 use crate::web::daemon::is_program;
 
-mod conditions;
-mod status;
+mod fenced;
+mod score;
 
-use status::{Score, Status};
+use score::Score;
 
 const LOOK: Duration = Duration::from_millis(200);
 /// What `drbdadm primary` says when there is no good data.
 const NO_GOOD_DATA: i32 = 17;
 /// What `drbdsetup` returns for a resource that the kernel does not know.
 const UNKNOWN_RESOURCE: i32 = 10;
-/// The exit status of `drbdsetup sh-status` of 8.4 for a resource that is down: `ENODEV`.
-const NO_DEVICE: i32 = 19;
 /// The minimum duration of a failed promotion, so that the cluster does not retry in a tight loop.
 const FAILED_PROMOTION: Duration = Duration::from_secs(15);
 const SCORES: [u32; 4] = [0, 10, 1000, 10_000];
@@ -72,7 +72,7 @@ pub const AGENT: Agent = Agent {
         switch(
             "ignore_missing_notifications",
             "Allow a clone without notify=true",
-            "Then a change of the peer is only seen by the next monitor.",
+            "A connection that DRBD has given up is then not retried when the peer starts.",
         ),
         text(
             "wfc_timeout",
@@ -135,7 +135,7 @@ pub const AGENT: Agent = Agent {
         Action::monitor_role(20, 20, "Unpromoted"),
         Action::monitor_role(20, 10, "Promoted"),
     ],
-    run: |context, action| Device::new(context, "/proc/drbd").run(action),
+    run: |context, action| Device::new(context, crm_drbd::MODULE).run(action),
 };
 
 /// The resource of a call.
@@ -200,10 +200,10 @@ impl<'a> Device<'a> {
                 if self.module.exists() {
                     run_program("drbdsetup", &["down", self.resource], self.context)?;
                 }
-                return if self.status()?.configured { Err(failure) } else { Ok(Code::Ok) };
+                return if self.status()?.is_up() { Err(failure) } else { Ok(Code::Ok) };
             }
             ("monitor", Err(_))
-                if self.context.is_probe() && !self.status().is_ok_and(|s| s.configured) =>
+                if self.context.is_probe() && !self.status().is_ok_and(|s| s.is_up()) =>
             {
                 return Ok(Code::NotRunning);
             }
@@ -248,12 +248,16 @@ impl<'a> Device<'a> {
     }
 
     fn adm_as(&self, stacked: bool, arguments: &[&str]) -> Result<Said, Failure> {
+        self.adm_on(self.resource, stacked, arguments)
+    }
+
+    fn adm_on(&self, target: &str, stacked: bool, arguments: &[&str]) -> Result<Said, Failure> {
         let mut all = Vec::from_iter(stacked.then_some("--stacked"));
         if let Some(file) = self.context.text("drbdconf").filter(|file| *file != "/etc/drbd.conf") {
             all.extend(["-c", file]);
         }
         all.extend(arguments);
-        all.push(self.resource);
+        all.push(target);
         run_program("drbdadm", &all, self.context)
     }
 
@@ -270,8 +274,7 @@ impl<'a> Device<'a> {
 
     /// The version of the module, as its parts.
     fn version(&self) -> Option<[u32; 3]> {
-        let text = std::fs::read_to_string(&self.module).ok()?;
-        version(text.lines().next()?.strip_prefix("version:")?)
+        version(&std::fs::read_to_string(&self.module).ok()?)
     }
 
     /// The version of the loaded module, or else of the one that would be loaded.
@@ -285,25 +288,24 @@ impl<'a> Device<'a> {
     }
 
     fn status(&self) -> Result<Status, Failure> {
-        let Some([major, ..]) = self.version() else { return Ok(Status::default()) };
-        let query: &[&str] = if major >= 9 { &["events2", "--now"] } else { &["sh-status"] };
-        let said = run_program("drbdsetup", &[query, &[self.resource]].concat(), self.context)?;
+        if !self.module.exists() {
+            return Ok(Status::default());
+        }
+        let said = run_program("drbdsetup", &["events2", "--now", self.resource], self.context)?;
         // A query that fails must not be mistaken for a resource that is down.
-        let is_down = said.code == UNKNOWN_RESOURCE || (major < 9 && said.code == NO_DEVICE);
-        if said.code != 0 && !is_down && said.out.is_empty() {
-            let why =
-                format!("drbdsetup {} failed with status {}: {}", query[0], said.code, said.err);
+        if ![0, UNKNOWN_RESOURCE].contains(&said.code) {
+            let why = format!("drbdsetup events2 failed with status {}: {}", said.code, said.err);
             return Err(Failure::new(Code::Error, why));
         }
-        Ok(match major {
-            9.. => Status::read_9(&said.out, self.resource),
-            _ => Status::read_84(&said.out),
-        })
+        Ok(crm_drbd::read_one(&said.out, self.resource))
     }
 
-    fn resync_progress(&self) -> Option<u8> {
-        conditions::progress(
-            &run_program("drbdsetup", &["status", self.resource], self.context).ok()?.out,
+    /// Names the repair for a node that lacks the resource's definition or metadata.
+    fn rebuild_advice(&self) -> String {
+        format!(
+            "if the disk or the node is new, run 'crm repair rebuild {} {}'",
+            self.resource,
+            self.context.node()
         )
     }
 
@@ -329,7 +331,8 @@ impl<'a> Device<'a> {
         // Whatever else is done is done to what the kernel has.
         let needs_definition = matches!(action, "start" | "stop" | "reload" | "validate-all");
         if needs_definition && self.is_stacked()?.is_none() {
-            let why = format!("{file} has no resource {}", self.resource);
+            let why =
+                format!("{file} has no resource {}; {}", self.resource, self.rebuild_advice());
             return Err(Failure::new(Code::NotInstalled, why));
         }
         self.validate_version()
@@ -394,7 +397,7 @@ impl<'a> Device<'a> {
             Some("unexpected") => self.has_unexpected_primary(status),
             _ => self.context.is_true("remove_master_score_if_peer_primary"),
         };
-        if !status.primary && status.has_healthy_primary_peer() && yields() {
+        if !status.primary && status.has_primary_peer() && status.has_good_peer() && yields() {
             return attribute::promotion(self.context, None);
         }
         if status.primary
@@ -406,7 +409,7 @@ impl<'a> Device<'a> {
         }
         // A move waits for its notifications, which seldom change the score.
         let is_notification = self.context.meta("notify_type").is_some();
-        match status.score(self.scores()) {
+        match score::of(status, self.scores()) {
             Score::Set(score)
                 if is_notification && attribute::has_promotion_score(self.context, score) => {}
             Score::Set(score) => attribute::promotion(self.context, Some(score)),
@@ -437,11 +440,11 @@ impl<'a> Device<'a> {
         if self.is_9() {
             return self.must(&["adjust", "--skip-net"]);
         }
-        if !status.configured {
+        if !status.is_up() {
             self.must(&["new-resource"])?;
             self.must(&["new-minor"])?;
         }
-        if status.disks.iter().all(|disk| disk == "Diskless") {
+        if status.disks().all(|disk| disk == Disk::Diskless) {
             self.must(&["attach"])
         } else {
             Ok(())
@@ -456,24 +459,33 @@ impl<'a> Device<'a> {
         if status.primary {
             self.must(&["secondary"])?;
         }
-        if !status.configured {
+        if !status.is_up() {
             // Moves internal metadata if the backing device has grown. It fails where there is nothing to check.
             self.adm(&["check-resize"])?;
         }
         let lonely = self.context.is_true("connect_only_after_promote");
-        if lonely { self.attach(&status) } else { self.must(&["adjust"]) }?;
+        if let Err(mut failure) = if lonely { self.attach(&status) } else { self.must(&["adjust"]) }
+        {
+            if self.status().is_ok_and(|status| status.disks().any(Disk::is_lost)) {
+                failure.reason = format!(
+                    "the disk cannot be attached; {}. {}",
+                    self.rebuild_advice(),
+                    failure.reason
+                );
+            }
+            return Err(failure);
+        }
         let wait = self.context.text("wfc_timeout").map_or(Some(5), |text| text.parse().ok());
         let wait = Duration::from_secs(if lonely { 0 } else { wait.unwrap_or(0) });
         loop {
             let status = self.status()?;
-            let settled = |peer: &status::Peer| {
-                !matches!(
-                    &*peer.connection,
-                    "WFConnection" | "Connecting" | "Unconnected" | "WFReportParams"
-                )
+            let settled = |peer: &Peer| match peer.connection {
+                Connection::Connected => peer.disk() != Disk::DUnknown,
+                Connection::StandAlone => true,
+                Connection::Pending(_) => false,
             };
             let done = status.peers.iter().all(settled) || self.started.elapsed() >= wait;
-            if status.configured && (done || !self.may_go_on()) {
+            if status.is_up() && (done || !self.may_go_on()) {
                 self.tell(&status);
                 return Ok(Code::Ok);
             }
@@ -488,7 +500,7 @@ impl<'a> Device<'a> {
     }
 
     fn reload(&self) -> Outcome {
-        if !self.status()?.configured {
+        if !self.status()?.is_up() {
             return Ok(Code::NotRunning);
         }
         self.must(&["adjust"])?;
@@ -498,33 +510,34 @@ impl<'a> Device<'a> {
 
     fn monitor(&self) -> Outcome {
         let status = self.status()?;
-        if !status.configured {
+        if !status.is_up() {
             if !self.context.is_probe() {
                 attribute::promotion(self.context, None);
             }
             return Ok(Code::NotRunning);
         }
         self.tell(&status);
-        if !self.context.is_probe() {
-            crate::condition::report(&conditions::of(&status, self.resource, || {
-                self.resync_progress()
-            }));
-        }
         let (well, ill) = match status.primary {
             true => (Code::RunningPromoted, Code::DegradedPromoted),
             false => (Code::Ok, Code::Degraded),
         };
-        match status.trouble(self.resource) {
-            Some(why) if !self.context.is_probe() => Err(Failure::new(ill, why)),
-            _ => Ok(well),
+        // On a member, the executor reports that as a condition.
+        let is_reported = self.context.variable(crm_scalar::condition::SUPPORTED).is_some();
+        if status.abandoned_peer().is_none() || is_reported || self.context.is_probe() {
+            return Ok(well);
         }
+        let why = format!(
+            "{} is no longer replicated: DRBD has given up a connection, as it does after a split brain; see 'dmesg'",
+            self.resource
+        );
+        Err(Failure::new(ill, why))
     }
 
     fn promote(&self) -> Outcome {
         let mut first = true;
         loop {
             let status = self.status()?;
-            if !status.configured {
+            if !status.is_up() {
                 return Err(Failure::new(
                     Code::NotRunning,
                     "it must be started before it is promoted",
@@ -546,11 +559,20 @@ impl<'a> Device<'a> {
                     "a peer is primary in DRBD, although the cluster has not promoted it",
                 ));
             }
+            if first {
+                self.drop_fenced_peers(&status);
+            }
             let said = self.adm(&["primary"])?;
             if said.code != 0 && (said.code == NO_GOOD_DATA || !self.may_go_on()) {
-                let why = self.status()?.obstacle(self.resource);
-                let why = why
-                    .unwrap_or_else(|| format!("drbdadm primary {}: {}", self.resource, said.err));
+                let (status, resource) = (self.status()?, self.resource);
+                let why = match status.has_good_data() {
+                    true => format!("drbdadm primary {resource}: {}", said.err),
+                    false => format!(
+                        "the data of {resource} on this node is {}: bring the node with good data back. Only if that is lost \
+                         permanently, run 'crm repair accept {resource}'",
+                        status.disk()
+                    ),
+                };
                 return Err(Failure::new(Code::Error, why));
             }
             if said.code != 0 {
@@ -563,7 +585,7 @@ impl<'a> Device<'a> {
     fn demote(&self) -> Outcome {
         loop {
             let status = self.status()?;
-            if !status.configured {
+            if !status.is_up() {
                 return Ok(Code::NotRunning);
             }
             if !status.primary {
@@ -579,14 +601,14 @@ impl<'a> Device<'a> {
 
     fn stop(&self) -> Outcome {
         let mut status = self.status()?;
-        if !status.configured && self.module.exists() {
-            // A start that was killed may have left a resource without volumes, which 8.4 does not list.
+        if !status.is_up() && self.module.exists() {
+            // A start that was killed may have left a resource without volumes.
             self.adm(&["down"])?;
         }
-        while status.configured {
+        while status.is_up() {
             let done = self.must(&[if status.primary { "secondary" } else { "down" }]);
             let before = std::mem::replace(&mut status, self.status()?);
-            if status.configured && !self.may_go_on() {
+            if status.is_up() && !self.may_go_on() {
                 done?;
                 return Err(Failure::new(Code::Error, format!("{} is still up", self.resource)));
             }
@@ -616,8 +638,11 @@ impl<'a> Device<'a> {
             return Ok(Code::Ok);
         }
         let mut status = self.status()?;
-        let is_cut = |peer: &status::Peer| matches!(&*peer.connection, "" | "StandAlone");
-        let lacks_peer = status.peers.is_empty() || status.peers.iter().any(is_cut);
+        if self.context.meta("notify_operation") == Some("stop") && self.drop_fenced_peers(&status)
+        {
+            status = self.status()?;
+        }
+        let lacks_peer = status.peers.is_empty() || status.abandoned_peer().is_some();
         if is_start && lacks_peer && !self.context.is_true("connect_only_after_promote") {
             // The peer that is starting may be one whose connection DRBD has given up.
             self.adm(&["adjust"])?;
@@ -631,13 +656,6 @@ impl<'a> Device<'a> {
         }
         Ok(Code::Ok)
     }
-}
-
-/// A version like 8.4.11, with words behind it perhaps.
-fn version(text: &str) -> Option<[u32; 3]> {
-    let number = text.split_whitespace().next()?;
-    let mut parts = number.split(['.', '-', '~']).map(|part| part.parse().ok());
-    Some([parts.next()??, parts.next()??, parts.next()??])
 }
 
 #[cfg(test)]

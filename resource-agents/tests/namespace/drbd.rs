@@ -145,7 +145,7 @@ impl Kernel {
     }
 }
 
-/// `drbdsetup sh-status` of 8.4. Disk states are separated by commas, one for each volume.
+/// `drbdsetup sh-status` of 8.4, which the original reads, and its `events2`. Disk states are separated by commas, one for each volume.
 fn eight(role: &str, disks: &str, connection: &str, peer: &str, peer_disks: &str) -> String {
     let volume = |(number, (disk, peer_disk))| {
         format!(
@@ -153,7 +153,15 @@ fn eight(role: &str, disks: &str, connection: &str, peer: &str, peer_disks: &str
              _role={role}\n_peer={peer}\n_disk={disk}\n_pdsk={peer_disk}\n\n_sh_status_process\n"
         )
     };
-    disks.split(',').zip(peer_disks.split(',')).enumerate().map(volume).collect()
+    let link = match connection {
+        "WFConnection" => "Connecting",
+        _ if DISCONNECTED.contains(&connection) => connection,
+        _ => "Connected",
+    };
+    let variables: String =
+        disks.split(',').zip(peer_disks.split(',')).enumerate().map(volume).collect();
+    variables
+        + &nine(role, disks, &[&format!("{link} {peer} {peer_disks}")]).replace("peer0", "peer")
 }
 
 /// `drbdsetup events2 --now` of 9. A peer is `CONNECTION ROLE DISKS`; the disk `Client` is diskless on purpose.

@@ -14,8 +14,8 @@ crm_resource:*) cat located ;;
 modinfo:*) echo "$version" ;;
 modprobe:*) log modprobe; echo "version: $version (api:1)" > /proc/drbd ;;
 # The real one exits with ENODEV for a resource that is down.
-drbdsetup:*" sh-status "*) cat state; [ -s state ] || exit 19 ;;
-drbdsetup:*" events2 "*) cat state ;;
+drbdsetup:*" sh-status "*) sed '/^exists/d' state; [ -s state ] || exit 19 ;;
+drbdsetup:*" events2 "*) sed '/^exists/!d' state ;;
 drbdsetup:*" down "*) log down; : > state ;;
 drbdsetup:*) ;;
 drbdadm:*" --version "* | drbdadm:*" sh-mod-parms "* | drbdadm:*" -d "*) ;;

@@ -7,6 +7,8 @@ const SECTION: &str = "fence_history";
 const TAG: &str = "fence_event";
 /// Attempts that are kept.
 const KEPT: usize = 32;
+/// The device of an attempt in which an administrator has confirmed that the node is off.
+pub const OPERATOR: &str = "manual confirmation";
 
 /// How far an attempt has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -96,6 +98,16 @@ impl<'a> Attempt<'a> {
 /// The recorded attempts, oldest first.
 pub fn attempts(cib: &Element) -> impl DoubleEndedIterator<Item = Attempt<'_>> {
     entries(cib, SECTION).filter(|event| event.name() == TAG).map(Attempt::read)
+}
+
+/// The nodes that were fenced and have not returned, without those for which there is only an administrator's word.
+pub fn fenced_by_devices(cib: &Element) -> impl Iterator<Item = &str> {
+    let fenced =
+        super::node_states(cib).filter(|state| state.was_fenced()).filter_map(|state| state.name());
+    fenced.filter(|name| {
+        let last = attempts(cib).rfind(|it| it.has_fenced() && it.target == *name);
+        last.is_some_and(|it| !["", OPERATOR].contains(&it.device))
+    })
 }
 
 impl StatusMut<'_> {

@@ -29,7 +29,7 @@ use crate::auth::tokens::Wanted;
 use crate::auth::{Authority, Credential, Identity, Proof, Refusal, Result, digest, users};
 use crate::cluster::Cluster;
 use crate::error::Message;
-use crate::{drbd, lock, sys};
+use crate::{lock, sys};
 pub use link::Link;
 
 /// A request, with the type of its answer.
@@ -66,7 +66,7 @@ pub enum Task {
     WholeCib,
     /// This node's virtual services as `crm lvs --json` shows them, or none without a director.
     Lvs,
-    /// The output of [`drbd::COMMAND`].
+    /// The output of `drbdsetup`; empty if DRBD is not loaded.
     Drbd,
     /// The diagnostics of completing a postponed import.
     ResumeImport,
@@ -195,7 +195,14 @@ fn fingerprint(mut state: StateReply) -> String {
 }
 
 fn drbd_state() -> std::result::Result<String, String> {
-    let output = Command::new("/bin/sh").args(["-c", drbd::COMMAND]).stdin(Stdio::null()).output();
+    if !std::path::Path::new(crm_drbd::MODULE).exists() {
+        return Ok(String::new());
+    }
+    let output = Command::new("timeout")
+        .args(["5", "drbdsetup"])
+        .args(crm_drbd::QUERY)
+        .stdin(Stdio::null())
+        .output();
     let output = output.map_err(|error| format!("drbdsetup: {error}"))?;
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),

@@ -3,6 +3,7 @@
 use crm_core::cib::Element;
 use crm_core::devices::Devices;
 use crm_core::devices::is_self_fencing;
+pub(super) use crm_core::model::status::fencing::OPERATOR;
 use crm_core::model::status::fencing::{Attempt, State, attempts};
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
@@ -19,9 +20,6 @@ use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed::find_node;
 use crate::controller::wire::ring_from_wire;
 use crate::replication::Word;
-
-/// The device in the record of an operator's confirmation.
-pub(super) const OPERATOR: &str = "manual confirmation";
 
 /// What became of a delivered record.
 #[derive(Debug)]

@@ -1,0 +1,169 @@
+//! Follows the state of DRBD, from the first monitor of a DRBD resource on, whichever agent manages it.
+//!
+//! The output of `drbdsetup events2` is only the signal to read the whole state again, so that a lost event cannot leave a wrong
+//! state. After a change, the resource's monitor runs at once, and sets the promotion score.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::Stdio;
+use std::time::{Duration, SystemTime};
+
+use crm_drbd::{Status, conditions};
+use crm_scalar::condition::Condition;
+use tokio::io::AsyncReadExt as _;
+use tokio::process::{Child, Command};
+use tokio::time::{sleep, timeout};
+
+use crate::operation::Operation;
+
+/// Events come in bursts.
+const SETTLE: Duration = Duration::from_millis(50);
+/// How often the state is read during a resynchronization, which sends no events, or after a failure.
+const BUSY_PERIOD: Duration = Duration::from_secs(2);
+const IDLE_PERIOD: Duration = Duration::from_secs(30);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+const ONE_PERCENT: u16 = 100;
+
+/// The resources that are up, or why that is not known.
+pub(super) type Reading = Result<Vec<Status>, String>;
+
+/// The DRBD resource that an operation monitors.
+pub(super) fn monitored_by(operation: &Operation) -> Option<&str> {
+    let is_monitor = operation.action == "monitor" && operation.agent.kind == crm_drbd::AGENT;
+    operation.params.get(crm_drbd::PARAMETER).filter(|_| is_monitor).map(String::as_str)
+}
+
+pub(super) fn conditions(reading: &Reading, name: &str) -> Vec<Condition> {
+    match reading {
+        Ok(all) => find(all, name).map(conditions::of).unwrap_or_default(),
+        Err(reason) => vec![conditions::unknown(name, reason)],
+    }
+}
+
+fn find<'a>(all: &'a [Status], name: &str) -> Option<&'a Status> {
+    all.iter().find(|it| it.name == name)
+}
+
+/// Whether a score may have to change. The roles do not count: a monitor would only delay the move that changes them.
+fn is_news(before: &[Status], after: &[Status], name: &str) -> bool {
+    let essence = |all| {
+        let mut status = find(all, name)?.clone().rounded(u16::MAX);
+        status.peers.iter_mut().for_each(|peer| peer.primary = false);
+        Some((status.volumes, status.peers))
+    };
+    essence(before) != essence(after)
+}
+
+/// Adds what only an observer of both states knows.
+fn continued(before: &[Status], status: Status, now: Option<i64>) -> Status {
+    let earlier = find(before, &status.name).filter(|_| !status.has_good_peer());
+    let isolated_since =
+        earlier.and_then(|it| if it.has_good_peer() { now } else { it.isolated_since });
+    Status { isolated_since, ..status.rounded(ONE_PERCENT) }
+}
+
+pub(super) struct Follower {
+    pub environment: BTreeMap<OsString, OsString>,
+}
+
+impl Follower {
+    /// Never returns. With each reading, `publish` gets a test for the names of the resources that have changed.
+    pub(super) async fn run(&self, publish: impl Fn(Reading, &dyn Fn(&str) -> bool)) {
+        let (mut known, mut events) = (Vec::new(), None);
+        loop {
+            let reading = if Path::new(crm_drbd::MODULE).exists() {
+                if events.is_none() {
+                    // Without it, the state is read every few seconds.
+                    events = self.start(&["events2", "all"], Stdio::null()).await.ok();
+                }
+                let mut query = std::pin::pin!(self.query());
+                match timeout(QUERY_TIMEOUT, &mut query).await {
+                    Ok(reading) => reading,
+                    // Further processes would hang in the kernel too.
+                    Err(_) => {
+                        publish(Err("drbdsetup does not answer".into()), &|_| false);
+                        query.await
+                    }
+                }
+            } else {
+                events = None;
+                Ok(Vec::new())
+            };
+            let now = SystemTime::UNIX_EPOCH.elapsed().ok().map(|it| it.as_secs().cast_signed());
+            let reading: Reading =
+                reading.map(|all| all.into_iter().map(|it| continued(&known, it, now)).collect());
+            let latest = reading.as_ref().unwrap_or(&known).clone();
+            let is_busy = reading.is_err()
+                || latest.iter().flat_map(|it| &it.peers).any(|it| it.progress().is_some());
+            publish(reading, &|name| is_news(&known, &latest, name));
+            known = latest;
+            let _ =
+                timeout(if is_busy { BUSY_PERIOD } else { IDLE_PERIOD }, next_event(&mut events))
+                    .await;
+        }
+    }
+
+    async fn query(&self) -> Reading {
+        let output =
+            async { self.start(&crm_drbd::QUERY, Stdio::piped()).await?.wait_with_output().await };
+        let output = output.await.map_err(|error| format!("drbdsetup: {error}"))?;
+        match output.status.success() {
+            true => Ok(crm_drbd::read(&String::from_utf8_lossy(&output.stdout))),
+            false => Err(format!("drbdsetup failed: {}", crate::output::last_line(&output.stderr))),
+        }
+    }
+
+    async fn start(&self, arguments: &[&str], stderr: Stdio) -> std::io::Result<Child> {
+        let mut command = Command::new("drbdsetup");
+        command.args(arguments).env_clear().envs(&self.environment).kill_on_drop(true);
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(stderr);
+        // Starting a program waits for the disk.
+        tokio::task::spawn_blocking(move || command.spawn()).await?
+    }
+}
+
+async fn next_event(events: &mut Option<Child>) {
+    let mut buffer = vec![0; 16 << 10];
+    if let Some(pipe) = events.as_mut().and_then(|child| child.stdout.as_mut())
+        && let Ok(1..) = pipe.read(&mut buffer).await
+    {
+        let _ = timeout(SETTLE, tokio::io::copy(pipe, &mut tokio::io::sink())).await;
+    } else {
+        *events = None;
+        sleep(BUSY_PERIOD).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn state(words: &str) -> Vec<Status> {
+        crm_drbd::read(&crm_drbd::example(words))
+    }
+
+    #[test]
+    fn disks_and_connections_are_news_but_roles_and_progress_are_not() {
+        let words = "Secondary SyncTarget Primary Inconsistent UpToDate";
+        let is_news = |after: &[Status]| is_news(&state(words), after, "r0");
+        assert!(is_news(&state("Secondary Connected Primary UpToDate UpToDate")) && is_news(&[]));
+        assert!(!is_news(&state("Primary SyncTarget Secondary Inconsistent UpToDate")));
+        assert!(!is_news(&crm_drbd::read(&crm_drbd::example(words).replace("600", "100"))));
+    }
+
+    #[test]
+    fn only_an_observed_loss_of_the_peer_has_a_time() {
+        let (well, alone) = (
+            "Secondary Connected Primary UpToDate UpToDate",
+            "Secondary Connecting Unknown UpToDate DUnknown",
+        );
+        let mut known = Vec::new();
+        let times =
+            [(alone, 1), (well, 2), (alone, 3), (alone, 4), (well, 5)].map(|(words, now)| {
+                known = vec![continued(&known, state(words).remove(0), Some(now))];
+                known[0].isolated_since
+            });
+        assert_eq!(times, [None, None, Some(3), Some(3), None]);
+    }
+}

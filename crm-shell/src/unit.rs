@@ -4,6 +4,8 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use crm_client::access::{self, Access, AccessError};
+use crm_client::replicas::Departure;
+use crm_client::{Client, Observer, Question};
 use crm_language::message::Message;
 
 use crate::printer::Printer;
@@ -12,6 +14,8 @@ use crate::printer::Printer;
 const UNIT: &str = "crm.service";
 /// How long the others wait for the daemon to come back before they take the node for lost.
 const BACK_WITHIN: Duration = Duration::from_secs(120);
+/// How long a stop waits for a copy that is catching up. The other half of `TimeoutStopSec` is for the resources.
+const DATA_WITHIN: Duration = Duration::from_secs(15 * 60);
 /// How often it is asked whether the daemon has ended.
 const LOOK: Duration = Duration::from_millis(100);
 
@@ -37,13 +41,45 @@ pub fn stop(arguments: &[String]) -> ExitCode {
         return ExitCode::from(2);
     }
     let back_within = is_restart(&jobs()).then_some(BACK_WITHIN);
-    match end(&mut *access::open(), back_within) {
+    let cluster = &mut *access::open();
+    if back_within.is_none() {
+        await_data(cluster, &mut printer);
+    }
+    match end(cluster, back_within) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             // The service manager sends SIGTERM next, which is a clean stop.
             printer.say(&Message::error(format!("unit-stop: {error}")));
             ExitCode::FAILURE
         }
+    }
+}
+
+/// Writes a client's messages to the journal.
+struct Journal<'a>(&'a mut Printer);
+
+impl Observer for Journal<'_> {
+    fn report(&mut self, message: Message) {
+        self.0.say(&message);
+    }
+
+    fn confirm(&mut self, _: &Question) -> bool {
+        true
+    }
+
+    fn wait(&mut self, access: &mut dyn Access, timeout: Duration) -> crm_client::Result<()> {
+        Ok(access.state(Some(timeout)).map(drop)?)
+    }
+}
+
+/// The service manager cannot be refused, so the stop follows in any case. `crm -F cluster stop` ends the wait.
+fn await_data(cluster: &mut dyn Access, printer: &mut Printer) {
+    let Ok(state) = cluster.state(None) else { return };
+    let outcome = Client::new(cluster)
+        .with_observer(&mut Journal(printer))
+        .await_data(Departure::Nodes(&[state.local_node]), DATA_WITHIN);
+    if let Some(reason) = outcome.unwrap_or_else(|error| Some(error.to_string())) {
+        printer.say(&Message::warning(format!("stopping although {reason}")));
     }
 }
 

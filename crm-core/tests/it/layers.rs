@@ -32,7 +32,7 @@ const CRATES: [(&str, Layers); 5] = [
         &[
             &["paths", "sys", "files", "neighbours", "clock"],
             &["access"],
-            &["describe", "summary", "service", "acl_filter"],
+            &["describe", "summary", "service", "replicas", "acl_filter"],
             &["problems", "quorum", "plan"],
             &["predict"],
             &["question", "error", "conflict"],

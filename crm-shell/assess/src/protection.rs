@@ -145,7 +145,9 @@ fn without_failures(cib: &Element, settings: &Settings) -> Element {
         StatusMut::new(&mut intact).forget_node(id);
     }
     if let Some(constraints) = intact.at_mut(&["configuration", "constraints"]) {
-        constraints.retain(|it| !it.id().is_some_and(|id| id.starts_with("drbd-fence-by-handler")));
+        constraints.retain(|it| {
+            !it.id().is_some_and(|id| id.starts_with(crm_core::model::ownership::DRBD_CONSTRAINT))
+        });
     }
     if let Some((nodes, conf)) =
         intact.at_mut(&["configuration", "nodes"]).zip(settings.conf.as_ref())

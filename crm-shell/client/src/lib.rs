@@ -67,6 +67,7 @@ pub mod problems;
 mod question;
 pub mod quorum;
 pub mod reload;
+pub mod replicas;
 pub mod resources;
 pub mod revisions;
 pub mod service;

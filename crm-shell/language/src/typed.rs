@@ -21,7 +21,10 @@ pub fn without_secrets<'a>(words: impl IntoIterator<Item = &'a str>, hidden: &[S
     };
     let is_compound = |text: &str| text.contains(|c: char| c.is_whitespace() || "<=".contains(c));
     let holds_secret = |text: &str| {
-        (is_compound(text) && mentions(text)) || (text.contains('<') && text.contains("value"))
+        // The values in a location constraint are those of node attributes, which it names.
+        let is_location = text.starts_with("<rsc_location") && !text.contains("nvpair");
+        (is_compound(text) && mentions(text))
+            || (text.contains('<') && text.contains("value") && !is_location)
     };
     let names_secret = |word: &&str| match assignment(word) {
         Some((name, value)) => name.starts_with('-') && !is_compound(value) && mentions(value),

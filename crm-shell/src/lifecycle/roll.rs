@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crm_api::proto::StateReply;
 use crm_client::describe::node_list;
+use crm_client::replicas::Departure;
 use crm_core::cib::{Element, remote};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::written;
@@ -323,6 +324,12 @@ impl Roll {
                 session,
                 format!("the other nodes have no quorum while {node} reboots"),
             )?;
+        }
+        let departure = Departure::Nodes(&[node.into()]);
+        if let Some(state) = crate::request::with_client(session, |client| {
+            client.await_data(departure, self.timeout)
+        })? {
+            refuse_unless_forced(session, format!("{node} has the only good copy: {state}"))?;
         }
         let may_catch_up = !position.done.is_empty() && !session.options.force;
         let what = format!("a replica that can take over from {node}");

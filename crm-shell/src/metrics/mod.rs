@@ -1,6 +1,7 @@
 //! `metrics`: the cluster and this node's ring in numbers, as text for Prometheus.
 
 mod availability;
+mod drbd;
 mod exporter;
 mod lvs_metrics;
 mod prometheus;
@@ -43,6 +44,7 @@ pub(crate) fn page(session: &mut Session) -> Result<String, Failure> {
     let mut text = text(&state);
     text.push_str(&problems(&overview.troubles));
     let cib = session.access.cib_without_history()?;
+    text.push_str(&drbd::text(&overview.drbd));
     text.push_str(&services::text(&overview.services, &cib));
     text.push_str(&resources(&overview, &cib));
     if crm_lvs::command::has_director() {

@@ -57,6 +57,7 @@ pub fn text(overview: &Overview, look: Look) -> String {
     nodes(overview, look, &mut out);
     remote_nodes(overview, look, &mut out);
     resources(overview, look, &mut out);
+    drbd(overview, look, &mut out);
     if !overview.tickets.is_empty() {
         section("Tickets", look, &mut out);
         for ticket in &overview.tickets {
@@ -249,6 +250,23 @@ fn resources(overview: &Overview, look: Look, out: &mut String) {
 }
 
 /// What stands in the last column: the agent or kind, and notes.
+fn drbd(overview: &Overview, look: Look, out: &mut String) {
+    if overview.drbd.is_empty() {
+        return;
+    }
+    section("DRBD", look, out);
+    let mut table = table(look, &["resource", "node", "role", "copy"]);
+    for copy in &overview.drbd {
+        table.add_row([
+            &*copy.name,
+            &copy.node,
+            if copy.primary { "Primary" } else { "Secondary" },
+            &copy.state,
+        ]);
+    }
+    out.push_str(&finished(&table));
+}
+
 fn remark(row: &ResourceRow) -> String {
     let mut text = row.kind.clone();
     let mut notes = row.notes.clone();

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 pub use self::purpose::Purpose;
+pub use self::recognize::DRBD_CONSTRAINT;
 use self::recognize::Resources;
 use super::properties::SECTION as PROPERTIES;
 use crate::cib::{Child, Element};

@@ -27,8 +27,8 @@ const AGENT_ATTRIBUTES: &[(&str, &str, &str)] = &[
 /// The agents and hooks of SAP HANA name their properties and attributes after the database, not after a resource.
 const HANA_AGENT: &str = "SAPHana";
 const HANA_NAMES: [&str; 2] = ["hana_", "lpa_"];
-/// The constraints with which DRBD's handlers keep an outdated node from being promoted.
-const DRBD_CONSTRAINT: &str = "drbd-fence-by-handler";
+/// How the IDs begin of the constraints with which DRBD's handlers keep an outdated node from being promoted.
+pub const DRBD_CONSTRAINT: &str = "drbd-fence-by-handler";
 
 /// The resources of a configuration, by ID.
 pub(super) type Resources<'a> = BTreeMap<&'a str, &'a Element>;

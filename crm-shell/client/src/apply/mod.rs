@@ -1,5 +1,6 @@
 //! Carrying out an [`Action`].
 
+mod handover;
 mod maintenance;
 mod moves;
 mod nodes;
@@ -48,6 +49,7 @@ impl Client<'_> {
                 terms.note.command = format!("crm {line}");
             }
         }
+        self.await_data_for(action)?;
         let one = std::slice::from_ref;
         let mut applied = Applied::default();
         match action {

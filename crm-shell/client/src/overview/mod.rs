@@ -27,6 +27,7 @@ use crate::problems::agents::Implementations;
 use crate::problems::{
     Assessment, Attachment, Code, Daemon, Problem, Scope, Severity, failover_advice,
 };
+use crate::replicas::{DrbdCopy, Replicated};
 use crate::service::Service;
 use crate::service::since::{self, Cause, Since};
 
@@ -200,6 +201,9 @@ pub struct Overview {
     pub nodes: Vec<NodeRow>,
     /// The resources.
     pub resources: Vec<ResourceRow>,
+    /// The copies of the DRBD resources.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drbd: Vec<DrbdCopy>,
     /// The tickets.
     pub tickets: Vec<TicketRow>,
     /// What moves and bans left.
@@ -272,6 +276,7 @@ pub fn overview(cib: &Element, seen: &Seen, now: i64) -> Overview {
         no_failover: seen.daemon.as_ref().and_then(|daemon| failover_advice(cib, daemon)),
         nodes: nodes::rows(&assessment, coordinator.as_deref(), seen),
         resources,
+        drbd: assessment.replicated.iter().flat_map(Replicated::drbd_copies).collect(),
         tickets: tickets(cluster),
         leftovers,
         plan,

@@ -14,6 +14,7 @@ mod failover;
 mod fencing;
 mod forecast;
 mod nodes;
+mod outdated;
 mod readiness;
 mod remote;
 mod reported;
@@ -45,6 +46,7 @@ use serde::Serialize;
 
 use crate::access::{Access, AccessError, Sight};
 use crate::acl_filter::Filter;
+use crate::replicas::{self, Replicated};
 use crate::service::{Forecast, Service};
 
 pub use causes::Cause;
@@ -146,6 +148,8 @@ pub struct Assessment {
     pub problems: Vec<Problem>,
     /// The state of each service.
     pub services: Vec<Service>,
+    /// The copies of replicated data; empty for a file.
+    pub replicated: Vec<Replicated>,
     /// The prediction behind their protection; see [`Assessment::with_protection`].
     pub forecast: Option<Forecast>,
     /// See [`manages_nothing`]. `cluster` and `schedule` then have maintenance mode and fencing on.
@@ -190,6 +194,7 @@ impl Assessment {
             quorate,
             problems: Vec::new(),
             services: Vec::new(),
+            replicated: Vec::new(),
             forecast: None,
             manages_nothing,
             stuck: OnceLock::new(),
@@ -211,6 +216,9 @@ impl Assessment {
         it.services = serving::all(&it, daemon, &all);
         // A file may have been recorded at any time.
         if let Some(daemon) = daemon {
+            it.replicated =
+                replicas::all(&it.cluster, &it.schedule.plan, &daemon.observed, &daemon.troubles());
+            all.extend(outdated::check(&it));
             readiness::check(&it, &daemon.observed, &mut all);
             services::outages(&it, now, &mut all);
         }

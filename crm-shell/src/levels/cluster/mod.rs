@@ -487,6 +487,10 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
         session
             .warn("without this node the remaining nodes have no quorum, and stop their resources");
     }
+    crate::request::with_client(session, |client| {
+        let here = crm_client::replicas::Departure::Nodes(std::slice::from_ref(&before.local_node));
+        client.await_data(here, STOP_WITHIN)?.map_or(Ok(()), |state| client.accept_outage(&state))
+    })?;
     let left = power::left_running(session, &before);
     crate::daemon::stop(session, &before, STOP_WITHIN)?;
     if !left.is_empty() {

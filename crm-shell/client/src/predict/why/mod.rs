@@ -137,6 +137,7 @@ impl Predictor<'_> {
             Subject::Node(node) => self.of_node(plan, node, &waits, fenced.as_ref()),
         };
         explanation.awaited = awaited;
+        self.add_copies(name, &mut explanation);
         if !waits.is_empty() {
             explanation.json["waits"] = json!(waits);
         }
@@ -163,6 +164,31 @@ impl Predictor<'_> {
         }
         explanation.note(self.filter.note());
         Ok(explanation)
+    }
+
+    /// The state of the DRBD copies that a resource needs, unless all are up to date.
+    fn add_copies(&self, name: &str, explanation: &mut Explanation) {
+        let has_drbd =
+            |it: &&Daemon| it.observed.reports.values().any(|report| !report.drbd.is_empty());
+        let Some(daemon) = self.daemon.as_ref().filter(has_drbd) else { return };
+        let Ok(cib) = crm_core::cib::upgrade(self.seen) else { return };
+        let it = Assessment::new(&cib, Some(daemon), self.settings.now.epoch);
+        let (mut copies, mut lines) = (Vec::new(), Vec::new());
+        for data in it.replicated.iter().filter(|data| data.users.contains(name)) {
+            copies.extend(data.drbd_copies());
+            let behind = data.drbd_copies().filter(|copy| !copy.up_to_date);
+            lines.extend(behind.map(|copy| {
+                format!("The copy of {} on {} is {}.", copy.name, copy.node, copy.state)
+            }));
+            let outdated = it.problems.iter().filter(|it| {
+                it.code == Code::DataOutdated && it.is_about(Scope::Resource, &data.id)
+            });
+            lines.extend(outdated.map(|problem| format!("What to do: {}.", problem.help)));
+        }
+        if !lines.is_empty() {
+            explanation.text = format!("{}\n{}\n", explanation.text.trim_end(), lines.join("\n"));
+            explanation.json["drbd"] = json!(copies);
+        }
     }
 
     fn schedule(&self, cib: &Element) -> Schedule {

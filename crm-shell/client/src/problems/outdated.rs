@@ -1,0 +1,74 @@
+//! DRBD resources that cannot be promoted, because no copy that is up has the newest data.
+
+use crm_drbd::Disk;
+
+use super::{Assessment, Code, Problem};
+use crate::replicas::{Presence, Replica, Replicated};
+
+pub(super) fn check(it: &Assessment) -> impl Iterator<Item = Problem> {
+    let is_down = |data: &&Replicated| {
+        it.services.iter().any(|service| service.name == data.clone && service.has_outage())
+    };
+    it.replicated.iter().filter(is_down).filter_map(problem)
+}
+
+fn problem(data: &Replicated) -> Option<Problem> {
+    // A copy that is being started may be the good one, and a node that is not fenced may still write.
+    let is_open = |copy: &Replica| {
+        copy.is_promoted
+            || copy.is_up_to_date()
+            || copy.is_assigned && !(copy.is_active && copy.drbd.is_some())
+    };
+    if data.copies.iter().any(is_open) {
+        return None;
+    }
+    let (up, down): (Vec<&Replica>, Vec<_>) = data.copies.iter().partition(|it| it.drbd.is_some());
+    let (disk, best) =
+        up.iter().filter_map(|it| Some((it.drbd.as_ref()?.disk(), &it.node))).max()?;
+    let (name, states) = (data.name(), Vec::from_iter(up.iter().map(|copy| data.describe(copy))));
+    let step = |copy: &&Replica| match copy.presence {
+        Presence::Resting => format!("run 'crm node online {}'", copy.node),
+        Presence::Available => format!("repair {} on {}", data.id, copy.node),
+        Presence::Offline | Presence::Unclean => format!("bring {} back", copy.node),
+    };
+    let first = match &down[..] {
+        [] => format!(
+            "repair the replication link or the disk that 'drbdadm status {name}' shows as missing"
+        ),
+        down => Vec::from_iter(down.iter().map(step)).join(", and "),
+    };
+    let last = match disk >= Disk::Outdated {
+        true => format!("'crm repair accept {name} {best}' starts the service without it"),
+        false => "restore a backup; 'crm help repair accept' explains why".into(),
+    };
+    let text =
+        format!("{} is not promoted, because newer data may exist: {}", data.id, states.join("; "));
+    Some(Problem::new(
+        Code::DataOutdated,
+        &data.id,
+        text,
+        format!("{first}. Only if the newer data is lost permanently, {last}"),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_survivor_that_has_missed_writes_is_told_since_when_and_what_to_do() {
+        let mut data = Replicated::example(&["", "Secondary Connecting Unknown UpToDate DUnknown"]);
+        (data.copies[0].presence, data.copies[0].is_assigned) = (Presence::Offline, false);
+        assert_eq!(problem(&data), None);
+        data.copies[1].is_banned = true;
+        data.copies[1].drbd.as_mut().unwrap().isolated_since = Some(1000);
+        let found = problem(&data).unwrap();
+        assert!(found.text.ends_with(&format!(
+            "n2 is outdated, disconnected since {}",
+            crate::describe::ctime(1000)
+        )));
+        assert_eq!(found.commands(), ["crm repair accept r0 n2"]);
+        data.copies[0].is_assigned = true;
+        assert_eq!(problem(&data), None);
+    }
+}

@@ -1,0 +1,143 @@
+//! Whether the copies that remain during planned work can take over.
+
+use super::{Presence, Replica, Replicated};
+
+/// What planned work takes away.
+#[derive(Clone, Copy, Debug)]
+pub enum Departure<'a> {
+    /// Everything stops on these nodes.
+    Nodes(&'a [String]),
+    /// A resource leaves this node, or else the one on which it runs.
+    From(&'a str, Option<&'a str>),
+    /// A resource moves to this node.
+    To(&'a str, &'a str),
+}
+
+/// Why the work should not begin now. Each has a clause that names the copy.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Hindrance {
+    /// It ends by itself.
+    CatchingUp(String),
+    /// Nothing shows that it will end.
+    Unusable(String),
+}
+
+impl Replicated {
+    /// None if a copy can take over, or if there is none to wait for. `is_busy` tells whether the cluster is carrying out its plan.
+    pub fn hindrance(&self, departure: Departure<'_>, is_busy: bool) -> Option<Hindrance> {
+        let is = |copy: &Replica, node: &str| copy.node.eq_ignore_ascii_case(node);
+        let (leaving, mut staying): (Vec<&Replica>, Vec<_>) =
+            self.copies.iter().partition(|copy| match departure {
+                Departure::Nodes(nodes) => nodes.iter().any(|node| is(copy, node)),
+                Departure::From(id, node) => {
+                    self.users.contains(id) && node.map_or(copy.is_promoted, |node| is(copy, node))
+                }
+                Departure::To(id, node) => self.users.contains(id) && !is(copy, node),
+            });
+        // A secondary is needed too, if the primary reads from it.
+        let is_source = |copy: &Replica| {
+            matches!(departure, Departure::Nodes(_))
+                && copy.drbd.as_ref().is_some_and(|it| it.is_current())
+        };
+        let serves = |copy: &&Replica| {
+            (copy.is_promoted || is_source(copy))
+                && !copy.is_failed
+                && copy.presence == Presence::Available
+        };
+        if !self.is_managed || !leaving.iter().any(serves) {
+            return None;
+        }
+        staying.retain(|it| {
+            it.presence == Presence::Available
+                && it.is_assigned
+                && !it.drbd.as_ref().is_some_and(|it| it.is_client())
+        });
+        staying.into_iter().map(|copy| self.obstacle(copy, is_busy)).min().flatten()
+    }
+
+    fn obstacle(&self, copy: &Replica, is_busy: bool) -> Option<Hindrance> {
+        // For a node that has just started DRBD, or has an older release, the primary's view is all there is.
+        let is_current = match (
+            &copy.drbd,
+            self.copies.iter().filter_map(|it| it.drbd.as_ref()).find(|it| it.primary),
+        ) {
+            (Some(own), _) => own.is_current(),
+            (None, primary) => primary.is_none_or(|it| it.has_good_peer()),
+        };
+        match () {
+            () if copy.resync.is_some() || !copy.is_active && is_busy => {
+                Some(Hindrance::CatchingUp(self.describe(copy)))
+            }
+            () if copy.is_active && is_current && !copy.is_banned => None,
+            () => Some(Hindrance::Unusable(self.describe(copy))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SOURCE: &str = "Primary SyncSource Secondary UpToDate Inconsistent";
+    const TARGET: &str = "Secondary SyncTarget Primary Inconsistent UpToDate";
+    const READY: &str = "Secondary Connected Primary UpToDate UpToDate";
+
+    fn standby(data: &Replicated, node: &str) -> Option<Hindrance> {
+        data.hindrance(Departure::Nodes(&[node.into()]), true)
+    }
+
+    #[test]
+    fn work_waits_only_if_it_needs_a_copy_that_catches_up() {
+        let data = Replicated::example(&[SOURCE, TARGET]);
+        let waits = Some(Hindrance::CatchingUp(
+            "the copy of r0 on n2 is Inconsistent, catching up (40% done)".into(),
+        ));
+        assert_eq!([standby(&data, "n1"), standby(&data, "n2")], [waits.clone(), None]);
+        for departure in [
+            Departure::To("db", "n2"),
+            Departure::From("db", None),
+            Departure::From("db", Some("n1")),
+        ] {
+            assert_eq!(data.hindrance(departure, false), waits);
+        }
+        for departure in [
+            Departure::To("web", "n2"),
+            Departure::To("db", "n1"),
+            Departure::Nodes(&["n1".into(), "n2".into()]),
+        ] {
+            assert_eq!(data.hindrance(departure, false), None);
+        }
+        let three = Replicated::example(&[SOURCE, TARGET, READY]);
+        assert_eq!(
+            [standby(&three, "n1"), three.hindrance(Departure::To("db", "n2"), false)],
+            [None, waits]
+        );
+    }
+
+    #[test]
+    fn a_primary_that_serves_nobody_is_not_kept() {
+        let mut data = Replicated::example(&[SOURCE, TARGET]);
+        data.copies[0].is_failed = true;
+        assert_eq!(standby(&data, "n1"), None);
+    }
+
+    #[test]
+    fn a_node_that_has_just_returned_is_waited_for() {
+        let mut data = Replicated::example(&["Primary Connecting Unknown UpToDate Outdated", ""]);
+        assert!(matches!(standby(&data, "n1"), Some(Hindrance::CatchingUp(_))));
+        data.copies[1].is_active = true;
+        assert!(matches!(standby(&data, "n1"), Some(Hindrance::Unusable(_))));
+    }
+
+    #[test]
+    fn the_secondary_of_a_primary_without_a_disk_is_needed() {
+        let data = Replicated::example(&[
+            "Primary Connected Secondary Diskless UpToDate",
+            "Secondary Connected Primary UpToDate Diskless",
+        ]);
+        assert_eq!(
+            [standby(&data, "n1"), standby(&data, "n2")],
+            [None, Some(Hindrance::Unusable("the copy of r0 on n1 is Diskless".into()))]
+        );
+    }
+}

@@ -36,6 +36,7 @@ pub mod session;
 pub mod settings;
 pub mod setup;
 mod skill;
+mod stack;
 pub mod status;
 mod systemd;
 pub mod table;

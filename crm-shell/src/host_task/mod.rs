@@ -1,12 +1,19 @@
 //! `crm host-task`: carries out one [`Task`] on this machine, for the daemon.
 
+mod database;
+mod disk;
+mod drbd;
+mod host;
+mod program;
 mod replica;
 
+use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::process::ExitCode;
 
 use crm_api::observation::MAX_BYTES;
 use crm_api::task::Task;
+use nix::fcntl::{Flock, FlockArg};
 use serde_json::Value;
 
 /// The error is a sentence for the administrator.
@@ -29,7 +36,20 @@ pub fn main(arguments: &[String]) -> ExitCode {
 }
 
 fn perform(task: Task) -> Result<Value> {
+    let _lock =
+        (task.change().is_some() && !matches!(task, Task::Replica(_))).then(lock).transpose()?;
     match task {
+        Task::Host(task) => host::perform(task),
+        Task::Drbd(resource, task) => drbd::perform(&resource, task),
+        Task::Database(task) => database::perform(task),
         Task::Replica(task) => replica::perform(task),
     }
+}
+
+/// A task outlives a client that is interrupted, so the repeated command has to wait for it.
+fn lock() -> Result<Flock<File>> {
+    let path = crm_client::access::socket_path().with_file_name("task.lock");
+    let file = crm_client::files::write_private(&path, &[]).and_then(|()| File::open(&path));
+    Flock::lock(file.map_err(program::about(&path))?, FlockArg::LockExclusive)
+        .map_err(|(_, error)| program::about(&path)(error.into()))
 }

@@ -17,6 +17,8 @@ pub struct Definition {
     pub minors: Vec<u32>,
     /// Its TCP ports, on any host.
     pub ports: Vec<u16>,
+    /// The metadata is at the end of the backing devices.
+    pub has_internal_metadata: bool,
 }
 
 /// A node of a resource.
@@ -61,6 +63,7 @@ pub fn read(dump: &str) -> Vec<Definition> {
             }
             (["on" | "floating" | "stacked-on-top-of" | "connection", ..], _) => is_in_host = false,
             (["device", .., "minor", minor], _) => resource.minors.extend(minor.parse::<u32>()),
+            (["meta-disk", "internal"], _) => resource.has_internal_metadata = true,
             (["disk", path], Some(host)) if path.starts_with('/') => {
                 host.disks.push((*path).into())
             }
@@ -96,7 +99,7 @@ mod tests {
         let (name, file) = ("t".into(), "/etc/drbd.d/t.res".into());
         assert_eq!(
             all,
-            [Definition { name, file, hosts, minors: vec![3, 3], ports: vec![7789, 7790] }]
+            [Definition { name, file, hosts, minors: vec![3, 3], ports: vec![7789, 7790], has_internal_metadata: false }]
         );
     }
 }

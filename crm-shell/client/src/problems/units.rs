@@ -3,6 +3,8 @@
 
 mod databases;
 
+pub use databases::UNITS as DATABASE_UNITS;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::topic::Topic;

@@ -15,6 +15,9 @@ use crate::editor::{self, open};
 use crate::failure::{Failure, Outcome};
 use crate::levels::configure::load;
 use crate::session::Session;
+use crate::stack::{self, Setup, Stack};
+
+type Values = BTreeMap<String, String>;
 
 /// Its commands.
 pub const COMMANDS: &[Command] = &[
@@ -52,7 +55,8 @@ pub const COMMANDS: &[Command] = &[
         Action::Run(run),
     )
     .help(
-        "For example: run vip-ipvs ip=192.0.2.10\n             run mysql-drbd drbd_resource=r0 ip=192.0.2.20\n\
+        "For example: run vip-ipvs directors=all ip=192.0.2.10 port=80 real=\"192.0.2.21 192.0.2.22\"\n             run mysql-drbd disk=/dev/sdb ip=192.0.2.20\n\
+         These two also prepare the nodes, after showing their plan; in a script, confirm it with -y.\n\
          At the prompt values that are missing are asked for. Everything is committed at once or not at all.",
     ),
     Command::new(
@@ -115,6 +119,22 @@ fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     if session.printer.json {
         return session.printer.print_json(&wizard_json(&wizard));
     }
+    let whole = Stack::of(&wizard).map(|stack| {
+        format!(
+            "{}\nWith none but the following parameters, it only configures the cluster:\n\n",
+            parameters(&stack.wizard)
+        )
+    });
+    let statements: String = wizard.configure.iter().map(|line| format!("  {line}\n")).collect();
+    session.printer.print(&format!(
+        "{}{}\nIt makes:\n{statements}",
+        whole.unwrap_or_default(),
+        parameters(&wizard)
+    ));
+    Ok(())
+}
+
+fn parameters(wizard: &Wizard) -> String {
     let mut out = format!("{}: {} ({})\n", wizard.name, wizard.about, wizard.category);
     if !wizard.help.is_empty() {
         out.push_str(&format!("\n{}", wizard.help));
@@ -131,10 +151,7 @@ fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
             out.push_str(&format!("  {named:28} {}{default}\n", p.about));
         }
     }
-    out.push_str("\nIt makes:\n");
-    wizard.configure.iter().for_each(|l| out.push_str(&format!("  {l}\n")));
-    session.printer.print(&out);
-    Ok(())
+    out
 }
 
 /// Reads `name=value` words, from the second argument on.
@@ -177,46 +194,109 @@ fn expand(wizard: &Wizard, values: &BTreeMap<String, String>) -> Result<Expanded
     wizard::expand(wizard, values).map_err(|faults| faults.join("\n").into())
 }
 
-/// Adds what a wizard makes to the configuration that is edited, and says what is wrong with it;
-/// how many errors there are.
-fn try_out(session: &mut Session, name: &str, made: &Expanded) -> Result<usize, Failure> {
-    load::add_text(session, name, made.configuration.clone())?;
-    let verdict = editor::verify(session, false)?;
-    Ok(verdict.shape + verdict.other)
+/// Says what is wrong with what a wizard makes, and returns whether a commit would accept it.
+fn try_out(session: &mut Session, name: &str, made: &Expanded) -> Result<bool, Failure> {
+    let before = open(session)?.now.clone();
+    let verdict = load::add_text(session, name, made.configuration.clone())
+        .and_then(|()| editor::verify(session, false));
+    open(session)?.now = before;
+    verdict.map(|verdict| verdict.shape + verdict.other == 0)
+}
+
+fn require_accepted(is_accepted: bool) -> Outcome {
+    is_accepted.then_some(()).ok_or_else(|| "a commit would be refused".into())
 }
 
 fn verify(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let wizard = find(session, &call.arguments[0].text)?;
-    let mut values = values(call, 1)?;
-    ask_missing(session, &wizard, &mut values);
-    let made = expand(&wizard, &values)?;
-    shared_device::check(session, &wizard.name, &values)?;
-    let before = open(session)?.now.clone();
-    let tried = try_out(session, &wizard.name, &made);
-    open(session)?.now = before;
-    let errors = tried?;
+    let (wizard, values) = arguments(session, call)?;
+    let (made, is_accepted) = carry_out(session, &wizard, values, false)?;
     session.printer.print(&made.configuration);
-    if errors > 0 {
-        return Err("a commit would be refused".into());
-    }
-    Ok(())
+    require_accepted(is_accepted)
 }
 
 fn run(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let wizard = find(session, &call.arguments[0].text)?;
-    let mut values = values(call, 1)?;
-    ask_missing(session, &wizard, &mut values);
-    let made = expand(&wizard, &values)?;
-    shared_device::check(session, &wizard.name, &values)?;
-    put_in_force(session, &wizard.name, &made)?;
+    let (wizard, values) = arguments(session, call)?;
+    let (made, _) = carry_out(session, &wizard, values, true)?;
     session.printer.print(&made.after);
     Ok(())
 }
 
-fn put_in_force(session: &mut Session, name: &str, made: &Expanded) -> Outcome {
-    if open(session)?.is_changed() {
-        return Err("there are changes that are not committed; commit or refresh first".into());
+fn arguments(session: &mut Session, call: &Call<'_>) -> Result<(Wizard, Values), Failure> {
+    let (wizard, mut values) = (find(session, &call.arguments[0].text)?, values(call, 1)?);
+    ask_missing(session, &form(&wizard, &values), &mut values);
+    Ok((wizard, values))
+}
+
+/// The wizard whose parameters these values are for.
+fn form(wizard: &Wizard, values: &Values) -> Wizard {
+    Stack::chosen(wizard, values).map_or_else(|| wizard.clone(), |stack| stack.wizard)
+}
+
+/// Runs a wizard, or only checks it. Returns what it makes, and whether a commit accepts that.
+fn carry_out(
+    session: &mut Session,
+    wizard: &Wizard,
+    values: Values,
+    runs: bool,
+) -> Result<(Expanded, bool), Failure> {
+    if let Some(stack) = Stack::chosen(wizard, &values) {
+        require_no_changes(session)?;
+        let setup = stack
+            .examine(session, values)
+            .map_err(|failure| crate::lifecycle::advise(failure, "nothing was changed"))?;
+        return Ok((build(session, &wizard.name, setup, runs)?, true));
     }
+    let made = expand(wizard, &values)?;
+    shared_device::check(session, &wizard.name, &values)?;
+    stack::warn_of_missing_drbd(session, &wizard.name, &values);
+    let is_accepted = if runs {
+        put_in_force(session, &wizard.name, &made).map(|()| true)
+    } else {
+        try_out(session, &wizard.name, &made)
+    };
+    Ok((made, is_accepted?))
+}
+
+fn build(
+    session: &mut Session,
+    name: &str,
+    Setup { resources, work }: Setup,
+    runs: bool,
+) -> Result<Expanded, Failure> {
+    let made = match work {
+        None => {
+            session.note("the cluster has this stack already, so no value is applied; 'crm configure edit' changes it");
+            Expanded { configuration: String::new(), after: String::new() }
+        }
+        Some((plan, made)) => {
+            require_accepted(try_out(session, name, &made)?)?;
+            if runs {
+                plan.confirm(session)?;
+                plan.run(session)?;
+                session.editor = None;
+                put_in_force(session, name, &made)?;
+                editor::settle(session)?;
+            } else {
+                plan.show(session);
+            }
+            made
+        }
+    };
+    if runs {
+        stack::wait::for_protection(session, &resources)?;
+    }
+    Ok(made)
+}
+
+fn require_no_changes(session: &mut Session) -> Outcome {
+    match open(session)?.is_changed() {
+        true => Err("there are changes that are not committed; commit or refresh first".into()),
+        false => Ok(()),
+    }
+}
+
+fn put_in_force(session: &mut Session, name: &str, made: &Expanded) -> Outcome {
+    require_no_changes(session)?;
     let before = open(session)?.now.clone();
     let outcome = load::add_text(session, name, made.configuration.clone())
         .and_then(|()| editor::commit(session, false));
@@ -248,24 +328,12 @@ fn json_command(session: &mut Session, call: &Call<'_>) -> Outcome {
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_string);
         values.insert(name.clone(), value);
     }
-    let made = match wizard::expand(&wizard, &values) {
-        Ok(made) => made,
-        Err(faults) => {
-            session.printer.print_json(&json!({ "ok": false, "errors": faults }))?;
-            return Err(Failure::Said);
-        }
-    };
-    shared_device::check(session, &wizard.name, &values)?;
-    if word(0) == "run" {
-        put_in_force(session, &wizard.name, &made)?;
-    } else {
-        let before = open(session)?.now.clone();
-        let tried = try_out(session, &wizard.name, &made);
-        open(session)?.now = before;
-        if tried? > 0 {
-            return Err("a commit would be refused".into());
-        }
+    if let Err(faults) = wizard::expand(&form(&wizard, &values), &values) {
+        session.printer.print_json(&json!({ "ok": false, "errors": faults }))?;
+        return Err(Failure::Said);
     }
+    let (made, is_accepted) = carry_out(session, &wizard, values, word(0) == "run")?;
+    require_accepted(is_accepted)?;
     let answer = json!({ "ok": true, "configuration": made.configuration, "after": made.after });
     session.printer.print(&answer.to_string());
     Ok(())

@@ -3,6 +3,9 @@
 //! The daemon passes a task to a child process, `crm host-task`. Tasks and their results travel as JSON, so the names of the
 //! variants and of their fields are part of the protocol.
 
+pub mod database;
+pub mod drbd;
+pub mod host;
 pub mod replica;
 
 use std::time::Duration;
@@ -13,6 +16,12 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Task {
+    /// It concerns the network, a disk or systemd.
+    Host(host::HostTask),
+    /// It concerns the DRBD resource with this name.
+    Drbd(String, drbd::DrbdTask),
+    /// It concerns a database on a DRBD device.
+    Database(database::DatabaseTask),
     /// It concerns a replicated database server.
     Replica(replica::ReplicaTask),
 }
@@ -21,6 +30,9 @@ impl Task {
     /// What it changes, as the history records it after "asks NODE to". None if it only reads.
     pub fn change(&self) -> Option<String> {
         match self {
+            Task::Host(task) => task.change(),
+            Task::Drbd(resource, task) => task.change(resource),
+            Task::Database(task) => task.change(),
             Task::Replica(task) => task.change(),
         }
     }

@@ -10,7 +10,7 @@ use crm_language::units::Unit;
 use super::{Assessment, Code, Problem, Survey, is_probed_on, runs_on};
 
 /// The unit's names in the distributions. They are often aliases of each other.
-pub(super) const UNITS: [&str; 3] = ["mariadb.service", "mysql.service", "mysqld.service"];
+pub const UNITS: [&str; 3] = ["mariadb.service", "mysql.service", "mysqld.service"];
 /// The data directory of the distributions' servers, and the directories of their PID files and sockets.
 const DIRECTORIES: [&str; 4] = ["lib/mysql", "run/mysqld", "run/mysql", "run/mariadb"];
 

@@ -1,0 +1,131 @@
+//! Gathers what the plan for MariaDB or MySQL on DRBD depends on.
+
+mod decide;
+#[cfg(test)]
+mod tests;
+
+use std::net::ToSocketAddrs as _;
+
+use crm_api::task::Task;
+use crm_api::task::database::DatabaseTask;
+use crm_api::task::drbd::DrbdTask;
+use crm_api::task::host::HostTask;
+use crm_client::problems::{Assessment, Code};
+use crm_core::model::properties::Properties;
+use crm_language::wizard::Expanded;
+
+use self::decide::{Node, Store};
+use super::plan::Plan;
+use super::request::{Request, require_available};
+use super::{address, layout, wait};
+use crate::failure::Failure;
+use crate::session::Session;
+use crate::{conf_file, tasks};
+
+const PORT: u16 = 3306;
+
+pub fn plan(session: &mut Session, mut request: Request) -> Result<(Plan, Expanded), Failure> {
+    request.fill("drbd_resource", request.text("id").to_owned());
+    request.fill("nodes", "all");
+    layout::require_plain(request.text("directory"))?;
+    let (mut stores, voters) = (request.nodes("nodes")?, request.nodes("diskless")?);
+    stores.retain(|node| !voters.contains(node));
+    let (all, it) = ([&stores[..], &voters].concat(), wait::assess(session)?);
+    [&stores, &all].into_iter().try_for_each(|nodes| require_available(&it, nodes))?;
+    require_cluster(&it, request.text("drbd_resource"))?;
+    session.note(format!("checking {}", all.join(", ")));
+    let nodes = examine(session, &request, &all, &stores)?;
+    let plan = decide::plan(&mut request, &nodes)?;
+    address::require_unused(session, &request, (&nodes[0].name, &nodes[0].host), PORT)?;
+    let (id, mut made) = (request.text("id"), request.expand()?);
+    let (clone, group) = (format!("{id}-drbd-clone"), format!("{id}-stack"));
+    made.configuration += &format!(
+        "clone {clone} {id}-drbd meta promotable=true promoted-max=1 promoted-node-max=1 clone-max={} clone-node-max=1 notify=true\n\
+         colocation {id}-on-primary inf: {group} {clone}:Promoted\n\
+         order {id}-after-promotion Mandatory: {clone}:promote {group}:start\n{}{}",
+        all.len(),
+        request.confinement(&clone, &all),
+        request.confinement(&group, &stores)
+    );
+    made.configuration.extend(voters.iter().map(|node| {
+        format!("location {id}-only-votes-on-{node} {clone} role=Promoted -inf: {node}\n")
+    }));
+    Ok((plan, made))
+}
+
+fn require_cluster(it: &Assessment, resource: &str) -> Result<(), String> {
+    let cluster = &it.cluster;
+    let has_device = cluster.resources.iter().any(|it| &*it.agent.class == "stonith")
+        || !it.problems.iter().any(|it| it.code == Code::NoFenceDevice);
+    if !Properties::in_force(&it.cib).is_fencing_enabled() || !has_device {
+        return Err("DRBD needs fencing, or a split brain loses data: define a fence device, set stonith-enabled=true, and run 'crm cluster fence-test'".into());
+    }
+    if let Some(user) = it.replicated.iter().find(|it| it.drbd.as_deref() == Some(resource)) {
+        return Err(format!("{} manages the DRBD resource {resource} already", user.id));
+    }
+    let is_server = |kind: &str| {
+        matches!(kind.trim_end_matches(".service"), "mysql" | "mysqld" | "mariadb" | "galera")
+    };
+    match cluster.resources.iter().find(|it| !it.orphan && is_server(&it.agent.kind)) {
+        Some(other) => Err(format!(
+            "the cluster has the database server {} already; a second one needs its own port and files, so set it up by hand",
+            other.xml_id
+        )),
+        None => Ok(()),
+    }
+}
+
+fn disk_of(request: &Request, node: &str) -> Result<String, String> {
+    let words = request.words("disk");
+    let path = match words[..] {
+        [path] if path.starts_with('/') => Some(path),
+        _ => words.iter().find_map(|word| word.strip_prefix(node)?.strip_prefix(':')),
+    };
+    let path = path
+        .ok_or_else(|| format!("disk: expected one absolute path, or a list with {node}:PATH"))?;
+    layout::require_plain(path).map(|()| path.into())
+}
+
+/// `all` begins with the `stores`, which have a disk.
+fn examine(
+    session: &mut Session,
+    request: &Request,
+    all: &[String],
+    stores: &[String],
+) -> Result<Vec<Node>, Failure> {
+    let (storage, conf) = (decide::storage(request), conf_file::read_nodes()?);
+    let installations =
+        tasks::on_all(session, all, Task::Drbd(storage.resource.clone(), DrbdTask::Inspect))?;
+    let mut databases =
+        tasks::on_all(session, stores, Task::Database(DatabaseTask::Inspect(storage)))?.into_iter();
+    let mut nodes = Vec::new();
+    for (name, drbd) in all.iter().zip(installations) {
+        let mut store = None;
+        if let Some(database) = databases.next() {
+            let path = disk_of(request, name)?;
+            store = Some(Store {
+                disk: tasks::on(session, name, Task::Host(HostTask::InspectDisk(path.clone())))?,
+                path,
+                database,
+            });
+        }
+        let links = conf
+            .nodes
+            .iter()
+            .filter(|node| node.name == *name)
+            .flat_map(|node| node.links().map(|link| link.1));
+        let ring = links
+            .flat_map(|host| (host.as_str(), 0).to_socket_addrs())
+            .flatten()
+            .map(|it| it.ip())
+            .collect();
+        nodes.push(Node {
+            name: name.clone(),
+            host: tasks::on(session, name, Plan::inspection(store.is_some()))?,
+            ring,
+            drbd,
+            store,
+        });
+    }
+    Ok(nodes)
+}

@@ -1,0 +1,124 @@
+//! Waits for the end of a setup or a repair, and shows how it goes.
+
+use std::time::{Duration, Instant};
+
+use crm_client::problems::{self, Assessment, Code, Problem, Severity};
+use crm_client::service::{Service, Serving};
+use crm_language::message::Message;
+
+use crate::failure::{Failure, Outcome};
+use crate::session::Session;
+
+const POLL: Duration = Duration::from_secs(1);
+const NOTE_PERIOD: Duration = Duration::from_secs(10);
+/// How long the cluster may be idle, with no copy catching up, before the wait fails.
+const PATIENCE: Duration = Duration::from_secs(45);
+/// For the prediction in a large cluster.
+const BUDGET: Duration = Duration::from_secs(10);
+
+/// The current state.
+///
+/// # Errors
+/// It cannot be read.
+pub fn assess(session: &mut Session) -> Result<Assessment, Failure> {
+    let cib = session.access.cib()?;
+    Ok(problems::assess_within(&cib, session.access.as_mut(), BUDGET)?)
+}
+
+/// Waits until the cluster is idle and `missing` finds nothing, for as long as the cluster acts or the data of `resource` is copied.
+///
+/// # Errors
+/// What is still missing.
+pub fn until(
+    session: &mut Session,
+    resource: &str,
+    missing: impl Fn(&Assessment) -> Option<Message>,
+) -> Outcome {
+    let (mut hopeful, mut noted) = (Instant::now(), None::<(Instant, String)>);
+    loop {
+        std::thread::sleep(POLL);
+        let state = session.access.state(None)?;
+        let it = assess(session)?;
+        let mut data = it.replicated.iter().filter(|data| data.users.contains(resource));
+        let resync = data.find_map(|data| {
+            Some(data.describe(data.copies.iter().find(|copy| copy.resync.is_some())?))
+        });
+        let Some(message) =
+            missing(&it).or((!state.idle).then(|| Message::error("the cluster is busy")))
+        else {
+            return Ok(());
+        };
+        if resync.is_some() || state.quorate && !state.idle {
+            hopeful = Instant::now();
+        }
+        if crm_client::sys::interrupted() {
+            return Err(Message::error("the wait was interrupted")
+                .help("the cluster continues; 'crm status' shows the progress")
+                .into());
+        }
+        if hopeful.elapsed() >= PATIENCE {
+            return Err(message.into());
+        }
+        let text = resync.unwrap_or(message.text);
+        if noted.as_ref().is_none_or(|(time, last)| time.elapsed() >= NOTE_PERIOD && *last != text)
+        {
+            session.note(format!("waiting: {text}"));
+            noted = Some((Instant::now(), text));
+        }
+    }
+}
+
+/// The first warning about one of these services, or worse. A failure says more than its consequences.
+pub fn problem<'a>(it: &'a Assessment, services: &[&Service]) -> Option<&'a Problem> {
+    let is_ours = |problem: &&Problem| {
+        problem.subject.as_ref().is_some_and(|name| services.iter().any(|it| it.has_part(name)))
+    };
+    it.problems
+        .iter()
+        .filter(|it| it.severity > Severity::Notice)
+        .filter(is_ours)
+        .min_by_key(|it| it.code != Code::OperationFailed)
+}
+
+/// Waits until the services of a stack are up and protected.
+///
+/// # Errors
+/// They are not, and nothing is about to change that.
+pub fn for_protection(session: &mut Session, resources: &[String]) -> Outcome {
+    let Some(main) = resources.first() else { return Ok(()) };
+    let is_ours = |service: &&Service| resources.iter().any(|id| service.has_part(id));
+    let missing = |it: &Assessment| {
+        let services = Vec::from_iter(it.services.iter().filter(is_ours));
+        let service =
+            services.iter().find(|it| it.serving != Serving::Up || it.protected != Some(true))?;
+        let (reason, help) = match (problem(it, &services), &service.risk) {
+            (_, Some(risk)) if service.serving == Serving::Up => {
+                (risk.text.clone(), risk.help.clone())
+            }
+            (Some(problem), _) => (problem.text.clone(), problem.help.clone()),
+            _ => (service.reason.clone().unwrap_or_default(), "see 'crm status'".into()),
+        };
+        Some(
+            Message::error(format!("{} is {}: {reason}", service.name, service.summary()))
+                .help(format!("{help}. The stack stays configured")),
+        )
+    };
+    until(session, main, missing)?;
+    // What the other nodes lack shows only beside one that runs the service.
+    let it = assess(session)?;
+    problems::renew_readiness(&it, session.access.as_mut())
+        .notes
+        .into_iter()
+        .for_each(|note| session.warn(note));
+    until(session, main, missing)?;
+    let it = assess(session)?;
+    let services = Vec::from_iter(it.services.iter().filter(is_ours));
+    if let Some(problem) = problem(&it, &services) {
+        session.printer.say(&Message::warning(&problem.text).help(&problem.help));
+    }
+    session.note(format!(
+        "up and protected: {}",
+        Vec::from_iter(services.iter().map(|it| &*it.name)).join(", ")
+    ));
+    Ok(())
+}

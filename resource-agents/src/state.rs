@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::declare::{Code, Context, Failure};
@@ -61,6 +62,15 @@ impl StateFile {
                 .map_err(|error| self.failure("make a place for", &error))?;
         }
         crm_lvs::replace_file(&self.0, text).map_err(|error| self.failure("write", &error))
+    }
+
+    /// Writes it so that only its owner can read it. The directory must exist, and an agent that is killed may leave the
+    /// file empty.
+    pub fn write_private(&self, text: &str) -> Result<(), Failure> {
+        let file =
+            fs::File::options().create(true).write(true).truncate(true).mode(0o600).open(&self.0);
+        let written = file.and_then(|mut file| io::Write::write_all(&mut file, text.as_bytes()));
+        written.map_err(|error| self.failure("write", &error))
     }
 
     /// Removes it; that it was not there is no error.

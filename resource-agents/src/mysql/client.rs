@@ -10,6 +10,11 @@ use crate::declare::{Code, Failure};
 
 /// `ER_PARSE_ERROR`: the server does not know this syntax.
 const SYNTAX_ERROR: u32 = 1064;
+/// `ER_ACCESS_DENIED_ERROR`: the password is wrong.
+pub const ACCESS_DENIED: u32 = 1045;
+/// With these a working server refuses an account: it is unknown or has another password (3), its password has expired
+/// (2), or it is locked (2 each for MySQL and MariaDB). "Too many connections" is also how a hung server ends up.
+const REFUSALS: [u32; 9] = [ACCESS_DENIED, 1130, 1698, 1820, 1862, 3118, 3955, 4150, 4151];
 /// The most statements in one call of the client that continues after errors, which must fit into a pipe.
 const BATCH: usize = 50;
 /// Parameters that child processes must not inherit.
@@ -50,6 +55,11 @@ impl From<Error> for Failure {
 }
 
 impl Error {
+    /// Whether the server has refused the login.
+    pub fn is_refusal(&self) -> bool {
+        self.number.is_some_and(|number| REFUSALS.contains(&number))
+    }
+
     /// Extracts the error from the client's standard error, which also echoes the failed statement.
     fn from_output(stderr: &str, statements: &str) -> Self {
         let has_password = statements.contains("_PASSWORD=");
@@ -181,6 +191,13 @@ mod tests {
         assert_eq!((&*all[0]["a"], &*all[0]["b"], &*all[1]["b"]), ("1", "xy", ""));
         assert_eq!((unhex("C3A90A"), unhex("C")), (Some("é\n".to_owned()), None));
         assert_eq!(quoted("it's \\"), "'it''s \\\\'");
+    }
+
+    #[test]
+    fn a_refusal_is_known_by_its_number() {
+        let is_refusal = |line| Error::from_output(line, "DO 1").is_refusal();
+        assert!(is_refusal("ERROR 1045 (28000): Zugriff verweigert"));
+        assert!(!is_refusal("ERROR 2002 (HY000): Access denied") && !is_refusal(""));
     }
 
     #[test]

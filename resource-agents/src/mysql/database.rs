@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::client::{Client, Row, quoted};
+use super::client::{Client, Error, Row, quoted};
 use super::gtid::Position;
 use super::{full_disk, read_only, scheduler};
 use crate::declare::{Code, Context, Failure};
@@ -30,6 +30,8 @@ pub struct Replica {
     pub connected: bool,
     /// The receiver's last error.
     pub receiver_error: String,
+    /// Its number, or 0.
+    pub receiver_errno: u32,
     /// The applier thread is running.
     pub applying: bool,
     /// The applier's last error.
@@ -40,6 +42,8 @@ pub struct Replica {
     pub offset: String,
     /// Seconds that the applier is behind.
     pub lag: Option<u64>,
+    /// The administrator has configured a delay.
+    pub is_delayed: bool,
 }
 
 /// A replication channel that the administrator has configured.
@@ -67,19 +71,21 @@ impl Replica {
             receiver_started: receiver != "No",
             connected: receiver == "Yes",
             receiver_error: get(&["Last_IO_Error"]),
+            receiver_errno: get(&["Last_IO_Errno"]).parse().unwrap_or(0),
             applying: get(&["Replica_SQL_Running", "Slave_SQL_Running"]) == "Yes",
             applier_error: get(&["Last_SQL_Error"]),
             received: Position::read(&get(&["Retrieved_Gtid_Set", "Gtid_IO_Pos"]))
                 .unwrap_or_default(),
             offset: format!("{file}:{}", get(&["Read_Source_Log_Pos", "Read_Master_Log_Pos"])),
             lag: get(&["Seconds_Behind_Source", "Seconds_Behind_Master"]).parse().ok(),
+            is_delayed: get(&["SQL_Delay"]).parse().is_ok_and(|seconds: u64| seconds > 0),
         }
     }
 }
 
 impl<'a> Database<'a> {
     /// Asks the server what it supports.
-    pub fn open(client: Client<'a>) -> Result<Self, Failure> {
+    pub fn open(client: Client<'a>) -> Result<Self, Error> {
         let variables = client.pairs(
             "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
              ('read_only', 'super_read_only', 'event_scheduler', 'server_id', 'server_uuid', \
@@ -215,6 +221,11 @@ impl<'a> Database<'a> {
     /// Stops receiving transactions; the relay log is still applied.
     pub fn stop_receiver(&self) -> Result<(), Failure> {
         self.on_channel("STOP", "IO_THREAD", DEFAULT_CHANNEL).map(drop)
+    }
+
+    /// Receives transactions again.
+    pub fn start_receiver(&self) -> Result<(), Failure> {
+        self.on_channel("START", "IO_THREAD", DEFAULT_CHANNEL).map(drop)
     }
 
     /// Stops replication and removes its configuration.

@@ -11,6 +11,10 @@ use super::primary::{Mode, Primary};
 const STALL: u64 = 5;
 /// Seconds for which an observation stays valid, unless the permitted lag is longer.
 const VALID: u64 = 600;
+/// Seconds by which a replica may trail under ordinary writes.
+const ORDINARY_LAG: u64 = 10;
+/// The receiver's errors, in MariaDB and MySQL, when the primary's binary log lacks what the replica asks for.
+const LOG_UNUSABLE: [u32; 2] = [1236, 13114];
 
 /// What is known at one moment.
 #[derive(Clone, Debug, Default)]
@@ -55,6 +59,20 @@ pub struct Verdict {
     pub problem: Option<String>,
     /// Replication has stopped or lags too much, which `evict_outdated_slaves` turns into a failure.
     pub is_outdated: bool,
+    /// What makes the instance a current replica, if it is none and that is known.
+    pub remedy: Option<Remedy>,
+}
+
+/// See [`Verdict::remedy`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// It is catching up by itself.
+    Wait {
+        /// The number of transactions that it has yet to apply.
+        missing: u64,
+    },
+    /// It needs a new copy of the primary.
+    Reseed,
 }
 
 impl History {
@@ -284,18 +302,23 @@ impl Facts {
         if self.primary.as_ref().is_some_and(|p| p.mode == Mode::Chosen && p.node == self.node) {
             // The choice accepts the loss of what never arrived, not of what is in the relay log.
             let obstacle = self.stranded().or_else(|| self.backlog());
-            return Verdict { problem: obstacle.clone(), obstacle, is_outdated: false };
+            return Verdict {
+                problem: obstacle.clone(),
+                obstacle,
+                is_outdated: false,
+                remedy: None,
+            };
         }
         if let Some(reason) = self.divergence() {
             let (obstacle, problem) = (Some(reason.clone()), Some(reason));
-            return Verdict { obstacle, problem, is_outdated: true };
+            return Verdict { obstacle, problem, is_outdated: true, remedy: Some(Remedy::Reseed) };
         }
         let is_online = self.primary.as_ref().is_some_and(|p| self.others.contains_key(&p.node));
         let has_source = is_online && self.is_connected();
         if let Some(reason) = self.stranded().filter(|_| is_final || !has_source) {
             // The relay log may be the only copy, and the restart that follows an eviction can discard it.
             let (obstacle, problem) = (Some(reason.clone()), Some(reason));
-            return Verdict { obstacle, problem, is_outdated: false };
+            return Verdict { obstacle, problem, is_outdated: false, remedy: None };
         }
         let (problem, is_outdated) = self.replication_problem(history).unzip();
         let is_outdated = is_outdated.unwrap_or(false);
@@ -311,7 +334,23 @@ impl Facts {
         let is_recorded = self.primary.as_ref().is_some_and(|primary| primary.origin.is_some());
         let doubt = doubt.map(|doubt| self.backlog().unwrap_or(doubt));
         let problem = doubt.filter(|_| is_orphaned && is_recorded).or(problem);
-        Verdict { obstacle, problem, is_outdated }
+        Verdict { obstacle, problem, is_outdated, remedy: self.remedy(history) }
+    }
+
+    /// For a server that has not diverged.
+    fn remedy(&self, history: &History) -> Option<Remedy> {
+        let primary = self.primary.as_ref().filter(|primary| primary.is_active())?;
+        let published = self.others.get(&primary.node)?;
+        let replica = self.replica.as_ref().filter(|replica| replica.source == primary.node)?;
+        if !replica.receiver_started && LOG_UNUSABLE.contains(&replica.receiver_errno) {
+            return Some(Remedy::Reseed);
+        }
+        let missing = self.executed.count_missing(&published.union(&replica.received));
+        let lag = replica.lag.unwrap_or(0).max(history.receive_lag());
+        let is_late = missing > 0 && lag > ORDINARY_LAG.min(self.max_lag) && !replica.is_delayed;
+        let is_moving = replica.connected && replica.applying && !history.is_stalled();
+        (is_moving && (is_late || self.doubt(history).is_some()))
+            .then_some(Remedy::Wait { missing })
     }
 
     fn backlog(&self) -> Option<String> {

@@ -199,3 +199,23 @@ fn a_replica_that_missed_a_promotion_finds_the_primary() {
     scene.0.executed = at("a:1-6");
     assert_eq!(scene.0.new_source(true), None, "it has diverged");
 }
+
+#[test]
+fn only_a_replica_that_catches_up_by_itself_is_waited_for() {
+    let wait = |missing| Some(Remedy::Wait { missing });
+    assert_eq!(Scene::new("n1 async a").check("a:1-2", Some("a:1-9")).remedy, wait(7));
+    assert_eq!(Scene::new("n1 alone a").check("a:1-9", Some("a:1-9")).remedy, wait(0));
+    let remedy = |change: fn(&mut Replica)| {
+        let mut scene = Scene::in_sync();
+        scene.replica().lag = Some(20);
+        change(scene.replica());
+        scene.check("a:1-6", Some("a:1-9")).remedy
+    };
+    assert_eq!(remedy(|_| ()), wait(3));
+    assert_eq!(remedy(|it| it.lag = Some(2)), None);
+    assert_eq!(remedy(|it| it.is_delayed = true), None);
+    assert_eq!(remedy(|it| it.connected = false), None);
+    assert_eq!(remedy(|it| it.applying = false), None);
+    let purged = |it: &mut Replica| (it.receiver_started, it.receiver_errno) = (false, 1236);
+    assert_eq!(remedy(purged), Some(Remedy::Reseed));
+}

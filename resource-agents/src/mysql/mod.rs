@@ -1,6 +1,8 @@
 //! `mysql`: MariaDB or MySQL, as a single server or replicated with GTIDs.
 
-use crm_scalar::condition::{Condition, SUPPORTED, Severity};
+use std::time::{Duration, Instant};
+
+use crm_scalar::condition::{Condition, Severity};
 
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
@@ -8,19 +10,28 @@ use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Param
 mod client;
 mod database;
 mod eligibility;
+mod error_log;
 mod events;
 mod full_disk;
 mod gtid;
 mod handshake;
 mod identity;
+mod login;
 mod memory;
+mod monitor;
+mod options;
+mod password;
 mod persisted;
 mod primary;
 mod read_only;
+mod record;
 mod replication;
 mod scheduler;
 mod semi_sync;
 mod server;
+mod space;
+mod stall;
+mod truncation;
 
 use replication::Replication;
 use server::Server;
@@ -30,7 +41,11 @@ const fn text(name: &'static str, short: &'static str, long: &'static str) -> Pa
 }
 
 const fn password(name: &'static str, short: &'static str) -> Parameter {
-    Parameter { kind: Kind::Password, ..text(name, short, "Can be stored as a cluster secret.") }
+    Parameter {
+        kind: Kind::Password,
+        reloadable: true,
+        ..text(name, short, "Can be stored as a cluster secret. A change needs no restart.")
+    }
 }
 
 const fn with(
@@ -91,7 +106,7 @@ pub const AGENT: Agent = Agent {
             "log",
             "/var/log/mysql/error.log",
             "Error log",
-            "A failed start reports its last error.",
+            "A failed start reports its first and last error.",
         ),
         with(
             "pid",
@@ -128,6 +143,16 @@ pub const AGENT: Agent = Agent {
             "Further server options",
             "They override the agent's options.",
         ),
+        Parameter {
+            kind: Kind::Time,
+            reloadable: true,
+            ..text(
+                "start_stall_timeout",
+                "Timeout for a start without progress",
+                "The start fails when the server has neither read, written nor computed for this long. The start's own \
+                 timeout can then be long enough for any crash recovery. Default: only that timeout applies.",
+            )
+        },
         with(
             "replication_user",
             "root",
@@ -205,6 +230,7 @@ pub const AGENT: Agent = Agent {
         Action::once("promote", 120),
         Action::once("demote", 120),
         Action::once("notify", 90),
+        Action::once("reload-agent", 20),
     ],
     run,
 };
@@ -212,12 +238,14 @@ pub const AGENT: Agent = Agent {
 fn run(context: &Context, action: &str) -> Outcome {
     let server = Server::new(context);
     let done = match action {
-        "monitor" => return monitor(context, &server),
+        "monitor" => return monitor::run(context, &server),
         "start" => start(context, &server),
         "stop" => stop(context, &server),
         "promote" => running(context, &server).and_then(|instance| instance.promote()),
         "demote" => running(context, &server).and_then(|instance| instance.demote(&server)),
         "notify" => notify(context, &server),
+        // Each action reads the parameters anew, and the monitor passes a new password on to replication.
+        "reload-agent" => Ok(()),
         _ => server.validate().map(drop),
     };
     // Only a monitor can be degraded.
@@ -239,7 +267,7 @@ fn start(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
         return server.start(&[]);
     }
     let was_running = server.process().is_some();
-    server.start(REPLICATED)?;
+    start_replicated(context, server)?;
     let replication = Replication::new(context, server)?;
     if !was_running {
         replication.require_read_only()?;
@@ -249,6 +277,25 @@ fn start(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
         Some(primary) => replication.follow(primary),
         None => replication.announce(),
     }
+}
+
+/// Starts the server, with [truncation] if that is safe.
+fn start_replicated(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
+    let primary = context.is_true("semi_sync").then(|| record::read(context).ok()?).flatten();
+    let successor = primary.as_ref().and_then(|it| truncation::successor(&context.node(), it));
+    // Only a running server that still has its transactions has a score.
+    if successor.is_some_and(|node| attribute::promotion_of(context, node).is_some())
+        && truncation::is_supported(&server.program()?, &server.options()?)
+    {
+        match server.start(&[REPLICATED, &truncation::OPTIONS].concat()) {
+            // The server exits if it would have to cut a statement that cannot be rolled back.
+            Err(failure) if server.processes()?.is_empty() => {
+                crate::warn(&format!("starting again without truncation: {}", failure.reason));
+            }
+            result => return result,
+        }
+    }
+    server.start(REPLICATED)
 }
 
 fn stop(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
@@ -264,52 +311,15 @@ fn set_readable(context: &Context, readable: bool) {
     attribute::set(context, name, if readable { "1" } else { "0" });
 }
 
-fn monitor(context: &Context, server: &Server<'_>) -> Outcome {
-    if server.process().is_none() {
-        if context.is_promotable() && !context.is_probe() {
-            attribute::promotion(context, None);
-        }
-        let Some(pid) = server.processes()?.pop() else { return Ok(Code::NotRunning) };
-        server.require_no_other()?;
-        let reason = format!("the server (process {pid}) is running, but has no PID file");
-        return Err(Failure::new(Code::Error, reason));
-    }
-    server.adopt();
-    if context.variable("OCF_CHECK_LEVEL").is_some_and(|level| level != "0") {
-        let table = context.text("test_table").unwrap_or_default();
-        let client = server.client("test_user", "test_passwd")?;
-        client.rows(&format!("SELECT COUNT(*) FROM {table}")).map_err(|error| {
-            Failure::new(Code::Error, format!("cannot read the table {table}: {error}"))
-        })?;
-    }
-    if !context.is_promotable() {
-        return server.answers().map(|()| Code::Ok);
-    }
-    let replication = Replication::new(context, server)?;
-    if context.is_probe() {
-        return Ok(if replication.is_primary() { Code::RunningPromoted } else { Code::Ok });
-    }
-    if replication.is_primary() {
-        let (semi_sync, events) = (replication.check_primary()?, replication.check_events());
-        set_readable(context, true);
-        let all = Vec::from_iter(
-            events.map(|text| warning("events-disabled", text)).into_iter().chain(semi_sync),
-        );
-        return with_conditions(context, &all, Code::RunningPromoted, Code::DegradedPromoted);
-    }
-    replication.stop_events()?;
-    let verdict = replication.monitor_replica()?;
-    set_readable(context, verdict.problem.is_none());
-    let evict = verdict.is_outdated && context.is_true("evict_outdated_slaves");
-    match verdict.problem {
-        Some(reason) if evict => Err(Failure::new(Code::Error, reason)),
-        reason => with_conditions(
-            context,
-            reason.map(|text| warning("replica-not-promotable", text)).as_slice(),
-            Code::Ok,
-            Code::Degraded,
-        ),
-    }
+/// Sleeps between two checks of a wait. Most waits are short, and a long one must not load the server.
+fn pause(begin: Instant) {
+    let (least, most) = (Duration::from_millis(10), Duration::from_millis(250));
+    std::thread::sleep((begin.elapsed() / 8).clamp(least, most));
+}
+
+/// The progress of work that has not ended.
+fn percent(done: u64, total: u64) -> Option<u8> {
+    u8::try_from(done.saturating_mul(100).checked_div(total)?.min(99)).ok()
 }
 
 fn warning(code: &str, text: String) -> Condition {
@@ -319,16 +329,6 @@ fn warning(code: &str, text: String) -> Condition {
         text,
         "the manual's page on MySQL replication has the repair",
     )
-}
-
-/// Where conditions reach nobody, the monitor is degraded instead.
-fn with_conditions(context: &Context, all: &[Condition], running: Code, degraded: Code) -> Outcome {
-    if context.variable(SUPPORTED).is_some() {
-        crate::condition::report(all);
-        return Ok(running);
-    }
-    let text = Vec::from_iter(all.iter().map(|it| it.text.as_str())).join("; ");
-    if text.is_empty() { Ok(running) } else { Err(Failure::new(degraded, text)) }
 }
 
 fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {

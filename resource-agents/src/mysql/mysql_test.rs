@@ -16,6 +16,11 @@ if "--broken" in sys.argv:
     sys.exit(1)
 if "--recovering" in sys.argv:
     signal.pause()
+if "--working" in sys.argv:
+    end = time.monotonic() + 5
+    while time.monotonic() < end:
+        open("/dev/zero", "rb").read(1 << 20)
+        time.sleep(0.05)
 open(words["pid-file"], "w").write(str(os.getpid()))
 s = socket.socket(socket.AF_UNIX)
 s.bind(words["socket"])
@@ -119,6 +124,23 @@ fn a_failed_start_says_what_the_server_said() {
     let stand = Stand::new();
     let failure = stand.call("start", &[("additional_parameters", "--broken")]).unwrap_err();
     assert!(failure.reason.ends_with(": InnoDB: it is broken"), "{}", failure.reason);
+}
+
+#[test]
+fn a_recovery_may_take_as_long_as_it_makes_progress() {
+    let stand = Stand::new();
+    let start = |option| {
+        let pairs = [
+            ("additional_parameters", option),
+            ("start_stall_timeout", "2"),
+            ("CRM_meta_timeout", "3600000"),
+        ];
+        let outcome = stand.call("start", &pairs);
+        assert_eq!(stand.call("stop", &[]), Ok(Code::Ok));
+        outcome
+    };
+    assert_eq!(start("--working"), Ok(Code::Ok));
+    assert!(start("--recovering").unwrap_err().reason.contains("no progress for 2s"));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The record of the last primary. It is a cluster property, so it survives the loss of that node.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::gtid::Position;
@@ -26,7 +27,8 @@ const MODES: [(Mode, &str); 4] = [
     (Mode::Demoted, "demoted"),
 ];
 
-/// `NODE MODE ORIGIN POSITION`, or only `NODE` if the administrator wrote it.
+/// `NODE MODE ORIGIN POSITION [covers=NODE,...]`, or only `NODE` if the administrator wrote it. Older releases ignore
+/// the last word, and drop it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Primary {
     /// The node's name.
@@ -37,12 +39,20 @@ pub struct Primary {
     pub origin: Option<String>,
     /// What it had committed when the record was written.
     pub position: Position,
+    /// The former primaries of which it has every acknowledged transaction.
+    pub covers: BTreeSet<String>,
 }
 
 impl Primary {
     /// A primary of which only the name is known.
     pub fn named(node: &str, mode: Mode) -> Self {
-        Self { node: node.to_owned(), mode, origin: None, position: Position::default() }
+        Self {
+            node: node.to_owned(),
+            mode,
+            origin: None,
+            position: Position::default(),
+            covers: BTreeSet::new(),
+        }
     }
 
     /// Parses the property's value.
@@ -55,6 +65,9 @@ impl Primary {
             mode: MODES.iter().find(|(_, name)| *name == mode)?.0,
             origin: Some(words.next()?).filter(|origin| *origin != "-").map(str::to_owned),
             position: Position::read(words.next().unwrap_or_default())?,
+            covers: (words.filter_map(|word| word.strip_prefix("covers=")))
+                .flat_map(|nodes| nodes.split(',').map(str::to_owned))
+                .collect(),
         })
     }
 
@@ -76,7 +89,14 @@ impl fmt::Display for Primary {
             return f.write_str(&self.node);
         };
         let origin = self.origin.as_deref().unwrap_or("-");
-        f.write_str(format!("{} {mode} {origin} {}", self.node, self.position).trim_end())
+        let position = self.position.to_string();
+        if self.covers.is_empty() {
+            return f.write_str(format!("{} {mode} {origin} {position}", self.node).trim_end());
+        }
+        // Every release reads a comma as the empty position.
+        let position = if position.is_empty() { "," } else { &position };
+        let covers = Vec::from_iter(self.covers.iter().map(String::as_str)).join(",");
+        write!(f, "{} {mode} {origin} {position} covers={covers}", self.node)
     }
 }
 
@@ -97,7 +117,14 @@ mod tests {
 
     #[test]
     fn records_are_printed_as_they_are_read() {
-        for text in ["n1", "n1 async -", "n1 semi-sync 1 0-1-5", "n1 demoted a a:1-5,b:1-2"] {
+        for text in [
+            "n1",
+            "n1 async -",
+            "n1 semi-sync 1 0-1-5",
+            "n1 demoted a a:1-5,b:1-2",
+            "n1 alone 1 0-1-5 covers=n2,n3",
+            "n1 alone 1 , covers=n2",
+        ] {
             assert_eq!(Primary::read(text).unwrap().to_string(), text);
         }
         for wrong in ["", "n1 n2", "n1 async", "n1 async 1 x"] {

@@ -1,7 +1,6 @@
 //! The actions of a promotable instance: gathers facts from the server and the cluster, and acts on the verdict.
 
-use std::collections::BTreeMap;
-use std::thread::sleep;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use crm_scalar::condition::{Condition, PEER_UNREACHABLE, Severity};
@@ -10,30 +9,29 @@ use super::database::{Channel, Database};
 use super::eligibility::{Facts, History, Verdict};
 use super::events::{self, Record};
 use super::gtid::Position;
+use super::login::Login;
 use super::memory::{self, Role};
 use super::primary::{Mode, Primary};
+use super::record::{self, PROPERTY_SET};
 use super::scheduler::Scheduler;
 use super::semi_sync::SemiSync;
 use super::server::Server;
-use super::warning;
+use super::{password, pause, truncation, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
 use crate::state::StateFile;
 
-const POLL: Duration = Duration::from_millis(250);
 /// How long a start or a notification waits for a replica to connect or catch up.
 const CATCH_UP: Duration = Duration::from_secs(15);
 /// How long running events, and then clients, may delay a demotion.
 const GRACE: Duration = Duration::from_secs(5);
 /// The promotion scores of an eligible replica and of the primary.
 const ELIGIBLE: u32 = 100;
-const PROMOTED: u32 = 200;
+pub const PROMOTED: u32 = 200;
 /// The published position of a server without transactions; an empty attribute would count as unset.
 const EMPTY: &str = "none";
 /// Why a primary is degraded, or was killed.
 const DISK_FULL: &str = "commits are blocked: the disk of the binary log is full";
-/// The property set that `ocf:heartbeat:mysql` also uses.
-const PROPERTY_SET: &str = "mysql_replication";
 
 /// The local instance of a promotable clone.
 pub struct Replication<'a> {
@@ -48,20 +46,42 @@ pub struct Replication<'a> {
     held_scheduler: StateFile,
     /// Exists from the start of the server until it takes a role.
     restarted: StateFile,
+    /// Holds whether the server was the primary when it was last seen.
+    role: StateFile,
+    /// Holds the [fingerprint](password::fingerprint) of the password that replication uses.
+    password: StateFile,
 }
 
 impl<'a> Replication<'a> {
     /// Connects to the server.
     pub fn new(context: &'a Context, server: &'a Server<'_>) -> Result<Self, Failure> {
-        Ok(Self {
+        Ok(Self::with(context, server, Login::attempt(context, server)?.database()?))
+    }
+
+    /// The same with an open session.
+    pub fn with(context: &'a Context, server: &Server<'_>, database: Database<'a>) -> Self {
+        Self {
             context,
-            database: Database::open(server.client("replication_user", "replication_passwd")?)?,
+            database,
             node: context.node(),
             history: server.note("history"),
             checkpoint: server.note("checkpoint"),
             held_scheduler: server.note("scheduler"),
             restarted: server.note("restarted"),
-        })
+            role: server.note("primary"),
+            password: server.note("password"),
+        }
+    }
+
+    /// Keeps the role for monitors whose login is refused.
+    pub fn note_role(&self, is_primary: bool) {
+        let text = is_primary.to_string();
+        if self.role.read().ok().flatten().as_ref() != Some(&text) {
+            warn_unless(
+                "cannot note the role",
+                self.role.remove().and_then(|()| self.role.write(&text)),
+            );
+        }
     }
 
     /// Whether the server accepted writes when the action began.
@@ -102,7 +122,9 @@ impl<'a> Replication<'a> {
 
     fn refuse_writes(&self) -> Result<(), Failure> {
         self.stop_events()?;
-        self.database.refuse_writes(self.grace())
+        self.database.refuse_writes(self.grace())?;
+        self.note_role(false);
+        Ok(())
     }
 
     /// This server's events with the cluster's record of them, unless it has none.
@@ -114,7 +136,7 @@ impl<'a> Replication<'a> {
         if events.is_empty() {
             return Ok(None);
         }
-        let text = attribute::property(self.context, &self.name("events"))?;
+        let text = attribute::property(self.context, &record::name(self.context, "events"))?;
         Ok(Some((events, Record::read(&text.unwrap_or_default()))))
     }
 
@@ -123,7 +145,7 @@ impl<'a> Replication<'a> {
         let Some((events, record)) = self.events()? else { return Ok(None) };
         let renewed = record.renewed(&events, is_final);
         if renewed != record {
-            let (name, value) = (self.name("events"), renewed.to_string());
+            let (name, value) = (record::name(self.context, "events"), renewed.to_string());
             attribute::set_property(self.context, PROPERTY_SET, &name, &value)?;
         }
         Ok(record.problem(&events))
@@ -152,29 +174,6 @@ impl<'a> Replication<'a> {
         Ok(())
     }
 
-    /// The name of one of this resource's attributes.
-    fn name(&self, suffix: &str) -> String {
-        format!("{}-{suffix}", self.context.instance().split(':').next().unwrap_or_default())
-    }
-
-    fn recorded_primary(&self) -> Result<Option<Primary>, Failure> {
-        let name = self.name("primary");
-        let Some(text) = attribute::property(self.context, &name)? else { return Ok(None) };
-        let unreadable = || {
-            let reason = format!(
-                "the cluster property {name} is invalid; name the node with the newest data: \
-                 crm_attribute -n {name} -v NODE"
-            );
-            Failure::new(Code::Error, reason)
-        };
-        Primary::read(&text).map(Some).ok_or_else(unreadable)
-    }
-
-    fn record(&self, primary: &Primary) -> Result<(), Failure> {
-        let (name, value) = (self.name("primary"), primary.to_string());
-        attribute::set_property(self.context, PROPERTY_SET, &name, &value)
-    }
-
     /// What this server has committed, and whether a full disk blocks the next commit.
     fn committed(&self) -> Result<(Position, bool), Failure> {
         let executed = self.database.executed()?;
@@ -183,31 +182,40 @@ impl<'a> Replication<'a> {
     }
 
     /// Records this server as the last primary, at its current position.
-    fn record_self(&self, mode: Mode) -> Result<(), Failure> {
-        self.record_at(mode, self.committed()?.0)
+    fn record_self(&self, mode: Mode, covers: BTreeSet<String>) -> Result<(), Failure> {
+        self.record_at(mode, self.committed()?.0, covers)
     }
 
-    fn record_at(&self, mode: Mode, position: Position) -> Result<(), Failure> {
+    fn record_at(
+        &self,
+        mode: Mode,
+        position: Position,
+        covers: BTreeSet<String>,
+    ) -> Result<(), Failure> {
         let origin = Some(self.database.origin());
-        self.record(&Primary { node: self.node.clone(), mode, origin, position })
+        record::write(
+            self.context,
+            &Primary { node: self.node.clone(), mode, origin, position, covers },
+        )
     }
 
     /// The last primary, for an instance that replicates from `source` or is about to.
     fn last_primary(&self, source: Option<&str>) -> Result<Option<Primary>, Failure> {
-        let recorded = self.recorded_primary()?;
+        let recorded = record::read(self.context)?;
         let is_news = |source: &&str| recorded.as_ref().is_none_or(|known| known.node != *source);
         let Some(source) = source.filter(is_news) else { return Ok(recorded) };
         let assumed = Primary::named(source, Mode::Async);
         // An older release promoted it, or the configuration was rolled back.
         if attribute::promotion_of(self.context, source) == Some(PROMOTED) {
-            self.record(&assumed)?;
+            record::write(self.context, &assumed)?;
             return Ok(Some(assumed));
         }
         Ok(recorded.or(Some(assumed)))
     }
 
     fn other_positions(&self) -> Result<BTreeMap<String, Position>, Failure> {
-        let all = attribute::everywhere(self.context, &self.name("position"))?.into_iter();
+        let all = attribute::everywhere(self.context, &record::name(self.context, "position"))?
+            .into_iter();
         let others = all.filter(|(node, _)| *node != self.node);
         let read = |text: &str| Position::read(if text == EMPTY { "" } else { text });
         Ok(others.filter_map(|(node, text)| Some((node, read(&text)?))).collect())
@@ -215,7 +223,11 @@ impl<'a> Replication<'a> {
 
     fn publish_position(&self, position: &Position) {
         let text = Some(position.to_string()).filter(|text| !text.is_empty());
-        attribute::set(self.context, &self.name("position"), text.as_deref().unwrap_or(EMPTY));
+        attribute::set(
+            self.context,
+            &record::name(self.context, "position"),
+            text.as_deref().unwrap_or(EMPTY),
+        );
     }
 
     fn facts(&self, new_source: Option<&str>) -> Result<Facts, Failure> {
@@ -225,7 +237,7 @@ impl<'a> Replication<'a> {
         let source = replica.as_ref().filter(|r| r.receiver_started).map(|r| r.source.as_str());
         let mut facts = Facts {
             node: self.node.clone(),
-            property: self.name("primary"),
+            property: record::name(self.context, "primary"),
             primary: self.last_primary(new_source.or(source))?,
             executed: self.database.executed()?,
             replica,
@@ -252,7 +264,7 @@ impl<'a> Replication<'a> {
             if done(&facts) || begin.elapsed() >= limit {
                 return Ok(facts);
             }
-            sleep(POLL);
+            pause(begin);
         }
     }
 
@@ -291,22 +303,55 @@ impl<'a> Replication<'a> {
     }
 
     /// The periodic check of a read-only instance. It also attaches the instance to the primary, because a change of
-    /// the membership can cancel the notification of a promotion.
-    pub fn monitor_replica(&self) -> Result<Verdict, Failure> {
+    /// the membership can cancel the notification of a promotion. `is_accepted`: the server accepts `replication_passwd`.
+    pub fn monitor_replica(&self, is_accepted: bool) -> Result<Verdict, Failure> {
         let is_restarted = self.restarted.read()?.is_some();
         let is_promoted =
             |node: &&str| attribute::promotion_of(self.context, node) == Some(PROMOTED);
         let attach = |facts: Facts| match facts.new_source(is_restarted).filter(is_promoted) {
             Some(source) => self.follow(source).and_then(|()| self.facts(None)),
-            None => Ok(facts),
+            None => self.renew_password(facts, is_accepted),
         };
         self.judge(self.facts(None).and_then(attach))
+    }
+
+    fn fingerprint(&self) -> String {
+        password::fingerprint(self.context.text("replication_passwd").unwrap_or_default())
+    }
+
+    fn replicate_from(&self, source: &str) -> Result<(), Failure> {
+        self.database.replicate_from(self.context, source)?;
+        warn_unless("cannot note the password", self.password.write_private(&self.fingerprint()));
+        Ok(())
+    }
+
+    /// Reconnects if the password has changed, and returns the facts after that.
+    fn renew_password(&self, facts: Facts, is_accepted: bool) -> Result<Facts, Failure> {
+        let used = self.password.read()?;
+        let due = facts.replica.as_ref().filter(|replica| {
+            password::is_due(replica, used.as_deref(), &self.fingerprint(), is_accepted)
+                // Semi-synchronous commits wait while the relay log is applied below.
+                && (!replica.connected || replica.lag.unwrap_or(0) <= 1)
+                && attribute::promotion_of(self.context, &replica.source) == Some(PROMOTED)
+        });
+        let Some(replica) = due.filter(|_| facts.stranded().is_none()) else { return Ok(facts) };
+        self.password.write_private(password::CHANGING)?;
+        self.database.stop_receiver()?;
+        // The change discards the relay log, whose transactions this server has acknowledged.
+        let drained = self.wait(self.grace(), |facts| !facts.has_backlog());
+        if drained.is_ok_and(|facts| facts.executed.holds(&facts.stored())) {
+            self.replicate_from(&replica.source)?;
+        } else {
+            self.database.start_receiver()?;
+            self.password.write_private("")?;
+        }
+        self.wait(self.grace(), Facts::is_connected)
     }
 
     /// The node that was promoted while this primary hung or was cut off, which only a cluster without fencing allows.
     fn successor(&self) -> Option<String> {
         // The other checks report a record that cannot be read.
-        let recorded = self.recorded_primary().ok()?.filter(|it| it.node != self.node)?;
+        let recorded = record::read(self.context).ok()?.filter(|it| it.node != self.node)?;
         // The others first: a replica then never has more than this server.
         let (others, own) = (self.other_positions().ok()?, self.database.executed().ok()?);
         let has_taken_over = recorded.is_ahead_of(&own, others.get(&recorded.node))
@@ -340,7 +385,10 @@ impl<'a> Replication<'a> {
                 Severity::Critical,
                 "disk-full",
                 DISK_FULL,
-                "free space on the disk of the data directory",
+                format!(
+                    "free space on the disk of {}, or of log_bin if that is elsewhere",
+                    self.context.text("datadir").unwrap_or_default()
+                ),
             )
         };
         Ok(is_blocked.then(full).or(problem))
@@ -368,26 +416,28 @@ impl<'a> Replication<'a> {
     /// Suspends or resumes semi-synchronous replication, and returns whether it is in effect. The record never
     /// promises more than the server enforces.
     fn supervise(&self, semi_sync: &SemiSync<'_>, position: &Position) -> Result<bool, Failure> {
-        let recorded = self.recorded_primary()?;
+        let recorded = record::read(self.context)?;
         if recorded.as_ref().is_some_and(|primary| primary.node != self.node) {
-            let reason =
-                format!("the cluster property {} names another node", self.name("primary"));
+            let reason = format!(
+                "the cluster property {} names another node",
+                record::name(self.context, "primary")
+            );
             return Err(Failure::new(Code::Degraded, reason));
         }
         let limit = self.context.time("semi_sync_timeout").min(self.context.timeout() / 3);
         let is_responsive = semi_sync.has_responsive_replica(limit)?;
-        let mode = recorded.map(|primary| primary.mode);
+        let (mode, covers) = recorded.map(|it| (Some(it.mode), it.covers)).unwrap_or_default();
         let is_possible = is_responsive && (semi_sync.was_waiting || self.has_current_replica()?);
         self.checkpoint.write(&position.to_string())?;
         if is_possible {
             if !semi_sync.was_waiting || mode != Some(Mode::SemiSync) {
                 semi_sync.wait_for_replicas()?;
-                self.record_self(Mode::SemiSync)?;
+                self.record_self(Mode::SemiSync, covers)?;
             }
             return Ok(true);
         }
         if mode != Some(Mode::Alone) {
-            self.record_self(Mode::Alone)?;
+            self.record_self(Mode::Alone, covers)?;
         }
         if semi_sync.was_waiting {
             // A node that is cut off has not seen the record, and may yet win the fencing race.
@@ -436,7 +486,7 @@ impl<'a> Replication<'a> {
             semi_sync.suspend()?;
             semi_sync.acknowledge()?;
         }
-        self.database.replicate_from(self.context, source)?;
+        self.replicate_from(source)?;
         let facts = self.wait(self.catch_up_time(), |facts| {
             let has_failed = facts.replica.as_ref().is_none_or(|r| !r.receiver_error.is_empty());
             let is_complete = facts.others.get(source).is_none_or(|p| facts.available().holds(p));
@@ -454,7 +504,7 @@ impl<'a> Replication<'a> {
         {
             // Replicas publish their position only once now, so the goal must not move.
             wanted.as_deref().map_or(Ok(()), |wanted| self.checkpoint.write(wanted))?;
-            sleep(POLL);
+            pause(begin);
         }
         Ok(())
     }
@@ -506,7 +556,14 @@ impl<'a> Replication<'a> {
             return Err(Failure::new(Code::Error, obstacle));
         }
         let semi_sync = self.semi_sync()?;
-        self.record_self(if semi_sync.is_some() { Mode::Alone } else { Mode::Async })?;
+        let instances = self.context.meta("clone_max").and_then(|most| most.parse().ok());
+        match semi_sync {
+            Some(_) => self.record_self(
+                Mode::Alone,
+                truncation::covered(&facts, instances.unwrap_or(usize::MAX)),
+            )?,
+            None => self.record_self(Mode::Async, BTreeSet::new())?,
+        }
         self.database.reset_replica()?;
         self.history.remove()?;
         self.checkpoint.write(&facts.executed.to_string())?;
@@ -520,6 +577,7 @@ impl<'a> Replication<'a> {
         let mut stopped = self.database.other_channels()?;
         stopped.retain(|channel| !channel.state.is_running());
         warn_of_channels("start these replication channels if the primary needs them", &stopped);
+        self.note_role(true);
         self.database.accept_writes()?;
         warn_unless("cannot start the event scheduler", self.scheduler().release());
         self.publish_position(&self.database.executed()?);
@@ -557,10 +615,12 @@ impl<'a> Replication<'a> {
 
     /// Records the final position, if this server is the last primary.
     fn record_demotion(&self, position: Position) -> Result<(), Failure> {
-        let recorded = self.recorded_primary().and_then(|primary| {
-            let is_own =
-                primary.map_or(self.is_primary(), |p| p.node == self.node && p.is_active());
-            if is_own { self.record_at(Mode::Demoted, position) } else { Ok(()) }
+        let recorded = record::read(self.context).and_then(|primary| {
+            let is_own = primary
+                .as_ref()
+                .map_or(self.is_primary(), |p| p.node == self.node && p.is_active());
+            let covers = primary.map(|primary| primary.covers).unwrap_or_default();
+            if is_own { self.record_at(Mode::Demoted, position, covers) } else { Ok(()) }
         });
         match recorded {
             // Without quorum. The server is demoted all the same, and the older record is the more cautious.

@@ -5,14 +5,12 @@
 //!
 //! MariaDB also ends the wait at `KILL QUERY`, and acknowledges the commit. No setting prevents that.
 
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::client::{Client, Row};
-use super::read_only;
+use super::{pause, read_only};
 use crate::declare::{Code, Failure};
 
-const POLL: Duration = Duration::from_millis(250);
 /// The names of the two sides since MySQL 8.0.26, and before that and in MariaDB.
 const NAMES: [[&str; 2]; 2] = [["source", "replica"], ["master", "slave"]];
 
@@ -106,7 +104,7 @@ impl<'a> SemiSync<'a> {
             if begin.elapsed() >= limit {
                 return Ok(false);
             }
-            sleep(POLL);
+            pause(begin);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The server process: its files, start and stop.
 
 use std::fs;
-use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
+use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -12,16 +12,21 @@ use nix::unistd::{Gid, Group, Uid, User, chown};
 
 use super::client::{Client, SECRETS};
 use super::handshake::Greeted;
-use super::{identity, persisted, scheduler};
+use super::options::Options;
+use super::stall::{Stall, Work};
+use super::{error_log, identity, persisted, scheduler, space};
 use crate::declare::{Code, Context, Failure};
 use crate::launch::Launch;
 use crate::process;
 use crate::state::StateFile;
 use crate::web::daemon;
 
+/// How often a starting server is checked if that needs a search of all processes.
 const POLL: Duration = Duration::from_millis(100);
-/// How often the pid file of a server that was just launched is looked for, which costs almost nothing.
-const POLL_PID_FILE: Duration = Duration::from_millis(10);
+/// How often a server that was just launched is checked, which costs almost nothing.
+const POLL_CHILD: Duration = Duration::from_millis(4);
+/// How often its progress is measured.
+const SAMPLE: Duration = Duration::from_secs(1);
 /// A server that takes longer to greet a client counts as failed.
 const GREETING: Duration = Duration::from_secs(10);
 /// Where programs are searched that the parameters name without a directory.
@@ -29,10 +34,18 @@ const PLACES: [&str; 5] =
     ["/usr/sbin", "/usr/libexec", "/usr/local/sbin", "/usr/bin", "/usr/local/bin"];
 /// The configuration file of Debian and its derivatives, and that of other distributions.
 const CONFIGS: [&str; 2] = ["/etc/mysql/my.cnf", "/etc/my.cnf"];
-/// Bytes at the end of the error log that are searched for the cause of a failed start.
-const TAIL: u64 = 16 << 10;
 /// The names of the notes that are valid for one run of the server.
-const NOTES: [&str; 6] = ["history", "checkpoint", "no-login", "scheduler", "restarted", "adopted"];
+const NOTES: [&str; 9] = [
+    "history",
+    "checkpoint",
+    "no-login",
+    "scheduler",
+    "restarted",
+    "adopted",
+    "primary",
+    "password",
+    "backlog",
+];
 
 /// A server and its files.
 pub struct Server<'a> {
@@ -61,6 +74,11 @@ impl<'a> Server<'a> {
         Self { context, pid: path("pid"), socket: path("socket"), data: path("datadir"), launch }
     }
 
+    /// The data directory.
+    pub fn data(&self) -> &Path {
+        &self.data
+    }
+
     /// One of [`NOTES`].
     pub fn note(&self, name: &str) -> StateFile {
         StateFile::in_place(self.context, &format!("mysql{}.{name}", self.pid.display()))
@@ -87,7 +105,8 @@ impl<'a> Server<'a> {
         Ok(Client { program, socket: &self.socket, user: text(user), password: text(password) })
     }
 
-    fn program(&self) -> Result<PathBuf, Failure> {
+    /// The server, or its wrapper.
+    pub fn program(&self) -> Result<PathBuf, Failure> {
         let given = self.context.text("binary");
         let names = given.map_or(vec!["mariadbd", "mysqld", "mysqld_safe"], |name| vec![name]);
         find(&names).ok_or_else(|| {
@@ -167,6 +186,17 @@ impl<'a> Server<'a> {
             "another server (process {pid}) runs on {place}: stop it, and disable its systemd unit"
         );
         Err(Failure::new(Code::Error, reason))
+    }
+
+    /// Describes the resource's own server if the data directory was replaced, unmounted or hidden after its start.
+    pub fn displaced(&self, pid: i32) -> Option<String> {
+        let additional = Options(self.additional().into());
+        let data = additional.value("datadir").map_or(self.data(), Path::new);
+        identity::other_directory(pid, data).filter(|_| data.is_absolute())?;
+        Some(format!(
+            "the server (process {pid}) writes to another directory or device than the one that is now at {}",
+            data.display()
+        ))
     }
 
     /// Records a server that was started outside the cluster and is reported as running. A stop then finds it even if
@@ -310,18 +340,28 @@ impl<'a> Server<'a> {
         Ok(self.companion(&["mysqld"]).filter(|_| is_wrapper).unwrap_or(program))
     }
 
-    /// Whether the configuration, with these further options, starts the event scheduler.
-    fn starts_scheduler(&self, additional: &str) -> Result<bool, Failure> {
-        let server = self.unwrapped()?;
-        let ask = |options: &[&str]| {
-            let output = Command::new(&server).args(options).stdin(Stdio::null()).output();
-            String::from_utf8_lossy(&output.map(|output| output.stdout).unwrap_or_default())
-                .into_owned()
-        };
-        let configured = ask(&[&format!("--defaults-file={}", self.config()), "--print-defaults"]);
-        let options = configured.split_whitespace().chain(additional.split_whitespace());
-        Ok(scheduler::in_options(options)
-            .unwrap_or_else(|| scheduler::is_on_by_default(&ask(&["--version"]))))
+    fn additional(&self) -> &str {
+        self.context.text("additional_parameters").unwrap_or_default()
+    }
+
+    /// What the server prints with options that make it exit at once.
+    fn ask(&self, options: &[&str]) -> Result<String, Failure> {
+        let output = Command::new(self.unwrapped()?).args(options).stdin(Stdio::null()).output();
+        Ok(String::from_utf8_lossy(&output.map(|it| it.stdout).unwrap_or_default()).into_owned())
+    }
+
+    /// The administrator's options.
+    pub fn options(&self) -> Result<Options, Failure> {
+        let file = format!("--defaults-file={}", self.config());
+        Ok(Options(format!("{} {}", self.ask(&[&file, "--print-defaults"])?, self.additional())))
+    }
+
+    /// Whether they start the event scheduler.
+    fn starts_scheduler(&self) -> Result<bool, Failure> {
+        match scheduler::in_options(self.options()?.0.split_whitespace()) {
+            Some(is_on) => Ok(is_on),
+            None => Ok(scheduler::is_on_by_default(&self.ask(&["--version"])?)),
+        }
     }
 
     /// Removes the persisted variables that would override the options of a replicated server. Returns whether they
@@ -341,9 +381,9 @@ impl<'a> Server<'a> {
     }
 
     /// Prepares the start of a replicated server, and returns the option that no other may override.
-    fn prepare_replicated(&self, additional: &str) -> Result<Option<&'static str>, Failure> {
+    fn prepare_replicated(&self) -> Result<Option<&'static str>, Failure> {
         self.note("restarted").write("")?;
-        let (persisted, configured) = (self.reset_persisted()?, self.starts_scheduler(additional)?);
+        let (persisted, configured) = (self.reset_persisted()?, self.starts_scheduler()?);
         if persisted.unwrap_or(configured) {
             self.note("scheduler").write("")?;
         }
@@ -354,16 +394,15 @@ impl<'a> Server<'a> {
     fn spawn(&self, options: &[&str]) -> Result<Child, Failure> {
         self.forget_notes()?;
         self.prepare()?;
-        let additional = self.context.text("additional_parameters").unwrap_or_default();
         let last = match self.context.is_promotable() {
-            true => self.prepare_replicated(additional)?,
+            true => self.prepare_replicated()?,
             false => None,
         };
         let mut command = self.command(&self.program()?);
         command.args([self.option("pid-file", "pid"), self.option("socket", "socket")]);
         // The administrator's options come later, so that they override ours.
         command.arg(self.option("log-error", "log")).args(options);
-        self.launch.spawn(command.args(additional.split_whitespace()).args(last))
+        self.launch.spawn(command.args(self.additional().split_whitespace()).args(last))
     }
 
     /// Starts the server unless it is running or starting, and waits until it accepts connections.
@@ -377,6 +416,16 @@ impl<'a> Server<'a> {
             self.stop_within(self.context.timeout() / 2)?;
         }
         self.require_no_other()?;
+        self.launch_until(options, end).map_err(|failure| space::explain(&self.data, failure))
+    }
+
+    fn launch_until(&self, options: &[&str], end: Instant) -> Result<(), Failure> {
+        let log = Path::new(self.context.text("log").unwrap_or_default());
+        let (begin, offset) = (Instant::now(), error_log::length(log));
+        let failed =
+            |text: String| Failure::new(Code::Error, text + &error_log::errors_since(log, offset));
+        let limit = self.context.time("start_stall_timeout");
+        let (mut stall, mut sampled) = (Stall::new(limit), begin);
         let mut child = self.processes()?.is_empty().then(|| self.spawn(options)).transpose()?;
         loop {
             // The other server may have been starting too.
@@ -386,11 +435,9 @@ impl<'a> Server<'a> {
                 None => self.processes()?.is_empty().then(String::new),
             };
             if let Some(exit) = exit {
-                let reason = format!("the server exited during startup{exit}{}", self.last_error());
-                return Err(Failure::new(Code::Error, reason));
+                return Err(failed(format!("the server exited during startup{exit}")));
             }
-            let has_pid_file = self.process().is_some();
-            if has_pid_file && self.answers().is_ok() {
+            if self.process().is_some() && self.socket.exists() && self.answers().is_ok() {
                 self.adopt();
                 return Ok(());
             }
@@ -398,25 +445,17 @@ impl<'a> Server<'a> {
                 let reason = "the server does not answer yet: a recovery may take longer than the start's timeout";
                 return Err(Failure::new(Code::Error, reason));
             }
-            sleep(if child.is_some() && !has_pid_file { POLL_PID_FILE } else { POLL });
+            if !limit.is_zero() && sampled.elapsed() >= SAMPLE {
+                sampled = Instant::now();
+                let work = Work::of(&self.processes()?, error_log::length(log));
+                if stall.observe(work, begin.elapsed()) {
+                    return Err(failed(format!(
+                        "the start has made no progress for {limit:?} (start_stall_timeout)"
+                    )));
+                }
+            }
+            sleep(if child.is_some() { POLL_CHILD } else { POLL });
         }
-    }
-
-    /// The last error in the server's log.
-    fn last_error(&self) -> String {
-        let mut tail = Vec::new();
-        let mut read = || -> std::io::Result<usize> {
-            let mut file = fs::File::open(self.context.text("log").unwrap_or_default())?;
-            let length = file.metadata()?.len();
-            file.seek(SeekFrom::Start(length.saturating_sub(TAIL)))?;
-            file.take(TAIL).read_to_end(&mut tail)
-        };
-        let _ = read();
-        let text = String::from_utf8_lossy(&tail).into_owned();
-        let line =
-            text.lines().rev().find(|line| line.contains("[ERROR]") && !line.contains("Aborting"));
-        line.and_then(|line| line.split_once("[ERROR]"))
-            .map_or_else(String::new, |(_, why)| format!(": {}", why.trim()))
     }
 
     fn forget_notes(&self) -> Result<(), Failure> {

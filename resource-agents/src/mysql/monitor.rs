@@ -1,0 +1,171 @@
+//! The monitor: what is a failure, and what is only a condition.
+
+use crm_scalar::condition::{Condition, RESYNC, SUPPORTED, Severity};
+
+use super::eligibility::{Remedy, Verdict};
+use super::login::{self, Login};
+use super::replication::Replication;
+use super::server::Server;
+use super::{set_readable, space, warning};
+use crate::attribute;
+use crate::declare::{Code, Context, Failure, Outcome};
+
+/// One run.
+struct Monitor<'a> {
+    context: &'a Context,
+    server: &'a Server<'a>,
+    conditions: Vec<Condition>,
+}
+
+/// The action.
+pub fn run(context: &Context, server: &Server<'_>) -> Outcome {
+    let mut monitor = Monitor { context, server, conditions: Vec::new() };
+    let code = monitor.check()?;
+    monitor.report(code)
+}
+
+impl Monitor<'_> {
+    fn check(&mut self) -> Outcome {
+        let Some(pid) = self.server.process() else { return self.absent() };
+        let data = self.server.data();
+        self.server.adopt();
+        let code = self.running().map_err(|failure| space::explain(data, failure))?;
+        self.inform(self.server.displaced(pid).map(|text| {
+            let advice = "save what was written since, check the mounts, and restart the resource";
+            Condition::new(Severity::Critical, "wrong-data-directory", text, advice)
+        }));
+        self.inform(space::condition(data));
+        crate::watch::process(pid);
+        Ok(code)
+    }
+
+    /// Adds a condition that is no reason for a degraded result, unless one with its code is there.
+    fn inform(&mut self, condition: Option<Condition>) {
+        let is_new = |new: &Condition| self.conditions.iter().all(|known| known.code != new.code);
+        let condition = condition.filter(is_new);
+        self.conditions.extend(condition.filter(|_| self.context.variable(SUPPORTED).is_some()));
+    }
+
+    /// Where conditions reach nobody, the monitor is degraded instead.
+    fn report(&self, code: Code) -> Outcome {
+        if self.conditions.is_empty() || self.context.is_probe() {
+            return Ok(code);
+        }
+        if self.context.variable(SUPPORTED).is_some() {
+            crate::condition::report(&self.conditions);
+            return Ok(code);
+        }
+        let text = Vec::from_iter(self.conditions.iter().map(|it| it.text.as_str())).join("; ");
+        let is_promoted = code == Code::RunningPromoted;
+        Err(Failure::new(if is_promoted { Code::DegradedPromoted } else { Code::Degraded }, text))
+    }
+
+    fn absent(&self) -> Outcome {
+        let Self { context, server, .. } = *self;
+        if context.is_promotable() && !context.is_probe() {
+            attribute::promotion(context, None);
+        }
+        let Some(pid) = server.processes()?.pop() else {
+            let cause = (!context.is_probe()).then(|| space::cause(server.data())).flatten();
+            return cause
+                .map_or(Ok(Code::NotRunning), |it| Err(Failure::new(Code::NotRunning, it)));
+        };
+        server.require_no_other()?;
+        let reason = format!("the server (process {pid}) is running, but has no PID file");
+        Err(Failure::new(Code::Error, reason))
+    }
+
+    fn running(&mut self) -> Outcome {
+        let Self { context, server, .. } = *self;
+        if context.variable("OCF_CHECK_LEVEL").is_some_and(|level| level != "0") {
+            self.read_table()?;
+        }
+        if !context.is_promotable() {
+            return server.answers().map(|()| Code::Ok);
+        }
+        let login = Login::attempt(context, server)?;
+        self.conditions.extend(login.condition());
+        let is_accepted = match login {
+            Login::Refused(error) => return self.unobserved()?.ok_or_else(|| error.into()),
+            Login::AsRoot(..) => false,
+            Login::Accepted(_) => true,
+        };
+        let replication = Replication::with(context, server, login.database()?);
+        replication.note_role(replication.is_primary());
+        match (context.is_probe(), replication.is_primary()) {
+            (true, _) => {}
+            (false, true) => self.primary(&replication)?,
+            (false, false) => self.replica(&replication, is_accepted)?,
+        }
+        Ok(if replication.is_primary() { Code::RunningPromoted } else { Code::Ok })
+    }
+
+    fn read_table(&mut self) -> Result<(), Failure> {
+        let table = self.context.text("test_table").unwrap_or_default();
+        let client = self.server.client("test_user", "test_passwd")?;
+        match client.rows(&format!("SELECT COUNT(*) FROM {table}")) {
+            Ok(_) => {}
+            Err(error) if error.is_refusal() => {
+                self.conditions.push(login::refused("test", "test_table is not checked", &error));
+            }
+            Err(error) => {
+                let reason = format!("cannot read the table {table}: {error}");
+                return Err(Failure::new(Code::Error, reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// A server that cannot be asked keeps its last role, if that is known. A promotion would fail.
+    fn unobserved(&self) -> Result<Option<Code>, Failure> {
+        let is_primary = self.server.note("primary").read()?.and_then(|it| it.parse().ok());
+        if is_primary == Some(false) {
+            attribute::forbid_promotion(self.context);
+        }
+        Ok(is_primary.map(|is_primary| if is_primary { Code::RunningPromoted } else { Code::Ok }))
+    }
+
+    fn primary(&mut self, replication: &Replication<'_>) -> Result<(), Failure> {
+        let (commits, events) = (replication.check_primary()?, replication.check_events());
+        set_readable(self.context, true);
+        self.conditions.extend(events.map(|text| warning("events-disabled", text)));
+        self.conditions.extend(commits);
+        Ok(())
+    }
+
+    fn replica(&mut self, replication: &Replication<'_>, is_accepted: bool) -> Result<(), Failure> {
+        replication.stop_events()?;
+        let Verdict { problem, remedy, is_outdated, .. } =
+            replication.monitor_replica(is_accepted)?;
+        set_readable(self.context, problem.is_none());
+        let progress = self.progress(remedy);
+        match (problem, remedy) {
+            (Some(reason), _) if is_outdated && self.context.is_true("evict_outdated_slaves") => {
+                return Err(Failure::new(Code::Error, reason));
+            }
+            // Without a progress, a replica that exceeds its permitted lag becomes an incident.
+            (Some(text), Some(Remedy::Wait { .. })) => self.conditions.push(resync(text, None)),
+            (Some(text), _) => self.conditions.push(warning("replica-not-promotable", text)),
+            (None, Some(Remedy::Wait { .. })) => {
+                let text = "this replica is catching up with the primary".into();
+                self.inform(Some(resync(text, progress)));
+            }
+            (None, _) => {}
+        }
+        Ok(())
+    }
+
+    /// How much of its largest backlog a replica has applied, if it has gained on the primary.
+    fn progress(&self, remedy: Option<Remedy>) -> Option<u8> {
+        let note = self.server.note("backlog");
+        let Some(Remedy::Wait { missing }) = remedy else { return note.remove().ok().and(None) };
+        let most = note.read().ok()?.and_then(|text| text.parse().ok()).unwrap_or(0).max(missing);
+        note.write(&most.to_string()).ok()?;
+        super::percent(most - missing, most).filter(|_| (1..most).contains(&missing))
+    }
+}
+
+fn resync(text: String, progress: Option<u8>) -> Condition {
+    let advice = "keep the primary running until this has ended";
+    Condition { progress, ..Condition::new(Severity::Warning, RESYNC, text, advice) }
+}

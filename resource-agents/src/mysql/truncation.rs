@@ -1,0 +1,87 @@
+//! Decides whether MariaDB's crash recovery may cut unfinished transactions from the binary log. It performs no I/O.
+//!
+//! A semi-synchronous primary logs a transaction before it sends it. An ordinary recovery commits whatever is logged,
+//! so the server diverges from its successor. The recovery of a replica instead rolls back whatever InnoDB has only
+//! prepared. InnoDB does not sync its commits, so after a power loss that includes acknowledged transactions: they must
+//! be on the successor, and replication must bring them back.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::eligibility::Facts;
+use super::options::Options;
+use super::primary::{Mode, Primary};
+
+/// They select that recovery: the first in current releases, the second in earlier ones since 10.6.
+pub const OPTIONS: [&str; 2] =
+    ["--loose-init-rpl-role=SLAVE", "--loose-rpl-semi-sync-slave-enabled=1"];
+
+/// [`Primary::covers`] for a server that is being promoted, in a clone with this many instances.
+pub fn covered(facts: &Facts, instances: usize) -> BTreeSet<String> {
+    let Some(last) = &facts.primary else { return BTreeSet::new() };
+    // Any one replica may have acknowledged a transaction, so the promotion must have compared them all.
+    let compared = facts.others.keys().filter(|node| **node != last.node).count();
+    let has_everything = match last.mode {
+        Mode::Chosen => false,
+        _ if last.node == facts.node => true,
+        Mode::Demoted => true,
+        Mode::SemiSync => compared + 2 >= instances,
+        Mode::Async | Mode::Alone => false,
+    };
+    let all = last.covers.iter().chain([&last.node]);
+    all.filter(|node| has_everything && **node != facts.node).cloned().collect()
+}
+
+/// The node that has everything that this one has acknowledged. Its server must be running.
+pub fn successor<'a>(node: &str, primary: &'a Primary) -> Option<&'a str> {
+    (primary.node != node && primary.covers.contains(node)).then_some(primary.node.as_str())
+}
+
+/// Whether a server gets back what it truncates.
+pub fn is_supported(program: &Path, options: &Options) -> bool {
+    // A wrapper such as `mysqld_safe` would repeat the options after a later crash, as the primary.
+    let is_direct = program.ends_with("mariadbd") || program.ends_with("mysqld");
+    // The successor must have logged the transactions, and only in strict mode does a replica accept its own.
+    is_direct && options.is_on("log-slave-updates") && options.is_on("gtid-strict-mode")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mysql::gtid::Position;
+
+    #[test]
+    fn only_a_promotion_without_loss_covers_the_former_primaries() {
+        for (record, online, instances, wanted) in [
+            ("n1 semi-sync 1 0-1-5", "", 2, "n1"),
+            ("n1 semi-sync 1 0-1-5 covers=n2,n3", "n3", 3, "n1 n3"),
+            ("n1 semi-sync 1 0-1-5", "n1", 3, ""),
+            ("n1 demoted 1 0-1-5", "", 3, "n1"),
+            ("n2 alone 2 0-1-5 covers=n1", "", 2, "n1"),
+            ("n1 alone 1 0-1-5 covers=n3", "n3", 3, ""),
+            ("n1 async 1 0-1-5", "", 2, ""),
+            ("n2", "", 2, ""),
+            ("", "", 2, ""),
+        ] {
+            let others = online.split_whitespace().map(|it| (it.into(), Position::default()));
+            let (primary, others) = (Primary::read(record), others.collect());
+            let facts = Facts { node: "n2".into(), primary, others, ..Facts::default() };
+            assert_eq!(Vec::from_iter(covered(&facts, instances)).join(" "), wanted, "{record}");
+        }
+    }
+
+    #[test]
+    fn the_last_primary_never_truncates() {
+        let may = |record| successor("n1", &Primary::read(record).unwrap()).is_some();
+        assert!(may("n2 alone 2 0-1-5 covers=n1"));
+        assert!(!may("n1 semi-sync 1 0-1-5 covers=n1") && !may("n2 alone 2 0-1-5") && !may("n2"));
+    }
+
+    #[test]
+    fn a_wrapper_or_a_lax_configuration_rules_it_out() {
+        let may = |program, text: &str| is_supported(Path::new(program), &Options(text.into()));
+        let both = "--log_slave_updates=1 --gtid_strict_mode=1";
+        assert!(may("/sbin/mariadbd", both) && !may("/bin/mysqld_safe", both));
+        assert!(both.split(' ').all(|one| !may("/sbin/mariadbd", one)));
+    }
+}

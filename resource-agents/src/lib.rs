@@ -47,6 +47,7 @@ pub mod watch;
 mod web;
 
 use declare::{Agent, Code, Context, Failure, Outcome};
+pub use mysql::reseed;
 
 /// The provider under which all agents of this program are known.
 pub const PROVIDER: &str = "crm";

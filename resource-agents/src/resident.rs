@@ -82,7 +82,8 @@ impl<'a> Resident<'a> {
         format!("{directory}/{}.log", self.agent)
     }
 
-    fn open_log(&self) -> io::Result<File> {
+    /// Opens the agent's log for appending.
+    pub fn open_log(&self) -> io::Result<File> {
         fs::create_dir_all(self.context.variable("HA_LOGDIR").unwrap_or(LOG_DIRECTORY))?;
         OpenOptions::new().create(true).append(true).mode(0o640).open(self.log_path())
     }

@@ -28,8 +28,8 @@ pub struct Client<'a> {
     pub socket: &'a Path,
     /// The user.
     pub user: &'a str,
-    /// The password. If it is empty, the client's option files may supply one.
-    pub password: &'a str,
+    /// The password. Without it, the client's option files may supply one.
+    pub password: Option<&'a str>,
 }
 
 /// A result row, by column name.
@@ -62,7 +62,8 @@ impl Error {
 
     /// Extracts the error from the client's standard error, which also echoes the failed statement.
     fn from_output(stderr: &str, statements: &str) -> Self {
-        let has_password = statements.contains("_PASSWORD=");
+        let has_password =
+            statements.contains("_PASSWORD=") || statements.contains("IDENTIFIED BY");
         let line = stderr.lines().rev().find(|line| line.starts_with("ERROR"));
         let line = line.or_else(|| stderr.lines().last().filter(|_| !has_password));
         let line = line.unwrap_or("the client failed without a message");
@@ -105,10 +106,10 @@ impl Client<'_> {
         for name in SECRETS {
             command.env_remove(name);
         }
-        if !self.password.is_empty() {
+        if let Some(password) = self.password {
             // Option files override MYSQL_PWD, and MySQL reads its login file despite --no-defaults.
             command.arg("--no-defaults").env("MYSQL_TEST_LOGIN_FILE", "/nonexistent");
-            command.env("MYSQL_PWD", self.password);
+            command.env("MYSQL_PWD", password);
         }
         command.args(["--batch", "--column-names", "--binary-mode", "--connect-timeout=10"]);
         // The default follows the locale, and in the C locale the server would take UTF-8 for Latin-1.
@@ -176,8 +177,7 @@ pub fn identifier(name: &str) -> Option<String> {
 
 /// The text that `HEX()` has encoded, so that it passes the client unchanged.
 pub fn unhex(digits: &str) -> Option<String> {
-    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    String::from_utf8((0..digits.len()).step_by(2).map(byte).collect::<Option<_>>()?).ok()
+    String::from_utf8(super::hex::decode(digits)?).ok()
 }
 
 #[cfg(test)]

@@ -196,6 +196,19 @@ impl<'a> Database<'a> {
         Ok(result.map(drop)?)
     }
 
+    /// MariaDB: gives a server that was restored from a backup the position of that backup.
+    pub fn continue_after(&self, position: &Position) -> Result<(), Failure> {
+        self.client
+            .rows(&format!("SET GLOBAL gtid_slave_pos={}", quoted(&position.to_string())))?;
+        match self.executed()? {
+            found if found == *position => Ok(()),
+            found => Err(Failure::new(
+                Code::Error,
+                format!("the restored server is at {found}, not at {position}"),
+            )),
+        }
+    }
+
     /// The state of replication, if a source is configured.
     pub fn replica(&self) -> Result<Option<Replica>, Failure> {
         let rows = self.on_channel("SHOW", "STATUS", DEFAULT_CHANNEL)?;

@@ -209,8 +209,7 @@ impl Facts {
         let primary = self.primary.as_ref().filter(|primary| primary.node != self.node)?;
         self.diverges(&self.executed).then(|| {
             format!(
-                "this server has diverged: it has transactions that the primary {0} never had. \
-                 Save them if needed, then restore it from a backup of {0}",
+                "this server has diverged: it has transactions that the primary {} never had",
                 primary.node
             )
         })
@@ -343,7 +342,8 @@ impl Facts {
         let published = self.others.get(&primary.node)?;
         let replica = self.replica.as_ref().filter(|replica| replica.source == primary.node)?;
         if !replica.receiver_started && LOG_UNUSABLE.contains(&replica.receiver_errno) {
-            return Some(Remedy::Reseed);
+            // A replica that is ahead gets the same error, and has the better copy.
+            return published.holds(&self.stored()).then_some(Remedy::Reseed);
         }
         let missing = self.executed.count_missing(&published.union(&replica.received));
         let lag = replica.lag.unwrap_or(0).max(history.receive_lag());

@@ -3,6 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// The published position of a server without transactions; an empty attribute would count as unset.
+pub const EMPTY: &str = "none";
+
 /// The transactions that a server has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
@@ -44,6 +47,11 @@ impl Position {
             }
         }
         Some(position)
+    }
+
+    /// Parses the value of a node attribute.
+    pub fn published(text: &str) -> Option<Self> {
+        Self::read(if text == EMPTY { "" } else { text })
     }
 
     fn add_gtid(&mut self, domain: u32, server: u32, number: u64) {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crm_scalar::condition::{Condition, Severity};
+use crm_scalar::condition::{Condition, RESYNC, Severity};
 
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
@@ -15,6 +15,7 @@ mod events;
 mod full_disk;
 mod gtid;
 mod handshake;
+mod hex;
 mod identity;
 mod login;
 mod memory;
@@ -26,6 +27,7 @@ mod primary;
 mod read_only;
 mod record;
 mod replication;
+pub mod reseed;
 mod scheduler;
 mod semi_sync;
 mod server;
@@ -34,6 +36,7 @@ mod stall;
 mod truncation;
 
 use replication::Replication;
+use reseed::Reseed;
 use server::Server;
 
 const fn text(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
@@ -214,6 +217,25 @@ pub const AGENT: Agent = Agent {
                  replication; at most a third of the monitor's timeout.",
             )
         },
+        Parameter {
+            reloadable: true,
+            ..switch(
+                "auto_reseed",
+                "Reseed a broken replica automatically",
+                "A replica that has diverged, or needs binary logs that the primary has purged, replaces its data with a \
+                 copy of the primary's, as with 'crm repair reseed'. The old files are kept.",
+            )
+        },
+        Parameter {
+            kind: Kind::Integer(1, 65_535),
+            reloadable: true,
+            ..with(
+                "reseed_port",
+                "4444",
+                "Port for reseeding",
+                "A MariaDB replica listens on it until the primary connects to send the copy.",
+            )
+        },
         with(
             "reader_attribute",
             "readable",
@@ -243,6 +265,7 @@ fn run(context: &Context, action: &str) -> Outcome {
         "stop" => stop(context, &server),
         "promote" => running(context, &server).and_then(|instance| instance.promote()),
         "demote" => running(context, &server).and_then(|instance| instance.demote(&server)),
+        "serve" => Reseed { context, server: &server }.serve(),
         "notify" => notify(context, &server),
         // Each action reads the parameters anew, and the monitor passes a new password on to replication.
         "reload-agent" => Ok(()),
@@ -255,7 +278,10 @@ fn run(context: &Context, action: &str) -> Outcome {
     })
 }
 
+/// The instance, for a change of its role.
 fn running<'a>(context: &'a Context, server: &'a Server<'_>) -> Result<Replication<'a>, Failure> {
+    let reseed = Reseed { context, server };
+    reseed.cancel().and_then(|()| reseed.require_settled())?;
     if server.process().is_none() {
         return Err(Failure::new(Code::NotRunning, "the server is not running"));
     }
@@ -266,8 +292,12 @@ fn start(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     if !context.is_promotable() {
         return server.start(&[]);
     }
+    let reseed = Reseed { context, server };
+    if reseed.replaces_start()? {
+        return Ok(());
+    }
     let was_running = server.process().is_some();
-    start_replicated(context, server)?;
+    reseed.start_with(|| start_replicated(context, server))?;
     let replication = Replication::new(context, server)?;
     if !was_running {
         replication.require_read_only()?;
@@ -299,6 +329,7 @@ fn start_replicated(context: &Context, server: &Server<'_>) -> Result<(), Failur
 }
 
 fn stop(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
+    Reseed { context, server }.cancel()?;
     if context.is_promotable() {
         attribute::promotion(context, None);
         set_readable(context, false);
@@ -331,6 +362,11 @@ fn warning(code: &str, text: String) -> Condition {
     )
 }
 
+fn resync(text: String, progress: Option<u8>) -> Condition {
+    let advice = "keep the primary running until this has ended";
+    Condition { progress, ..Condition::new(Severity::Warning, RESYNC, text, advice) }
+}
+
 fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     let word = |name| context.meta(name).unwrap_or_default();
     let moment = (word("notify_type"), word("notify_operation"));
@@ -338,9 +374,11 @@ fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     let is_other_demoted =
         moment == ("pre", "demote") && context.other_nodes("demote").next().is_some();
     let matters = is_other_demoted || matches!(moment, ("post", _) | ("pre", "promote"));
-    if server.process().is_none() || !matters {
+    let reseed = Reseed { context, server };
+    if server.process().is_none() || !matters || reseed.owns_server() {
         return Ok(());
     }
+    reseed.require_settled()?;
     let replication = Replication::new(context, server)?;
     if let (("post", "promote"), Some(primary)) = (moment, context.other_nodes("promote").next()) {
         return replication.follow(primary);

@@ -1,12 +1,13 @@
 //! The monitor: what is a failure, and what is only a condition.
 
-use crm_scalar::condition::{Condition, RESYNC, SUPPORTED, Severity};
+use crm_scalar::condition::{Condition, SUPPORTED, Severity};
 
 use super::eligibility::{Remedy, Verdict};
 use super::login::{self, Login};
-use super::replication::Replication;
+use super::replication::{Replication, warn_unless};
+use super::reseed::Reseed;
 use super::server::Server;
-use super::{set_readable, space, warning};
+use super::{resync, set_readable, space, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure, Outcome};
 
@@ -14,13 +15,24 @@ use crate::declare::{Code, Context, Failure, Outcome};
 struct Monitor<'a> {
     context: &'a Context,
     server: &'a Server<'a>,
+    reseed: Reseed<'a>,
     conditions: Vec<Condition>,
 }
 
 /// The action.
 pub fn run(context: &Context, server: &Server<'_>) -> Outcome {
-    let mut monitor = Monitor { context, server, conditions: Vec::new() };
-    let code = monitor.check()?;
+    let reseed = Reseed { context, server };
+    let mut monitor = Monitor { context, server, reseed, conditions: Vec::new() };
+    let code = match (!reseed.owns_server()).then(|| monitor.check()) {
+        // A reseed may also have stopped the server during the check.
+        Some(outcome) if !reseed.owns_server() => outcome?,
+        _ => {
+            reseed.withdraw();
+            let ending = || resync("this replica is being reseeded".into(), None);
+            monitor.conditions = vec![reseed.progress().unwrap_or_else(ending)];
+            Code::Ok
+        }
+    };
     monitor.report(code)
 }
 
@@ -83,6 +95,8 @@ impl Monitor<'_> {
         if !context.is_promotable() {
             return server.answers().map(|()| Code::Ok);
         }
+        self.reseed.require_settled()?;
+        self.inform(self.reseed.reminder());
         let login = Login::attempt(context, server)?;
         self.conditions.extend(login.condition());
         let is_accepted = match login {
@@ -130,6 +144,7 @@ impl Monitor<'_> {
         set_readable(self.context, true);
         self.conditions.extend(events.map(|text| warning("events-disabled", text)));
         self.conditions.extend(commits);
+        warn_unless("cannot serve a reseed", self.reseed.tend_primary());
         Ok(())
     }
 
@@ -138,6 +153,14 @@ impl Monitor<'_> {
         let Verdict { problem, remedy, is_outdated, .. } =
             replication.monitor_replica(is_accepted)?;
         set_readable(self.context, problem.is_none());
+        warn_unless(
+            "cannot begin a reseed",
+            self.reseed.tend_replica(remedy == Some(Remedy::Reseed)),
+        );
+        if let Some(reseeding) = self.reseed.progress() {
+            self.conditions.push(reseeding);
+            return Ok(());
+        }
         let progress = self.progress(remedy);
         match (problem, remedy) {
             (Some(reason), _) if is_outdated && self.context.is_true("evict_outdated_slaves") => {
@@ -145,6 +168,11 @@ impl Monitor<'_> {
             }
             // Without a progress, a replica that exceeds its permitted lag becomes an incident.
             (Some(text), Some(Remedy::Wait { .. })) => self.conditions.push(resync(text, None)),
+            (Some(text), Some(Remedy::Reseed)) => {
+                let advice = self.reseed.advice();
+                self.conditions
+                    .push(Condition { advice, ..warning("replica-not-promotable", text) });
+            }
             (Some(text), _) => self.conditions.push(warning("replica-not-promotable", text)),
             (None, Some(Remedy::Wait { .. })) => {
                 let text = "this replica is catching up with the primary".into();
@@ -163,9 +191,4 @@ impl Monitor<'_> {
         note.write(&most.to_string()).ok()?;
         super::percent(most - missing, most).filter(|_| (1..most).contains(&missing))
     }
-}
-
-fn resync(text: String, progress: Option<u8>) -> Condition {
-    let advice = "keep the primary running until this has ended";
-    Condition { progress, ..Condition::new(Severity::Warning, RESYNC, text, advice) }
 }

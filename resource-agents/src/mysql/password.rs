@@ -12,7 +12,7 @@ pub const CHANGING: &str = "changing";
 
 /// What the agent keeps of the password that replication uses.
 pub fn fingerprint(password: &str) -> String {
-    digest(&SHA256, password.as_bytes()).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    super::hex::encode(digest(&SHA256, password.as_bytes()).as_ref())
 }
 
 /// Compares two fingerprints. A working connection is given up only for a password that the local server accepts

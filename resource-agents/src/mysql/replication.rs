@@ -8,7 +8,7 @@ use crm_scalar::condition::{Condition, PEER_UNREACHABLE, Severity};
 use super::database::{Channel, Database};
 use super::eligibility::{Facts, History, Verdict};
 use super::events::{self, Record};
-use super::gtid::Position;
+use super::gtid::{EMPTY, Position};
 use super::login::Login;
 use super::memory::{self, Role};
 use super::primary::{Mode, Primary};
@@ -28,8 +28,6 @@ const GRACE: Duration = Duration::from_secs(5);
 /// The promotion scores of an eligible replica and of the primary.
 const ELIGIBLE: u32 = 100;
 pub const PROMOTED: u32 = 200;
-/// The published position of a server without transactions; an empty attribute would count as unset.
-const EMPTY: &str = "none";
 /// Why a primary is degraded, or was killed.
 const DISK_FULL: &str = "commits are blocked: the disk of the binary log is full";
 
@@ -217,8 +215,7 @@ impl<'a> Replication<'a> {
         let all = attribute::everywhere(self.context, &record::name(self.context, "position"))?
             .into_iter();
         let others = all.filter(|(node, _)| *node != self.node);
-        let read = |text: &str| Position::read(if text == EMPTY { "" } else { text });
-        Ok(others.filter_map(|(node, text)| Some((node, read(&text)?))).collect())
+        Ok(others.filter_map(|(node, text)| Some((node, Position::published(&text)?))).collect())
     }
 
     fn publish_position(&self, position: &Position) {
@@ -632,7 +629,7 @@ impl<'a> Replication<'a> {
 }
 
 /// Logs a failure that must not fail the action.
-fn warn_unless<T>(what: &str, result: Result<T, Failure>) {
+pub fn warn_unless<T>(what: &str, result: Result<T, Failure>) {
     if let Err(failure) = result {
         crate::warn(&format!("{what}: {}", failure.reason));
     }
@@ -646,7 +643,7 @@ fn warn_of_channels(text: &str, channels: &[Channel]) {
 }
 
 /// Seconds since boot.
-fn uptime() -> u64 {
+pub fn uptime() -> u64 {
     let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
     text.split('.').next().and_then(|seconds| seconds.parse().ok()).unwrap_or(0)
 }

@@ -13,6 +13,7 @@ use nix::unistd::{Gid, Group, Uid, User, chown};
 use super::client::{Client, SECRETS};
 use super::handshake::Greeted;
 use super::options::Options;
+use super::reseed::WORKSPACE;
 use super::stall::{Stall, Work};
 use super::{error_log, identity, persisted, scheduler, space};
 use crate::declare::{Code, Context, Failure};
@@ -79,13 +80,13 @@ impl<'a> Server<'a> {
         &self.data
     }
 
-    /// One of [`NOTES`].
+    /// A run-time file of this server. Its start and its stop remove those in [`NOTES`].
     pub fn note(&self, name: &str) -> StateFile {
         StateFile::in_place(self.context, &format!("mysql{}.{name}", self.pid.display()))
     }
 
     /// The first of these programs that belongs to the server's installation, or else to the system.
-    fn companion(&self, names: &[&str]) -> Option<PathBuf> {
+    pub fn companion(&self, names: &[&str]) -> Option<PathBuf> {
         let server = self.program().ok();
         let prefix = server.as_deref().and_then(|server| server.parent()?.parent());
         let beside = |name: &&str| {
@@ -102,7 +103,12 @@ impl<'a> Server<'a> {
         let program = self.companion(&[name, "mariadb", "mysql"]).ok_or_else(|| {
             Failure::new(Code::Error, format!("the client {name} is not installed"))
         })?;
-        Ok(Client { program, socket: &self.socket, user: text(user), password: text(password) })
+        Ok(Client {
+            program,
+            socket: &self.socket,
+            user: text(user),
+            password: self.context.text(password),
+        })
     }
 
     /// The server, or its wrapper.
@@ -114,7 +120,8 @@ impl<'a> Server<'a> {
         })
     }
 
-    fn config(&self) -> &str {
+    /// The configuration file.
+    pub fn config(&self) -> &str {
         let usual = || CONFIGS.into_iter().find(|file| Path::new(file).is_file());
         self.context.text("config").or_else(usual).unwrap_or(CONFIGS[0])
     }
@@ -306,7 +313,8 @@ impl<'a> Server<'a> {
         command
     }
 
-    fn option(&self, name: &str, parameter: &str) -> String {
+    /// An option with the value of a parameter.
+    pub fn option(&self, name: &str, parameter: &str) -> String {
         format!("--{name}={}", self.context.text(parameter).unwrap_or_default())
     }
 
@@ -334,7 +342,7 @@ impl<'a> Server<'a> {
     }
 
     /// The server itself, even if the parameter names a wrapper such as `mysqld_safe`.
-    fn unwrapped(&self) -> Result<PathBuf, Failure> {
+    pub fn unwrapped(&self) -> Result<PathBuf, Failure> {
         let program = self.program()?;
         let is_wrapper = program.to_string_lossy().ends_with("safe");
         Ok(self.companion(&["mysqld"]).filter(|_| is_wrapper).unwrap_or(program))
@@ -350,10 +358,20 @@ impl<'a> Server<'a> {
         Ok(String::from_utf8_lossy(&output.map(|it| it.stdout).unwrap_or_default()).into_owned())
     }
 
+    /// Whether the installed server is MariaDB.
+    pub fn is_mariadb(&self) -> Result<bool, Failure> {
+        Ok(self.ask(&["--version"])?.contains("MariaDB"))
+    }
+
     /// The administrator's options.
     pub fn options(&self) -> Result<Options, Failure> {
         let file = format!("--defaults-file={}", self.config());
-        Ok(Options(format!("{} {}", self.ask(&[&file, "--print-defaults"])?, self.additional())))
+        Ok(Options(format!(
+            "{} {} {}",
+            self.ask(&[&file, "--print-defaults"])?,
+            self.option("datadir", "datadir"),
+            self.additional()
+        )))
     }
 
     /// Whether they start the event scheduler.
@@ -400,6 +418,9 @@ impl<'a> Server<'a> {
         };
         let mut command = self.command(&self.program()?);
         command.args([self.option("pid-file", "pid"), self.option("socket", "socket")]);
+        if self.data.join(WORKSPACE).exists() && self.is_mariadb()? {
+            command.arg(format!("--ignore-db-dirs={WORKSPACE}"));
+        }
         // The administrator's options come later, so that they override ours.
         command.arg(self.option("log-error", "log")).args(options);
         self.launch.spawn(command.args(self.additional().split_whitespace()).args(last))

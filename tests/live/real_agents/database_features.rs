@@ -21,10 +21,15 @@ const SCENES: &[(&str, Scene)] = &[
 
 /// The test.
 pub fn case() -> Case {
-    Case::isolated("databases_features", || prefix().and(skip::root()), || Ok(play(&prefix()?)?))
+    Case::isolated(
+        "databases_features",
+        || prefix().and(skip::root()),
+        || Ok(play(&prefix()?, |_| Ok(()), SCENES)?),
+    )
 }
 
-fn play(prefix: &str) -> Done {
+/// Sets up replication, and plays `first` and the selected scenes.
+pub fn play(prefix: &str, first: Scene, scenes: &[(&str, Scene)]) -> Done {
     let pair = Pair::boot(prefix)?;
     // MySQL's event scheduler is on by default.
     let prepare = r#"sed -i "s/BY 'séc''ret '/BY 'secret'/; s/BY 'wrong'/BY 'secret'/" /srv/db/accounts.sql
@@ -35,19 +40,20 @@ fn play(prefix: &str) -> Done {
     pair.sql("node1", "create database shop; create table shop.t (n int primary key)")?;
     pair.until_healthy("node2", true)?;
     let word = std::env::var("CRM_SCENE").unwrap_or_default();
-    let chosen: Vec<_> = SCENES.iter().copied().filter(|(name, _)| name.contains(&word)).collect();
+    let chosen: Vec<_> = scenes.iter().copied().filter(|(name, _)| name.contains(&word)).collect();
     if chosen.is_empty() {
         return Err(format!("CRM_SCENE: no scene has '{word}' in its name"));
     }
+    first(&pair)?;
     pair.play(&chosen)
 }
 
 impl Pair {
-    fn sql(&self, node: &str, statements: &str) -> Result<String, String> {
+    pub fn sql(&self, node: &str, statements: &str) -> Result<String, String> {
         Ok(self.sh(node, &format!("sql <<'END'\n{statements};\nEND"))?.trim().to_owned())
     }
 
-    fn expect(&self, node: &str, query: &str, wanted: &str) -> Done {
+    pub fn expect(&self, node: &str, query: &str, wanted: &str) -> Done {
         let found = self.sql(node, query)?;
         if found == wanted {
             Ok(())
@@ -56,12 +62,12 @@ impl Pair {
         }
     }
 
-    fn is_mariadb(&self) -> Result<bool, String> {
+    pub fn is_mariadb(&self) -> Result<bool, String> {
         Ok(self.sh("node1", "/srv/server -V")?.contains("MariaDB"))
     }
 
     /// Exchanges the roles. Both servers keep running.
-    fn switch_to(&self, node: &str) -> Done {
+    pub fn switch_to(&self, node: &str) -> Done {
         self.sh(node, &format!("crm_resource -r db-clone --move --promoted -N {node}"))?;
         self.until_primary(node)
     }
@@ -75,7 +81,7 @@ impl Pair {
     }
 
     /// Checks that a new row reaches this node, and that it may be promoted.
-    fn replicates(&self, node: &str) -> Done {
+    pub fn replicates(&self, node: &str) -> Done {
         let insert = "insert into shop.t select count(*) from shop.t; select count(*) from shop.t";
         let count = self.sql(other(node), insert)?;
         self.until_query(node, "select count(*) from shop.t", &count)?;
@@ -188,7 +194,7 @@ fn other_channels(pair: &Pair) -> Done {
     pair.switch_to("node1")
 }
 
-fn use_semi_sync(pair: &Pair) -> Done {
+pub fn use_semi_sync(pair: &Pair) -> Done {
     pair.sh("node1", "crm_resource -r db --set-parameter semi_sync -v true")?;
     pair.until_mode("node1", "semi-sync")?;
     pair.until_idle("node1")

@@ -168,7 +168,7 @@ impl Pair {
     }
 
     /// Powers a node off, and waits until the other one has fenced it.
-    fn lose(&self, node: &str) -> Done {
+    pub fn lose(&self, node: &str) -> Done {
         self.cluster.hosts.power(node, false)?;
         self.until(other(node), &format!("crm_mon -1 | grep -q 'OFFLINE.*{node}'"))
     }
@@ -182,7 +182,7 @@ impl Pair {
     }
 
     /// Silently drops what this node sends to the other one, except for cluster traffic.
-    fn block(&self, node: &str, blocked: bool) -> Done {
+    pub fn block(&self, node: &str, blocked: bool) -> Done {
         let verb = if blocked { "add" } else { "del" };
         let peer = format!("$(getent hosts {} | cut -d' ' -f1)", other(node));
         self.sh(node, &format!("ip route {verb} blackhole {peer}")).map(drop)
@@ -212,7 +212,7 @@ impl Pair {
     }
 
     fn evidence(&self) -> String {
-        let script = "crm_mon -1rfA; crm_attribute -n db-primary -G; tail -n 25 /srv/db/error.log /var/log/crm.log; true";
+        let script = "crm_mon -1rfA; crm_attribute -n db-primary -G; tail -n 25 /srv/db/error.log /var/log/crm.log /var/log/crm/mysql.log; true";
         NODES.map(|node| self.cluster.must(node, script).unwrap_or_else(|error| error)).join("\n")
     }
 }

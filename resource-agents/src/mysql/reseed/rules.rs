@@ -1,0 +1,114 @@
+//! When a server may be reseeded, and what it loses. It performs no I/O.
+
+use std::path::{Component, Path};
+
+use crate::mysql::gtid::Position;
+use crate::mysql::options::Options;
+use crate::mysql::primary::Primary;
+
+/// Seconds between a failed attempt and the next automatic one.
+const RETRY: u64 = 600;
+/// With this many old directories, something keeps breaking the replica, and further ones would fill the disk.
+const MOST_KEPT: usize = 3;
+/// Options that name a file, and those that name a directory, whose content must match the data.
+const FILES: [&str; 5] =
+    ["log-bin", "log-bin-index", "relay-log", "relay-log-index", "innodb-data-file-path"];
+const DIRECTORIES: [&str; 5] = [
+    "datadir",
+    "innodb-data-home-dir",
+    "innodb-log-group-home-dir",
+    "innodb-undo-directory",
+    "aria-log-dir-path",
+];
+
+/// The node to copy from, given the cluster's record of the last primary and the nodes whose servers run as the primary.
+///
+/// # Errors
+/// Why `node` may have the only good copy.
+pub fn source(
+    node: &str,
+    record: Option<&str>,
+    is_promoted: impl Fn(&str) -> bool,
+) -> Result<String, String> {
+    let primary = record.and_then(Primary::read);
+    if is_promoted(node) || primary.as_ref().is_some_and(|primary| primary.node == node) {
+        return Err(format!(
+            "{node} is the primary or was the last one, so it has the newest data"
+        ));
+    }
+    match primary.filter(|primary| primary.is_active() && is_promoted(&primary.node)) {
+        Some(primary) => Ok(primary.node),
+        None => Err(format!("no primary is running, so {node} may have the only good copy")),
+    }
+}
+
+/// Whether a replica has transactions that the primary lacks, by the positions that both have published. Unknown if one
+/// of the three texts is not valid.
+pub fn has_own_transactions(record: &str, primary: &str, replica: &str) -> Option<bool> {
+    let record = Primary::read(record)?;
+    let known = record.position.union(&Position::published(primary)?);
+    Some(!known.holds_except(&Position::published(replica)?, &record.origin?))
+}
+
+/// Whether a replica that needs a copy takes one by itself, so many seconds after its last failure.
+pub(super) fn is_automatic_due(since_failure: Option<u64>, kept: usize) -> bool {
+    since_failure.is_none_or(|seconds| seconds >= RETRY) && kept < MOST_KEPT
+}
+
+/// An option that puts files elsewhere than directly into the data directory, where the copy would not replace them.
+pub(super) fn misplaced(options: &Options, data: &Path) -> Option<&'static str> {
+    let is_other =
+        |place: &Path| place != data && place.components().any(|it| it != Component::CurDir);
+    let path = |name: &str| options.value(name).map(Path::new);
+    let file =
+        FILES.into_iter().find(|name| path(name).and_then(Path::parent).is_some_and(is_other));
+    file.or_else(|| DIRECTORIES.into_iter().find(|name| path(name).is_some_and(is_other)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_running_primary_on_another_node_is_copied() {
+        let find = |record, promoted: &str| source("n2", record, |node| promoted.contains(node));
+        assert_eq!(find(Some("n1 alone 1"), "n1"), Ok("n1".into()));
+        for (record, promoted) in [
+            ("n1 alone 1", ""),
+            ("n1 alone 1", "n1 n2"),
+            ("n1 demoted 1", "n1"),
+            ("n2 async 2", "n1"),
+            ("n2", "n1"),
+            ("n1 x", "n1"),
+        ] {
+            assert!(find(Some(record), promoted).is_err(), "{record}; {promoted}");
+        }
+        assert!(find(None, "n1").is_err());
+    }
+
+    #[test]
+    fn a_replica_that_has_published_later_loses_nothing() {
+        let has = |replica| has_own_transactions("n1 alone 1 0-2-5", "0-2-5,0-1-9", replica);
+        assert_eq!(
+            ["0-2-6", "0-2-5,0-1-12", "none", "x"].map(has),
+            [Some(true), Some(false), Some(false), None]
+        );
+    }
+
+    #[test]
+    fn automatic_attempts_are_limited() {
+        assert!(is_automatic_due(None, 2) && is_automatic_due(Some(600), 0));
+        assert!(!is_automatic_due(None, 3) && !is_automatic_due(Some(599), 0));
+    }
+
+    #[test]
+    fn logs_must_be_in_the_data_directory() {
+        let find = |text: &str| misplaced(&Options(text.into()), Path::new("/db"));
+        assert_eq!(
+            find("--log_bin --relay_log=/db/relay --innodb_undo_directory=./ --datadir=/db/"),
+            None
+        );
+        assert_eq!(find("--log_bin=/var/log/bin"), Some("log-bin"));
+        assert_eq!(find("--aria_log_dir_path=logs"), Some("aria-log-dir-path"));
+    }
+}

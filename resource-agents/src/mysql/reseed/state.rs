@@ -1,0 +1,148 @@
+//! What the shell, the replica and the primary tell each other, in transient node attributes.
+
+use std::fmt;
+
+/// The longest reason, in characters.
+const REASON: usize = 400;
+
+/// The replica's attribute `RESOURCE-reseed`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum State {
+    /// An administrator wants a copy of the primary on this node. The agent writes all other states.
+    Requested(String),
+    /// The replica checks that it can take a copy.
+    Checking,
+    /// It waits for the primary's answer, with this certificate.
+    Waiting(String),
+    /// It has received this percentage, if that is known.
+    Copying(Option<u8>),
+    /// It prepares the copy, and restarts its server.
+    Installing,
+    /// The server runs on the copy, and the old files are in this directory.
+    Done(String),
+    /// It has ended for this reason.
+    Failed(String),
+}
+
+impl State {
+    /// The attribute's name.
+    pub fn attribute(resource: &str) -> String {
+        format!("{resource}-reseed")
+    }
+
+    /// Parses what `Display` prints.
+    pub fn read(text: &str) -> Option<Self> {
+        let (word, rest) = text.split_once(' ').unwrap_or((text, ""));
+        Some(match word {
+            "requested" => Self::Requested(rest.into()),
+            "checking" => Self::Checking,
+            "waiting" => Self::Waiting(rest.into()),
+            "copying" => Self::Copying(rest.parse().ok().filter(|percent| *percent <= 100)),
+            "installing" => Self::Installing,
+            "done" => Self::Done(rest.into()),
+            "failed" => Self::Failed(rest.into()),
+            _ => return None,
+        })
+    }
+
+    /// What the replica is doing, if it is at work.
+    pub fn activity(&self) -> Option<&'static str> {
+        match self {
+            Self::Checking | Self::Waiting(_) => Some("waiting for the primary"),
+            Self::Copying(_) => Some("copying the primary's data"),
+            Self::Installing => Some("installing the copy"),
+            Self::Requested(_) | Self::Done(_) | Self::Failed(_) => None,
+        }
+    }
+
+    /// How much is done, in percent.
+    pub fn progress(&self) -> Option<u8> {
+        match self {
+            Self::Copying(percent) => *percent,
+            Self::Installing => Some(99),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Requested(primary) => write!(f, "requested {primary}"),
+            Self::Checking => f.write_str("checking"),
+            Self::Waiting(certificate) => write!(f, "waiting {certificate}"),
+            Self::Copying(Some(percent)) => write!(f, "copying {percent}"),
+            Self::Copying(None) => f.write_str("copying"),
+            Self::Installing => f.write_str("installing"),
+            Self::Done(directory) => write!(f, "done {}", plain(directory)),
+            Self::Failed(reason) => write!(f, "failed {}", plain(reason)),
+        }
+    }
+}
+
+/// The primary's attribute `RESOURCE-seed`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Answer {
+    /// It has about this many bytes of data, and this certificate.
+    Ready(u64, String),
+    /// It has given up for this reason.
+    Failed(String),
+}
+
+impl Answer {
+    /// What follows the resource in the attribute's name.
+    pub const SUFFIX: &str = "seed";
+
+    /// The value, for the replica with this certificate.
+    pub fn addressed_to(&self, replica: &str) -> String {
+        match self {
+            Self::Ready(bytes, certificate) => {
+                format!("{} {bytes} {certificate}", address(replica))
+            }
+            Self::Failed(reason) => format!("{} failed {}", address(replica), plain(reason)),
+        }
+    }
+
+    /// Parses a value, if it is for the replica with this certificate.
+    pub fn read(text: &str, replica: &str) -> Option<Self> {
+        match text.strip_prefix(address(replica))?.strip_prefix(' ')?.split_once(' ')? {
+            ("failed", reason) => Some(Self::Failed(reason.into())),
+            (bytes, certificate) => Some(Self::Ready(bytes.parse().ok()?, certificate.into())),
+        }
+    }
+}
+
+/// A certificate ends with its signature, which differs for every attempt.
+fn address(certificate: &str) -> &str {
+    certificate.get(certificate.len().saturating_sub(16)..).unwrap_or(certificate)
+}
+
+/// `attrd_updater` prints a value in one line, between quotes.
+fn plain(text: &str) -> String {
+    text.replace('"', "'").replace(char::is_control, " ").chars().take(REASON).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn states_are_read_as_they_are_printed() {
+        for text in
+            "requested n1,checking,waiting ab,copying,copying 7,installing,done /a b,failed x y"
+                .split(',')
+        {
+            assert_eq!(State::read(text).unwrap().to_string(), text);
+        }
+        assert_eq!(State::read(""), None);
+        assert_eq!(State::Failed("\"a\"\nb".into()).to_string(), "failed 'a' b");
+    }
+
+    #[test]
+    fn an_answer_counts_for_one_attempt() {
+        for answer in [Answer::Ready(5, "cd".into()), Answer::Failed("no tool".into())] {
+            let text = answer.addressed_to("ab");
+            assert_eq!((Answer::read(&text, "ab"), Answer::read(&text, "a")), (Some(answer), None));
+        }
+    }
+}

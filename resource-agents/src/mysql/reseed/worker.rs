@@ -1,0 +1,103 @@
+//! The background process that makes a copy: the agent's action `serve`. An operation that lasted as long would hold up
+//! the cluster's recoveries.
+
+use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use super::state::State;
+use super::{Reseed, donor, failure, recipient};
+use crate::declare::{Context, Failure};
+use crate::launch::Launch;
+use crate::mysql::{AGENT, pause};
+use crate::process;
+use crate::resident::Resident;
+
+/// The variable with the worker's job.
+const JOB: &str = "CRM_RESEED";
+/// Its limit for the stop and for the start of a server.
+const TIMEOUT: Duration = Duration::from_secs(900);
+
+/// A node's part in a reseed.
+#[derive(Clone, Copy)]
+pub enum Worker {
+    /// Its arguments are the replica and its certificate.
+    Donor,
+    /// Its argument is the primary.
+    Recipient,
+}
+
+impl Worker {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Donor => "donor",
+            Self::Recipient => "recipient",
+        }
+    }
+
+    fn launch(self, context: &Context) -> Launch {
+        Launch::new(context, &format!("mysql-{}-{}", context.resource(), self.name()))
+    }
+
+    /// Whether its process exists.
+    pub fn is_running(self, context: &Context) -> bool {
+        self.launch(context).is_running().unwrap_or(false)
+    }
+
+    /// Starts it, and waits until it has taken the job.
+    pub fn start(self, context: &Context, arguments: &[&str]) -> Result<(), Failure> {
+        self.kill(context)?;
+        let resident = Resident::new(context, AGENT.name);
+        resident.file("ready").remove()?;
+        let mut command = Launch::command(format!("/proc/{}/exe", std::process::id()));
+        command.args(["agent", crate::PROVIDER, AGENT.name, "serve"]);
+        command.env_clear().envs(context.environment()).current_dir("/");
+        command.env(JOB, format!("{} {}", self.name(), arguments.join(" ")));
+        command.env("OCF_RESKEY_CRM_meta_timeout", TIMEOUT.as_millis().to_string());
+        // Unlike a monitor, it needs each change of an attribute confirmed.
+        command.env("OCF_RESKEY_CRM_meta_interval", "0");
+        let log = || resident.open_log().map_or_else(|_| Stdio::null(), Stdio::from);
+        let mut child = self.launch(context).spawn(command.stdout(log()).stderr(log()))?;
+        // A monitor's process stays, and must not collect zombies.
+        let exit = std::thread::Builder::new().spawn(move || child.wait()).map_err(failure)?;
+        let begin = Instant::now();
+        while resident.file("ready").read()?.is_none()
+            && !exit.is_finished()
+            && begin.elapsed() < context.timeout() / 4
+        {
+            pause(begin);
+        }
+        Ok(())
+    }
+
+    /// Ends it and its programs, but not a server that it has started.
+    pub fn kill(self, context: &Context) -> Result<(), Failure> {
+        let launch = self.launch(context);
+        process::terminate(
+            "the reseed",
+            || launch.processes(),
+            Duration::ZERO,
+            context.timeout() / 8,
+        )?;
+        launch.forget()
+    }
+}
+
+/// The process.
+pub fn serve(reseed: Reseed<'_>) -> Result<(), Failure> {
+    let resident = Resident::new(reseed.context, AGENT.name);
+    let job = Vec::from_iter(reseed.context.variable(JOB).unwrap_or_default().split(' '));
+    match job[..] {
+        ["donor", replica, certificate] => {
+            resident.log(&format!("serving a copy to {replica}"));
+            resident.report_ready()?;
+            donor::run(reseed, replica, certificate)
+        }
+        ["recipient", primary] => {
+            resident.log(&format!("reseeding from {primary}"));
+            reseed.publish(&State::Checking);
+            resident.report_ready()?;
+            recipient::run(reseed, primary)
+        }
+        _ => Err(failure("this action is for the agent itself; see 'crm help repair reseed'")),
+    }
+}

@@ -1,0 +1,258 @@
+//! How `ocf:crm:mysql` recovers from a crash, a new password and damaged data. Each scene begins with node1 as the
+//! semi-synchronous primary and node2 as a healthy replica; `CRM_SCENE=WORD` selects scenes.
+
+use crm_tests::agents::cluster::NODES;
+use crm_tests::skip;
+
+use super::database_features::{play, use_semi_sync};
+use super::databases::{Done, Pair, Scene, other, prefix};
+use crate::runner::Case;
+
+const SCENES: &[(&str, Scene)] = &[
+    ("a replica that catches up", catching_up),
+    ("a new password", new_password),
+    ("a refused login", refused_login),
+    ("a reseed under writes", reseed_diverged),
+    ("a reseed that fails", failed_reseed),
+    ("a reseed of a server that cannot start", reseed_empty),
+    ("an automatic reseed", automatic_reseed),
+    ("crashes with a commit under way", crashes),
+    ("the disk of a single server", single_disk),
+];
+
+/// The test.
+pub fn case() -> Case {
+    Case::isolated(
+        "databases_repairs",
+        || prefix().and(skip::root()),
+        || Ok(play(&prefix()?, use_semi_sync, SCENES)?),
+    )
+}
+
+impl Pair {
+    fn until_condition(&self, code: &str) -> Done {
+        self.until("node1", &format!("crm --json status | grep -q '\"code\": *\"{code}\"'"))
+    }
+
+    fn until_protected(&self, replica: &str) -> Done {
+        self.until_mode(other(replica), "semi-sync")?;
+        self.replicates(replica)?;
+        self.until(replica, "! crm --json status | grep 'condition-warning\\|condition-critical'")?;
+        self.until_idle(replica)
+    }
+
+    /// Runs a command that must fail with these words.
+    fn refuses(&self, command: &str, words: &str) -> Done {
+        self.sh("node1", &format!("if {command} > /srv/said 2>&1 < /dev/null; then exit 1; fi; cat /srv/said; grep -q '{words}' /srv/said")).map(drop)
+    }
+
+    /// Checks that `work` neither restarts a server nor changes a role.
+    fn undisturbed(&self, work: impl FnOnce() -> Done) -> Done {
+        let marks = || {
+            NODES.map(|node| {
+                self.sh(node, "cat /run/db/pid; grep -c 'mote db' /var/log/crm.log || true")
+            })
+        };
+        let before = marks();
+        work().and_then(|()| self.until_protected("node2"))?;
+        let after = marks();
+        if before == after {
+            Ok(())
+        } else {
+            Err(format!("processes and changes of the role: {before:?}, then {after:?}"))
+        }
+    }
+
+    fn change_account(&self, password: &str) -> Done {
+        self.sql("node1", &format!("alter user repl@'%' identified by '{password}', repl@localhost identified by '{password}'")).map(drop)
+    }
+
+    fn diverge(&self, node: &str) -> Done {
+        self.sh(node, "sql -e 'set global super_read_only=0' 2> /dev/null || true; sql -e 'create database errant'").map(drop)
+    }
+
+    /// Checks that the divergent database is only among the old files.
+    fn has_kept_old_files(&self, node: &str) -> Done {
+        self.until(node, "ls -d /srv/db/data/.crm-reseed/old-*/errant")?;
+        self.until_protected(node)?;
+        self.sh(node, "! sql -e 'show databases' | grep 'errant\\|reseed'")?;
+        self.until_condition("old-data-kept")
+    }
+}
+
+fn catching_up(pair: &Pair) -> Done {
+    pair.until_protected("node2")?;
+    pair.sh(
+        "node2",
+        "sql -e 'lock tables shop.t read; select sleep(100000)' < /dev/null > /dev/null 2>&1 &",
+    )?;
+    let holder = "sql -e 'show processlist' | grep 'sleep(100000)'";
+    pair.until("node2", holder)?;
+    pair.sql("node1", "insert into shop.t select count(*) from shop.t")?;
+    pair.until_condition("resync")?;
+    pair.until_healthy("node2", true)?;
+    pair.sh("node2", &format!("sql -e \"kill $({holder} | cut -f1)\""))?;
+    pair.until_protected("node2")
+}
+
+/// In both orders, as a parameter and as a secret, and while the replica is stopped.
+fn new_password(pair: &Pair) -> Done {
+    let set = |kind: &str, password: &str| {
+        pair.sh("node1", &format!("crm resource {kind} db set replication_passwd {password}"))
+            .map(drop)
+    };
+    let uses = |password: &str| {
+        let stored = "cat /srv/db/data/master.info || sql -e 'select User_password from mysql.slave_master_info'";
+        pair.until("node2", &format!("({stored}) | grep -x {password}"))
+    };
+    for (kind, password) in [("param", "second"), ("secret", "third")] {
+        pair.undisturbed(|| {
+            pair.change_account(password)?;
+            pair.until_condition("login-refused")?;
+            set(kind, password).and_then(|()| uses(password))
+        })?;
+    }
+    pair.undisturbed(|| {
+        set("secret", "fourth")?;
+        pair.until_condition("login-refused")?;
+        pair.replicates("node2")?;
+        pair.change_account("fourth").and_then(|()| uses("fourth"))
+    })?;
+    pair.sh("node1", "crm_standby -N node2 -v on")?;
+    pair.until_idle("node1")?;
+    pair.change_account("secret").and_then(|()| set("secret", "secret"))?;
+    pair.sh("node1", "crm_standby -N node2 -v off")?;
+    pair.until_protected("node2")
+}
+
+/// The agent's login as root fails too.
+fn refused_login(pair: &Pair) -> Done {
+    let on_both = |script| NODES.iter().try_for_each(|node| pair.sh(node, script).map(drop));
+    pair.undisturbed(|| {
+        on_both("printf '[client]\\ndatabase=missing\\n' > /etc/my.cnf")?;
+        pair.change_account("other")?;
+        pair.until(
+            "node1",
+            "test $(crm status | grep -c '^  [*] .*cannot manage its replication') = 2",
+        )?;
+        pair.until("node2", "crm_attribute -N node2 -l reboot -n master-db -G -q | grep INFINITY")?;
+        on_both("rm /etc/my.cnf")?;
+        pair.change_account("secret")
+    })
+}
+
+fn reseed_diverged(pair: &Pair) -> Done {
+    pair.diverge("node2")?;
+    pair.until("node1", "crm cluster health 2>&1 | grep 'crm repair reseed db node2'")?;
+    pair.refuses("crm -F repair reseed db node1", "node1 is the primary")?;
+    pair.refuses("crm -F repair reseed db node9", "no node node9")?;
+    pair.refuses("crm -F repair reseed power node2", "not a promotable clone")?;
+    pair.refuses("crm repair reseed db node2", "node2 has transactions that node1 lacks")?;
+    pair.start_writer("node1", "copied")?;
+    pair.sh("node1", "crm -F repair reseed db-clone node2")?;
+    pair.has_kept_old_files("node2")?;
+    pair.switch_to("node2")?;
+    pair.has_every_row("node2", "copied")?;
+    // The old files of a primary are not copied.
+    pair.sh("node1", "crm -F repair reseed db node1; ! find /srv/db/data -name errant | grep .")?;
+    pair.sh("node2", "rm -r /srv/db/data/.crm-reseed")?;
+    pair.switch_to("node1")?;
+    pair.has_every_row("node2", "copied")
+}
+
+/// The backup ends with an error after it has sent all its data.
+fn failed_reseed(pair: &Pair) -> Done {
+    if !pair.is_mariadb()? {
+        return Ok(());
+    }
+    let program = "$(dirname $(readlink /srv/server))/../bin/mariadb-backup";
+    pair.undisturbed(|| {
+        pair.sh("node1", &format!(
+            "cp {program} /srv/real-backup
+             printf '#!/bin/sh\\n/srv/real-backup \"$@\"; echo ERROR: planted >&2; exit 1' > /srv/failing
+             chmod 755 /srv/failing; mount --bind /srv/failing {program}"
+        ))?;
+        pair.refuses("crm -F repair reseed db node2", "node1: .*planted")?;
+        pair.sh("node1", &format!("umount {program}"))?;
+        pair.sh("node2", "test ! -e /srv/db/data/.crm-reseed").map(drop)
+    })
+}
+
+fn reseed_empty(pair: &Pair) -> Done {
+    pair.sh("node2", "crm_standby -N node2 -v on")?;
+    pair.until_idle("node2")?;
+    pair.refuses("crm -F repair reseed db node2", "standby")?;
+    pair.sh("node2", "rm -r /srv/db/data/*; mkdir /srv/db/data/mysql; chown nobody /srv/db/data/mysql; crm_standby -N node2 -v off")?;
+    pair.until("node2", "crm status | grep -q 'exited during startup'")?;
+    pair.until_idle("node2")?;
+    pair.sh("node2", "crm -F repair reseed db node2; rm -r /srv/db/data/.crm-reseed")?;
+    pair.until_protected("node2")
+}
+
+fn automatic_reseed(pair: &Pair) -> Done {
+    let set = |is_on: bool| {
+        pair.undisturbed(|| {
+            pair.sh("node1", &format!("crm resource param db set auto_reseed {is_on}")).map(drop)
+        })
+    };
+    set(true)?;
+    pair.diverge("node2")?;
+    pair.has_kept_old_files("node2")?;
+    set(false)
+}
+
+/// The primary loses its power while a commit waits. The first time it cannot send the row, and the second time it gets no
+/// acknowledgement, so it truncates a transaction that it must then fetch from its successor. MySQL has to reseed.
+fn crashes(pair: &Pair) -> Done {
+    let is_mariadb = pair.is_mariadb()?;
+    pair.sh(
+        "node1",
+        &format!(
+        "crm resource param db set semi_sync_timeout 100s; crm resource param db set auto_reseed {}
+         crm resource clear db-clone", !is_mariadb
+    ),
+    )?;
+    pair.until_idle("node1")?;
+    for (primary, row, wanted) in [("node1", -1, "0"), ("node2", -2, "1")] {
+        let (replica, count) =
+            (other(primary), format!("select count(*) from shop.t where n = {row}"));
+        pair.until_protected(replica)?;
+        pair.block("node1", true)?;
+        pair.sh(
+            primary,
+            &format!("sql -e 'insert into shop.t values ({row})' < /dev/null > /dev/null 2>&1 &"),
+        )?;
+        pair.until(primary, "sql -e 'show processlist' | grep 'semi-sync ACK'")?;
+        pair.until_query(replica, &count, wanted)?;
+        pair.lose(primary)?;
+        pair.until_primary(replica)?;
+        if replica == "node1" {
+            pair.block(replica, false)?;
+        }
+        pair.cluster.hosts.power(primary, true)?;
+        pair.until_protected(primary)?;
+        pair.expect(primary, &count, wanted)?;
+        if is_mariadb {
+            pair.sh(primary, "grep 'truncated binlog' /srv/db/error.log")?;
+        }
+    }
+    Ok(())
+}
+
+/// A third server, outside the cluster.
+fn single_disk(pair: &Pair) -> Done {
+    let script = r#"export OCF_RESKEY_datadir=/srv/small OCF_RESKEY_pid=/run/db/small.pid OCF_RESKEY_socket=/run/db/small \
+            OCF_RESKEY_log=/srv/db/small.log OCF_RESKEY_additional_parameters=--skip-networking \
+            CRM_CONDITIONS=1 OCF_RESKEY_CRM_meta_interval=1000
+        reports() { ends $1 agent $2 2> /srv/said; cat /srv/said; grep -q "$3" /srv/said; }
+        mkdir /srv/small; mount -t tmpfs -o size=$(($(du -sm /srv/db/empty | cut -f1) + 64))m none /srv/small
+        cp -a /srv/db/empty/. /srv/small; agent start
+        reports 0 monitor "$(cat /run/db/small.pid)"; ends 1 grep crm-condition /srv/said
+        OCF_CHECK_LEVEL=10 OCF_RESKEY_test_user=stranger OCF_RESKEY_test_passwd=x reports 0 monitor login-refused
+        mount -t tmpfs none /srv/small; reports 0 monitor 'critical.wrong-data-directory'; umount /srv/small
+        ends 1 cp /dev/zero /srv/small/fill; reports 0 monitor 'disk-full.*/srv/small'
+        rm /srv/small/fill; agent stop; ends 1 cp /dev/zero /srv/small/fill
+        OCF_RESKEY_start_stall_timeout=10 reports 1 start 'reason:the disk of /srv/small is full'
+        OCF_RESKEY_CRM_meta_timeout=20000 agent stop; umount /srv/small"#;
+    pair.by_hand("node1", script).map(drop)
+}

@@ -126,8 +126,11 @@ fn build(data: &Path, fill: impl FnOnce(&str) -> Result<String>) -> Result {
     fill(&new.to_string_lossy())?;
     run("sync", &["--file-system", &new.to_string_lossy()])?;
     if data.exists() {
-        fs::rename(data, data.with_extension(format!("before-{}", jiff::Timestamp::now().as_second())))
-            .map_err(about(data))?;
+        fs::rename(
+            data,
+            data.with_extension(format!("before-{}", jiff::Timestamp::now().as_second())),
+        )
+        .map_err(about(data))?;
     }
     fs::rename(&new, data).map_err(about(data))
 }

@@ -99,7 +99,14 @@ mod tests {
         let (name, file) = ("t".into(), "/etc/drbd.d/t.res".into());
         assert_eq!(
             all,
-            [Definition { name, file, hosts, minors: vec![3, 3], ports: vec![7789, 7790], has_internal_metadata: false }]
+            [Definition {
+                name,
+                file,
+                hosts,
+                minors: vec![3, 3],
+                ports: vec![7789, 7790],
+                has_internal_metadata: false
+            }]
         );
     }
 }

@@ -1,0 +1,155 @@
+//! `repair split-brain`: connects copies again that DRBD has separated.
+
+use std::time::Duration;
+
+use crm_api::task::drbd::DrbdTask;
+use crm_client::replicas::{Replica, Replicated};
+use crm_client::resources::moves::{ban_id, constraint};
+use crm_drbd::{Disk, Status};
+
+use super::subject::{self, has};
+use crate::command::{Action, Argument, Call, Command};
+use crate::failure::{Failure, Outcome};
+use crate::lifecycle::{advise, commit, wait_for};
+use crate::session::Session;
+use crate::stack::plan::{Plan, size};
+use crate::tasks;
+
+const CONNECT_WITHIN: Duration = Duration::from_secs(45);
+
+pub const COMMAND: Command = Command::new(
+    "split-brain",
+    "split-brain <resource> [<node>]",
+    "reconnect DRBD, and if necessary discard the changes of one node",
+    (1, Some(2)),
+    &[Argument::Resource, Argument::Node],
+    Action::Run(split_brain),
+)
+.help(
+    "It first tries to connect without a loss. If both nodes have written while they were separated, it asks, and then\n\
+     DISCARDS the changes of <node>. That is by default the node that does not serve the clients.",
+);
+
+fn split_brain(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let mut data = subject::find(session, call)?;
+    if let Some(node) = call.get(1) {
+        subject::choose(&data, Some(node), |_| true)?;
+    }
+    if reconnect(session, &mut data)? {
+        session.note(format!("{} is connected, so nothing has to be discarded", data.name()));
+    } else {
+        discard(session, &data, victim(&data, call.get(1))?)?;
+    }
+    subject::delete_constraints(session, |id| {
+        data.copies.iter().any(|copy| id == own_ban(&data, copy))
+    })?;
+    subject::clean_up(session, &data)?;
+    up(&data).try_for_each(|copy| subject::wait_until_synchronized(session, &data, &copy.node))
+}
+
+fn up(data: &Replicated) -> impl Iterator<Item = &Replica> {
+    data.copies.iter().filter(|it| it.drbd.is_some())
+}
+
+fn given_up(data: &Replicated) -> Vec<String> {
+    up(data)
+        .filter(|it| has(it, |it| it.abandoned_peer().is_some()))
+        .map(|it| it.node.clone())
+        .collect()
+}
+
+/// Returns false if DRBD refuses the connection.
+fn reconnect(session: &mut Session, data: &mut Replicated) -> Result<bool, Failure> {
+    tasks::on_all::<()>(session, &given_up(data), subject::task(data, DrbdTask::Adjust))?;
+    let Some(peers @ 1..) = up(data).count().checked_sub(1) else {
+        return Err(format!("DRBD must run on both nodes, but {}", subject::states(data)).into());
+    };
+    let is_connected = |it: &Status| {
+        it.peers.iter().filter(|it| it.is_connected() && it.disk() != Disk::DUnknown).count()
+            >= peers
+    };
+    let outcome = wait_for(session, "DRBD to connect", CONNECT_WITHIN, |session| {
+        subject::refresh(session, data)?;
+        let is_accepted = given_up(data).is_empty();
+        Ok((!is_accepted || up(data).all(|it| has(it, is_connected))).then_some(is_accepted))
+    });
+    outcome.map_err(|failure| {
+        advise(failure, "repair the replication link first; nothing was discarded")
+    })
+}
+
+fn victim<'a>(data: &'a Replicated, node: Option<&str>) -> Result<&'a Replica, String> {
+    let victim =
+        subject::choose(data, node, |it| has(it, |it| !it.primary && !it.has_primary_peer()))?;
+    match up(data).any(|it| it.node != victim.node && has(it, |it| it.disk() >= Disk::Outdated)) {
+        true => Ok(victim),
+        false => Err(format!(
+            "{} has the only usable copy, so nothing is discarded: {}",
+            victim.node,
+            subject::states(data)
+        )),
+    }
+}
+
+/// `crm resource clear` removes it too.
+fn own_ban(data: &Replicated, victim: &Replica) -> String {
+    format!("{}-for-repair", ban_id(&data.clone, &victim.node))
+}
+
+fn discard(session: &mut Session, data: &Replicated, victim: &Replica) -> Outcome {
+    let (name, node, mut plan) = (data.name(), &victim.node, Plan::default());
+    let others = Vec::from_iter(up(data).filter(|it| it.node != *node));
+    plan.add(node, subject::task(data, DrbdTask::DiscardChanges));
+    others.iter().for_each(|it| plan.add(&it.node, subject::task(data, DrbdTask::Adjust)));
+    plan.add(node, subject::task(data, DrbdTask::AwaitPeers));
+    let differences = victim.drbd.iter().flat_map(Status::storage_peers).flat_map(|it| &it.volumes);
+    let amount =
+        size(differences.filter_map(|it| it.out_of_sync_kib).sum::<u64>().saturating_mul(1024));
+    let kept = Vec::from_iter(others.iter().map(|it| &*it.node)).join(", ");
+    plan.remarks.push(format!("What {node} has written to {name} since the split brain is LOST: at most {amount}. The data of {kept} is kept."));
+    let serves = has(victim, |it| it.primary);
+    plan.remarks.push(match serves {
+        true => format!("{node} SERVES THE CLIENTS, so their latest writes are among that. The service is stopped there first."),
+        false => format!("To keep the data of {node} instead, name the other node in the command."),
+    });
+    plan.confirm(session)?;
+    if serves {
+        let id = own_ban(data, victim);
+        commit(session, |cib| {
+            subject::constraints(cib).retain(|it| it.id() != Some(&id));
+            subject::constraints(cib)
+                .push(constraint(&data.clone, node, true, "Master", None).with("id", &id));
+        })?;
+        subject::wait_for(session, data, node, |it| !it.is_promoted)?;
+    }
+    plan.run(session).map_err(|failure| match failure {
+        Failure::Message(it) => it.help(format!("repeat the command to continue. If 'dmesg' reports unrelated data, run 'crm repair rebuild {name} {node}'")).into(),
+        other => other,
+    })?;
+    // The handler's constraint would allow only the node whose changes are gone.
+    subject::delete_constraints(session, |id| {
+        !victim.is_banned && subject::is_handler_ban(data, id)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_node_that_serves_loses_only_if_it_is_named_and_the_other_copy_is_usable() {
+        let chosen = |role: &str, disk: &str, node| {
+            let states = [
+                format!("{role} StandAlone Unknown UpToDate DUnknown"),
+                format!("Secondary StandAlone Unknown {disk} DUnknown"),
+            ];
+            victim(&Replicated::example(&[&states[0], &states[1]]), node).map(|it| it.node.clone())
+        };
+        assert_eq!(chosen("Primary", "UpToDate", None).unwrap(), "n2");
+        assert_eq!(chosen("Primary", "UpToDate", Some("n1")).unwrap(), "n1");
+        assert!(
+            chosen("Primary", "Inconsistent", Some("n1")).unwrap_err().contains("only usable copy")
+        );
+        assert!(chosen("Secondary", "UpToDate", None).unwrap_err().starts_with("add the node"));
+    }
+}

@@ -1,0 +1,162 @@
+//! The DRBD resource that a repair is about.
+
+use crm_api::task::Task;
+use crm_api::task::drbd::DrbdTask;
+use crm_client::replicas::{Presence, Replica, Replicated};
+use crm_client::{Action, Scope};
+use crm_core::cib::Element;
+use crm_core::model::ownership::DRBD_CONSTRAINT;
+use crm_drbd::Status;
+use crm_language::message::Message;
+
+use crate::command::Call;
+use crate::failure::{Failure, Outcome};
+use crate::lifecycle::{commit, quorate_state};
+use crate::request::attempt;
+use crate::session::Session;
+use crate::stack::wait;
+use crate::tasks;
+
+/// The first argument names it in DRBD or in the cluster, or names something that runs on it.
+pub fn find(session: &mut Session, call: &Call<'_>) -> Result<Replicated, Failure> {
+    quorate_state(session)?;
+    let (word, mut all) = (&call.arguments[0].text, wait::assess(session)?.replicated);
+    all.retain(|it| it.drbd.is_some());
+    let names = Vec::from_iter(all.iter().map(Replicated::name)).join(", ");
+    let is_named = |it: &Replicated| it.name() == word || it.id == *word;
+    let is_exact = all.iter().any(is_named);
+    all.retain(|it| if is_exact { is_named(it) } else { it.users.contains(word) });
+    let Ok([mut data]) = <[Replicated; 1]>::try_from(all) else {
+        let help = if names.is_empty() {
+            "the cluster manages none".into()
+        } else {
+            format!("the cluster manages {names}")
+        };
+        return Err(Message::error(format!("{word} does not name one DRBD resource"))
+            .help(help)
+            .at(call.place(0))
+            .into());
+    };
+    if !data.is_managed {
+        let help = format!(
+            "end that first, for example with 'crm resource maintenance {} off'",
+            data.clone
+        );
+        return Err(Message::error(format!("{} is unmanaged or in maintenance", data.clone))
+            .help(help)
+            .into());
+    }
+    if let Some(copy) = data.copies.iter().find(|it| it.presence == Presence::Unclean) {
+        return Err(Message::error(format!(
+            "{} is not fenced yet, and may still write",
+            copy.node
+        ))
+        .help("'crm status' shows what to do")
+        .into());
+    }
+    refresh(session, &mut data).map(|()| data)
+}
+
+/// Asks the nodes for their current state.
+pub fn refresh(session: &mut Session, data: &mut Replicated) -> Outcome {
+    let query = task(data, DrbdTask::Status);
+    let online =
+        Vec::from_iter(data.copies.iter_mut().filter(|it| it.presence != Presence::Offline));
+    let states: Vec<Status> =
+        tasks::on_all(session, &Vec::from_iter(online.iter().map(|it| it.node.clone())), query)?;
+    for (copy, status) in online.into_iter().zip(states) {
+        let isolated_since = copy.drbd.as_ref().and_then(|it| it.isolated_since);
+        copy.resync = status.progress().map(Some);
+        copy.drbd = Some(Status { isolated_since, ..status }).filter(Status::is_up);
+    }
+    Ok(())
+}
+
+pub fn task(data: &Replicated, task: DrbdTask) -> Task {
+    Task::Drbd(data.name().into(), task)
+}
+
+/// Whether DRBD is up on a node, and in such a state.
+pub fn has(copy: &Replica, state: impl Fn(&Status) -> bool) -> bool {
+    copy.drbd.as_ref().is_some_and(state)
+}
+
+/// The copy on the named node, or else the only one that is a candidate. Its node is online.
+pub fn choose<'a>(
+    data: &'a Replicated,
+    node: Option<&str>,
+    is_candidate: impl Fn(&Replica) -> bool,
+) -> Result<&'a Replica, String> {
+    let is_meant = |copy: &&Replica| match node {
+        Some(node) => copy.node.eq_ignore_ascii_case(node),
+        None => {
+            copy.presence != Presence::Offline
+                && !has(copy, Status::is_client)
+                && is_candidate(copy)
+        }
+    };
+    match (&Vec::from_iter(data.copies.iter().filter(is_meant))[..], node) {
+        ([copy], _) if copy.presence == Presence::Offline => {
+            Err(format!("{} is offline; start the cluster there", copy.node))
+        }
+        ([copy], _) => Ok(copy),
+        (_, Some(node)) => Err(format!("{node} is no node of {}: {}", data.name(), states(data))),
+        (_, None) => Err(format!("add the node to the command: {}", states(data))),
+    }
+}
+
+pub fn states(data: &Replicated) -> String {
+    Vec::from_iter(data.copies.iter().map(|copy| data.describe(copy))).join("; ")
+}
+
+/// Whether an ID is that of the constraint of DRBD's fence handler.
+pub fn is_handler_ban(data: &Replicated, id: &str) -> bool {
+    id == format!("{DRBD_CONSTRAINT}-{}-{}", data.name(), data.clone)
+}
+
+pub fn delete_constraints(session: &mut Session, is_meant: impl Fn(&str) -> bool) -> Outcome {
+    commit(session, |cib| constraints(cib).retain(|it| !it.id().is_some_and(&is_meant)))
+}
+
+pub fn constraints(cib: &mut Element) -> &mut Element {
+    cib.child_or_insert("configuration").child_or_insert("constraints")
+}
+
+/// Lets the cluster try again what has failed before the repair.
+pub fn clean_up(session: &mut Session, data: &Replicated) -> Outcome {
+    attempt(session, &Action::Cleanup(Scope { resource: Some(data.clone.clone()), node: None }))??;
+    Ok(())
+}
+
+/// Waits until a node's copy is in a state.
+pub fn wait_for(
+    session: &mut Session,
+    data: &Replicated,
+    node: &str,
+    is_done: impl Fn(&Replica) -> bool,
+) -> Outcome {
+    wait::until(session, &data.id, |it| {
+        let now = it
+            .replicated
+            .iter()
+            .filter(|it| it.id == data.id)
+            .flat_map(|it| &it.copies)
+            .find(|it| it.node == node);
+        let text = match now {
+            Some(copy) if is_done(copy) => return None,
+            Some(copy) => data.describe(copy),
+            None => format!("{} may no longer run on {node}", data.id),
+        };
+        Some(Message::error(text).help(format!("see 'crm status', and 'dmesg' on {node}")))
+    })
+}
+
+pub fn wait_until_synchronized(session: &mut Session, data: &Replicated, node: &str) -> Outcome {
+    wait_for(session, data, node, |copy| {
+        copy.is_active
+            && !copy.is_banned
+            && has(copy, |it| it.has_good_peer() && (it.is_client() || copy.is_up_to_date()))
+    })?;
+    session.note(format!("the copy of {} on {node} is up to date", data.name()));
+    Ok(())
+}

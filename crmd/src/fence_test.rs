@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crm_core::devices::{is_sbd, is_self_fencing};
-use crm_lrm::fencing::{PowerStatus, Surveys};
+use crm_lrm::fencing::{Doubt, PowerStatus, Surveys};
 use crm_lrm::stonith::allows_status_query;
 use crm_lrm::{FenceDevice, Lrm, Survey};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -40,8 +40,7 @@ pub(crate) async fn ask(
             tokio::spawn(async move {
                 let survey = lrm.survey(&device, &nodes, LIMIT);
                 let mut survey = timeout_at(deadline, survey).await.unwrap_or(late);
-                // The outlets that a slow device has no time for stay as its list has them.
-                let _ = timeout_at(deadline, check_outlets(&lrm, &device, &mut survey)).await;
+                check_outlets(&lrm, &device, &mut survey, deadline).await;
                 survey
             })
         })
@@ -52,25 +51,71 @@ pub(crate) async fn ask(
     }
     for survey in devices.iter_mut().filter(|survey| is_sbd(&survey.agent)) {
         let ignoring = survey.hosts.extract_if(.., |host| ignoring_sbd.contains(host));
-        survey
-            .doubts
-            .extend(ignoring.map(|host| format!("{host}: it does not watch its SBD slot")));
+        survey.doubts.extend(
+            ignoring.map(|node| Doubt { node, reason: "it does not watch its SBD slot".into() }),
+        );
     }
     Surveys { devices, levels, watchdog }
 }
 
 /// The monitor of a device for several nodes does not notice a wrong outlet or name of a virtual machine.
-async fn check_outlets(lrm: &Lrm, device: &FenceDevice, survey: &mut Survey) {
+async fn check_outlets(lrm: &Lrm, device: &FenceDevice, survey: &mut Survey, deadline: Instant) {
     let has_outlets = survey.agent.starts_with("fence_") && !is_self_fencing(&survey.agent);
     if survey.hosts.len() < 2 || !has_outlets || !allows_status_query(&device.params) {
         return;
     }
     for host in survey.hosts.clone() {
-        let PowerStatus::Failed(_) = lrm.power_status(device, &host, LIMIT).await else { continue };
-        sleep(PAUSE).await;
-        if let PowerStatus::Failed(reason) = lrm.power_status(device, &host, LIMIT).await {
-            survey.hosts.retain(|it| *it != host);
-            survey.doubts.push(format!("{host}: {reason}"));
+        let query = async {
+            let first = lrm.power_status(device, &host, LIMIT).await;
+            if !matches!(first, PowerStatus::Failed(_) | PowerStatus::Busy) {
+                return first;
+            }
+            sleep(PAUSE).await;
+            lrm.power_status(device, &host, LIMIT).await
+        };
+        let status =
+            if Instant::now() < deadline { timeout_at(deadline, query).await.ok() } else { None };
+        record_outlet(survey, host, status);
+    }
+}
+
+/// `status` is none if the time was over. An outlet that was not checked stays as the device's list has it.
+fn record_outlet(survey: &mut Survey, node: String, status: Option<PowerStatus>) {
+    let reason = match status {
+        Some(PowerStatus::On | PowerStatus::Off | PowerStatus::Unsupported) => return,
+        Some(PowerStatus::Failed(reason)) => {
+            survey.hosts.retain(|it| *it != node);
+            reason
         }
+        Some(PowerStatus::Busy) => {
+            "its outlet was not checked, because the device was busy; repeat the test".into()
+        }
+        Some(PowerStatus::TimedOut(_)) | None => {
+            format!("its outlet was not checked within {} s; --for-real tests it", LIMIT.as_secs())
+        }
+    };
+    survey.doubts.push(Doubt { node, reason });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_outlet_that_was_not_checked_is_named() {
+        let mut survey =
+            Survey { hosts: ["a", "b", "c", "d"].map(Into::into).into(), ..Survey::default() };
+        let answers = [
+            Some(PowerStatus::On),
+            Some(PowerStatus::Failed("no such plug".into())),
+            Some(PowerStatus::Busy),
+            None,
+        ];
+        for (node, status) in survey.hosts.clone().into_iter().zip(answers) {
+            record_outlet(&mut survey, node, status);
+        }
+        assert_eq!(survey.hosts, ["a", "c", "d"]);
+        assert_eq!(Vec::from_iter(survey.doubts.iter().map(|it| &*it.node)), ["b", "c", "d"]);
+        assert_eq!(serde_json::to_value(&survey).unwrap()["doubts"][0], "b: no such plug");
     }
 }

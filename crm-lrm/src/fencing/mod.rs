@@ -34,7 +34,7 @@ pub use power::PowerStatus;
 use question::Answer;
 pub(crate) use question::{Purpose, Question};
 pub(crate) use silent::Silent;
-pub use survey::{Survey, Surveys};
+pub use survey::{Doubt, Survey, Surveys};
 pub(crate) use turns::Sessions;
 
 /// Parameters by which agents are told where a program of another project is, and our command that

@@ -20,16 +20,39 @@ pub struct Survey {
     pub trouble: String,
     /// The nodes that it could fence.
     pub hosts: Vec<String>,
-    /// What it could not say of others.
-    pub doubts: Vec<String>,
+    /// What it could not say of a node. If that is among the hosts, only its outlet was not checked.
+    pub doubts: Vec<Doubt>,
     /// Its parameters do not name its nodes, so that it is asked for them whenever one has to be fenced.
     pub is_asked: bool,
 }
 
+/// Between nodes it has the form of release 0.3, `NODE: REASON`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub struct Doubt {
+    /// The node to be fenced.
+    pub node: String,
+    /// What has gone wrong.
+    pub reason: String,
+}
+
+impl From<String> for Doubt {
+    fn from(text: String) -> Doubt {
+        let (node, reason) = text.split_once(": ").unwrap_or_default();
+        Doubt { node: node.into(), reason: reason.into() }
+    }
+}
+
+impl From<Doubt> for String {
+    fn from(Doubt { node, reason }: Doubt) -> String {
+        format!("{node}: {reason}")
+    }
+}
+
 impl Survey {
-    /// Why a node is not among the hosts, if the device has failed to tell.
+    /// What the device has failed to tell about a node.
     pub fn doubt_about(&self, node: &str) -> Option<&str> {
-        self.doubts.iter().find_map(|doubt| doubt.strip_prefix(node)?.strip_prefix(": "))
+        self.doubts.iter().find(|doubt| doubt.node == node).map(|doubt| &*doubt.reason)
     }
 }
 
@@ -63,7 +86,7 @@ impl Lrm {
             match self.can_fence(device, node, limit).await {
                 Ok(true) => survey.hosts.push(node.clone()),
                 Ok(false) => {}
-                Err(reason) => survey.doubts.push(format!("{node}: {reason}")),
+                Err(reason) => survey.doubts.push(Doubt { node: node.clone(), reason }),
             }
         }
         survey

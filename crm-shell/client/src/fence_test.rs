@@ -119,11 +119,10 @@ fn judge(answers: &Answers, node: &str) -> Verdict {
             if !able.is_empty() {
                 way.push(format!("{device} (from {})", able.join(", ")));
             }
-            let about = |doubt: &&String| doubt.split(':').next() == Some(node);
             for (from, survey) in asked {
                 let trouble = Some(&survey.trouble).filter(|trouble| !trouble.is_empty());
-                let doubts = survey.doubts.iter().filter(about);
-                for why in trouble.into_iter().chain(doubts) {
+                let doubt = survey.doubt_about(node).map(|reason| format!("{node}: {reason}"));
+                for why in trouble.into_iter().chain(&doubt) {
                     verdict.troubles.push(format!("{device} from {from}: {why}"));
                 }
             }

@@ -139,6 +139,13 @@ mod tests {
                 "cibadmin -M -X ******"
             );
         }
+        let ban = |name| {
+            without_secrets(
+                [&*format!("<rsc_location><expression attribute='{name}' value='n1'/>")],
+                &[],
+            )
+        };
+        assert!(ban("#uname").contains("n1") && ban("password") == MASK);
         let text = without_secrets(["configure", "primitive a b params x=1"], &[]);
         assert_eq!(text, "configure \"primitive a b params x=1\"");
         let own = ["fa*".to_string()];

@@ -210,3 +210,20 @@ fn the_same_mistake_on_both_nodes_counts_but_shared_storage_does_not() {
     pair.expect("up, protected", "");
     pair.check("n1", "db", Need::File, missing()).expect(EXPOSED, "node-not-ready protection-lost");
 }
+
+#[test]
+fn a_missing_promotion_is_not_blamed_on_the_size_of_the_clone() {
+    use crm_core::scheduler::model::View as _;
+    let it = Pair::new()
+        .attribute("n1", "standby", "on")
+        .attribute("n2", "master-disk", "-INFINITY")
+        .assess();
+    let plan = &it.schedule.plan;
+    let why = |id| crm_core::explain::resource(plan, plan.resource(id).unwrap()).to_string();
+    assert!(
+        why("ip").contains("let disks be promoted") && !why("ip").contains("clone-node-max"),
+        "{}",
+        why("ip")
+    );
+    assert!(!why("disks").contains("raise clone-node-max"), "{}", why("disks"));
+}

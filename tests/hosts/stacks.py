@@ -60,8 +60,13 @@ def lose_redundancy(active: Host, standby: Host, ipvs: Ipvs) -> None:
     active.run("drbdadm pause-sync r0")
     standby.run("drbdadm attach r0")
     require_condition(active, "resync")
-    active.run("drbdadm resume-sync r0")
-    wait_until_redundant(standby)
+    active.wait_for(f"crm status | grep -E 'r0 +{standby} +Secondary +Inconsistent, catching up .[0-9]+% done'")
+    active.run(f"crm metrics | grep '^crm_drbd_resync_ratio.*{standby}'; crm why db | grep Inconsistent")
+    # The standby may begin only after the resynchronization, which continues once the command has said that it waits.
+    output = active.run("set -o pipefail; crm -w node standby 2>&1 | { read -r line; echo $line; drbdadm resume-sync r0; cat; }")
+    require(f"the standby has waited ({output})", "catching up" in output, True)
+    active.run("crm node online")
+    wait_until_redundant(active)
 
 
 def play(lab: GuestLab, cleanup: ExitStack) -> None:
@@ -106,7 +111,7 @@ def play(lab: GuestLab, cleanup: ExitStack) -> None:
     require_served_by(second, clients)
     wait_until_redundant(first)
     lose_redundancy(second, first, ipvs)
-    require_served_by(second, clients)
+    require_served_by(first, clients)
     require("further requests to the power switch", lab.power_log()[len(fencing) :], [])
     require("times at which two hosts had one address", [at for probe in conflicts for at in probe.times()], [])
 

@@ -19,11 +19,18 @@ pub fn file(name: &str, minor: u32, hosts: &[Host], drbd: &DrbdFacts) -> String 
         lines.push(format!(r#"handlers {{ fence-peer "{handlers}/crm-fence-peer.sh"; after-resync-target "{handlers}/crm-unfence-peer.sh"; }}"#));
         lines.extend(hosts.iter().map(|host| format!("{} }}", section(host))));
     } else {
-        let quorum = if hosts.len() > 2 { " quorum majority; on-no-quorum io-error;" } else { "" };
-        lines.push(format!("options {{ auto-promote no;{quorum} }}"));
-        lines.push("net { protocol C; fencing resource-and-stonith; }".into());
+        if hosts.len() > 2 {
+            // A copy that misses writes has no quorum, so it needs no constraint.
+            lines.push(
+                "options { auto-promote no; quorum majority; on-no-quorum io-error; }".into(),
+            );
+            lines.push("net { protocol C; }".into());
+        } else {
+            lines.push("options { auto-promote no; }".into());
+            lines.push("net { protocol C; fencing resource-and-stonith; }".into());
+            lines.push(format!(r#"handlers {{ fence-peer "{handlers}/crm-fence-peer.9.sh"; unfence-peer "{handlers}/crm-unfence-peer.9.sh"; }}"#));
+        }
         lines.push(format!("disk {{ {RATES} }}"));
-        lines.push(format!(r#"handlers {{ fence-peer "{handlers}/crm-fence-peer.9.sh"; unfence-peer "{handlers}/crm-unfence-peer.9.sh"; }}"#));
         lines.extend(
             hosts
                 .iter()

@@ -59,7 +59,12 @@ pub fn until(
         if hopeful.elapsed() >= PATIENCE {
             return Err(message.into());
         }
-        let text = resync.unwrap_or(message.text);
+        // While the cluster acts, the reasons change too quickly to be of use.
+        let text = resync.unwrap_or(if state.idle {
+            message.text
+        } else {
+            "the cluster is starting or stopping resources".into()
+        });
         if noted.as_ref().is_none_or(|(time, last)| time.elapsed() >= NOTE_PERIOD && *last != text)
         {
             session.note(format!("waiting: {text}"));

@@ -69,6 +69,8 @@ pub fn on_drbd(cluster: &Cluster) -> Result<(), String> {
     clients::enter(cluster)?;
     cluster.crm(FENCING)?;
     let mut page = Page::new(include_str!("../../../docs/guide/mysql-drbd.md"))?;
+    // tests/hosts/stacks.py follows that one, with the package.
+    page.take("The short way")?;
     for title in ["The disk", "The cluster", "Try it"] {
         page.follow(cluster, title)?;
     }
@@ -83,7 +85,8 @@ pub fn on_drbd(cluster: &Cluster) -> Result<(), String> {
         scope.spawn(|| writer.write(&format!("{NET}.1.120:3306")));
         let outcome = crashes_and_moves(cluster, &writer)
             .and_then(|()| link_is_cut(cluster, &writer))
-            .and_then(|()| split_brain(cluster, &writer, page));
+            .and_then(|()| split_brain(cluster, &writer))
+            .and_then(|()| page.finish());
         writer.is_over.store(true, Ordering::Relaxed);
         outcome
     })
@@ -150,7 +153,7 @@ fn link_is_cut(cluster: &Cluster, writer: &Writer) -> Result<(), String> {
 }
 
 /// An administrator takes DRBD's fencing away and writes on the second node, too.
-fn split_brain(cluster: &Cluster, writer: &Writer, mut page: Page) -> Result<(), String> {
+fn split_brain(cluster: &Cluster, writer: &Writer) -> Result<(), String> {
     let begin = Instant::now();
     cluster.crm("maintenance on\n")?;
     settle(cluster)?;
@@ -161,13 +164,12 @@ fn split_brain(cluster: &Cluster, writer: &Writer, mut page: Page) -> Result<(),
     on(cluster, "node2", "drbdadm adjust r0")?;
     prints(cluster, "node1", "dmesg | grep -om1 'Split-Brain detected'", "Split-Brain detected")?;
     cluster.crm("maintenance off\n")?;
-    let advice = "--discard-my-data";
-    prints(cluster, "node1", &format!("crm status | grep -om1 -e {advice}"), advice)?;
-    page.follow(cluster, "What can go wrong, and how it looks")?;
+    let advice = "crm repair split-brain r0";
+    prints(cluster, "node1", &format!("crm status | grep -om1 '{advice}'"), advice)?;
+    on(cluster, "node1", "crm -y repair split-brain r0")?;
     replicates(cluster, "node1")?;
     moves(cluster, writer, "node1")?;
-    on(cluster, "node2", "test ! -e /srv/mysql/astray")?;
-    page.finish()
+    on(cluster, "node2", "test ! -e /srv/mysql/astray").map(drop)
 }
 
 pub fn replicated(cluster: &Cluster) -> Result<(), String> {

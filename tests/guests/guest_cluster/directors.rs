@@ -20,7 +20,7 @@ pub fn play(cluster: &Cluster) -> Result<(), String> {
     on(cluster, "both", SORRY)?;
     cluster.crm(FENCING)?;
     let mut page = Page::new(include_str!("../../../docs/guide/lvs.md"))?;
-    for title in ["The real servers", "The directors", "Look at it"] {
+    for title in ["The short way", "The real servers", "Look at it"] {
         page.follow(cluster, title)?;
     }
     same("answers pass the director", answers_pass_the_director(cluster)?, false)?;
@@ -40,7 +40,7 @@ pub fn play(cluster: &Cluster) -> Result<(), String> {
     director_dies(cluster)?;
     // In another order, so that the scheduler alone would choose other servers.
     same("the servers of four clients", servers("5 4 3 2")?, before)?;
-    cluster.crm("resource param lvs delete persistent\n")?;
+    cluster.crm("resource param lvs-director delete persistent\n")?;
     say(start, "a client keeps its server when the director dies");
 
     page.follow(cluster, "A tunnel instead of direct routing")?;
@@ -62,7 +62,7 @@ fn spread(cluster: &Cluster, wanted: &str) -> Result<(), String> {
 
 /// By the kernel's count of the packets of some connections.
 fn answers_pass_the_director(cluster: &Cluster) -> Result<bool, String> {
-    let director = place(cluster, "vip")?;
+    let director = place(cluster, "lvs-ip")?;
     spread(cluster, "4 web1 2 web2 2 web3")?;
     // The kernel adds up its counters every two seconds.
     prints(cluster, director, "ipvsadm -ln --stats | awk '/^TCP/ { print ($4 > 0) }'", "1")?;
@@ -82,8 +82,8 @@ fn servers_die(cluster: &Cluster) -> Result<(), String> {
         on(cluster, web, &format!("nginx -c /srv/{web}.conf < /dev/null > /dev/null 2>&1"))?;
     }
     spread(cluster, "4 web1 2 web2 2 web3")?;
-    on(cluster, place(cluster, "vip")?, "kill -9 $(cat /run/crm/lvs/lvs.pid)")?;
-    noticed(cluster, "lvs")?;
+    on(cluster, place(cluster, "lvs-ip")?, "kill -9 $(cat /run/crm/lvs/lvs-director.pid)")?;
+    noticed(cluster, "lvs-director")?;
     cluster.crm("resource cleanup\n")?;
     settle(cluster)
 }
@@ -92,7 +92,7 @@ fn servers_die(cluster: &Cluster) -> Result<(), String> {
 fn director_dies(cluster: &Cluster) -> Result<(), String> {
     let failed = |e: io::Error| format!("the open connection: {e}");
     let address = format!("{NET}.1.100:80");
-    let active = place(cluster, "vip")?;
+    let active = place(cluster, "lvs-ip")?;
     let mut open = Web::connect(&address, LIMIT).map_err(failed)?;
     let server = open.get().map_err(failed)?;
     let port = open.port().map_err(failed)?;
@@ -113,6 +113,6 @@ fn director_dies(cluster: &Cluster) -> Result<(), String> {
     same("the open connection is answered by", open.get().map_err(failed)?, server)?;
     cluster.hosts.power(active, true)?;
     settle(cluster)?;
-    same("the director", place(cluster, "vip")?, other(active))?;
+    same("the director", place(cluster, "lvs-ip")?, other(active))?;
     no_failures(cluster)
 }

@@ -126,7 +126,7 @@ pub fn prints(cluster: &Cluster, host: &str, script: &str, wanted: &str) -> Resu
 
 /// A page of the guide, carried out section by section.
 pub struct Page {
-    /// The sections with commands that have not been carried out, the next one last.
+    /// The sections with commands that have not been carried out.
     sections: Vec<(String, Vec<Command>)>,
 }
 
@@ -141,11 +141,15 @@ impl Page {
         Ok(Page { sections })
     }
 
-    /// Carries out the next section, which must have this title.
+    /// Removes a section from those that are left.
+    pub fn take(&mut self, title: &str) -> Result<Vec<Command>, String> {
+        let found = self.sections.iter().position(|(name, _)| name == title);
+        Ok(self.sections.remove(found.ok_or(format!("there is no section '{title}'"))?).1)
+    }
+
+    /// Carries out a section.
     pub fn follow(&mut self, cluster: &Cluster, title: &str) -> Result<(), String> {
-        let (next, commands) = self.sections.pop().ok_or("the page has ended")?;
-        same("the next section", next, title)?;
-        for Command { host, text, output } in commands {
+        for Command { host, text, output } in self.take(title)? {
             let said = on(cluster, &host, &text)?;
             if missing(&said, &output).is_some() {
                 // A reader is slower than health checks and replication are.

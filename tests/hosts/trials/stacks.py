@@ -17,8 +17,6 @@ REPLACEMENTS = {
     r"192\.0\.2\b": GuestLab.network,
     r"198\.51\.100\b": GuestLab.replication_network,
     "/dev/sdb": GuestLab.disk,
-    # Ten times as long: on a busy machine, a guest can take a minute for a monitor.
-    r"timeout=(\d+)s": r"timeout=\g<1>0s",
 }
 
 
@@ -30,7 +28,9 @@ class Stack(Service):
         """Runs the commands of sections of the guide, and requires the output that it shows."""
         for title in titles:
             for command in commands(self.page, title, REPLACEMENTS):
-                if command.shown:
+                if " script run " in command.text:
+                    self.build(command)
+                elif command.shown:
                     self.expect(command)
                 else:
                     self.run(command.prompt, command.text)
@@ -38,6 +38,15 @@ class Stack(Service):
                     self.settle()
         # The power may fail before the kernel would write the new files back.
         self.run("both", "sync")
+
+    def build(self, command: Command) -> None:
+        """Runs a wizard, which has to succeed at the first attempt."""
+        output = self.run(command.prompt, command.text)
+        if not command.matches(output):
+            raise AssertionError(f"{self.page}: '{command.text}' has printed:\n{output}")
+        # On a busy machine, a guest can take a minute for a monitor.
+        self.run(command.prompt, "crm configure filter 'sed s/timeout=60s/timeout=600s/g'")
+        self.settle()
 
     def expect(self, command: Command) -> None:
         """Repeats a query until it has the shown output, because a reader is slower than replication and health checks."""
@@ -76,18 +85,21 @@ class Drbd(Stack):
     user = "mysql"
     replication_port = 7789
     unit = "mariadb"
-    # DRBD gives up its peer after 20 s, and the guide's slowest monitor runs every 30 s.
+    # DRBD gives up its peer after 20 s, and the readiness checks run every 30 s.
     checking_interval = 60
     failover_limit = 240
 
     def start(self, configure: Callable[[str], None]) -> Client:
-        # A guest on a busy machine does not always answer within the default of 0.5 s.
-        # Each connection would wait for a whole ping-timeout unless socket-check-timeout is set.
-        self.run("both", r"sed -i 's/^\s*net {/& ping-timeout 100; socket-check-timeout 10;/' /etc/drbd.d/global_common.conf")
-        self.follow("The disk", "The cluster")
+        self.relax_timeouts()
+        self.follow("The short way")
         active = wait_until("a node has the database's address", self.holder, GUEST_DEADLINE)
         active.run("mariadb", f"{Writer.SCHEMA}; FLUSH TABLES")
         return DatabaseClient(self.lab, self.address)
+
+    def relax_timeouts(self) -> None:
+        # A guest on a busy machine does not always answer within the default of 0.5 s.
+        # Each connection would wait for a whole ping-timeout unless socket-check-timeout is set.
+        self.run("both", r"sed -i 's/^\s*net {/& ping-timeout 100; socket-check-timeout 10;/' /etc/drbd.d/global_common.conf")
 
 
 class RealServer:
@@ -115,7 +127,7 @@ class RealServer:
 class Ipvs(Stack):
     page = "lvs.md"
     address = f"{GuestLab.network}.100"
-    resource = "vip"
+    resource = "lvs-ip"
     checking_interval = 20
     failover_limit = 180
 
@@ -123,7 +135,7 @@ class Ipvs(Stack):
         self.real_servers = [RealServer(self.lab, number) for number in (1, 2, 3)]
         # The directors' nginx is the fallback server. Without a page it returns an error, so the client does not count as served.
         self.run("both", "rm /var/www/html/index.*")
-        self.follow("The real servers", "The directors")
+        self.follow("The short way", "The real servers")
         return WebClient(self.lab, self.address)
 
     def run(self, prompt: str, command: str) -> str:

@@ -63,6 +63,10 @@ pub const TABLE: &[Try] = &[
     good("ra validate ocf:pacemaker:Dummy op_sleep=0", ""),
     bad("ra validate ocf:pacemaker:Dummy op_sleep=x", ""),
     good("ra test ocf:pacemaker:Dummy state=/run/tried", ""),
+    // === repair: tests/hosts/drbd_repairs.py has a real DRBD ===
+    bad("repair rebuild d c2", "the cluster manages none"),
+    bad("repair split-brain d", "the cluster manages none"),
+    bad("repair accept d", "the cluster manages none"),
     // === sbd: its file is where the distribution has it ===
     good("cluster run 'mkdir -p /etc/sysconfig'", ""),
     good("sbd status", "no shared disks"),

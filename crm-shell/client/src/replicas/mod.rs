@@ -130,9 +130,8 @@ impl fmt::Display for Replica {
         match self.resync {
             Some(Some(percent)) => parts.push(format!("catching up ({percent}% done)")),
             Some(None) => parts.push("catching up".into()),
-            None if parts.is_empty() => {
-                parts.push(if self.is_active { "running" } else { "not running" }.into())
-            }
+            None if parts.is_empty() => parts
+                .push(if self.is_active { "in an unknown state" } else { "not running" }.into()),
             None => {}
         }
         f.write_str(&parts.join(", "))

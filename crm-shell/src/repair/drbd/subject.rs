@@ -3,7 +3,7 @@
 use crm_api::task::Task;
 use crm_api::task::drbd::DrbdTask;
 use crm_client::replicas::{Presence, Replica, Replicated};
-use crm_client::{Action, Scope};
+use crm_client::{Action, Client, Scope, Terms};
 use crm_core::cib::Element;
 use crm_core::model::ownership::DRBD_CONSTRAINT;
 use crm_drbd::Status;
@@ -12,7 +12,6 @@ use crm_language::message::Message;
 use crate::command::Call;
 use crate::failure::{Failure, Outcome};
 use crate::lifecycle::{commit, quorate_state};
-use crate::request::attempt;
 use crate::session::Session;
 use crate::stack::wait;
 use crate::tasks;
@@ -124,7 +123,11 @@ pub fn constraints(cib: &mut Element) -> &mut Element {
 
 /// Lets the cluster try again what has failed before the repair.
 pub fn clean_up(session: &mut Session, data: &Replicated) -> Outcome {
-    attempt(session, &Action::Cleanup(Scope { resource: Some(data.clone.clone()), node: None }))??;
+    // Without an observer, it does not print that there was nothing to clean up.
+    Client::new(session.access.as_mut()).apply(
+        &Action::Cleanup(Scope { resource: Some(data.clone.clone()), node: None }),
+        Terms::default(),
+    )?;
     Ok(())
 }
 

@@ -1,0 +1,178 @@
+#!/usr/bin/env python3
+"""Takes MariaDB on DRBD through its setup, planned work and every repair, on one pair of guests. See ../guests/README.md."""
+
+import argparse
+import sys
+from collections.abc import Callable
+
+from guest_lab import GUEST_DEADLINE, GuestLab
+from lab import Host, wait_until
+from stacks import report, require, wait_until_redundant
+from trials.clusters import LAYOUTS, Crm
+from trials.stacks import Drbd
+
+DISK = GuestLab.disk
+WIZARD = f"script run mysql-drbd id=db drbd_resource=r0 disk={DISK} network={GuestLab.replication_network}.0/24 ip={Drbd.address}"
+BLANK = f"dd if=/dev/zero of={DISK} bs=1M count=$(($(blockdev --getsize64 {DISK}) >> 20)) conv=fsync"
+BANNED = "cibadmin -Q -o constraints | grep drbd-fence-by-handler"
+
+
+def says(node: Host, command: str, words: str, status: int = 0) -> None:
+    result = node.attempt(command)
+    report(f"{node}# {command}\n{result.output}".strip())
+    require(f"the exit status, and whether it has printed '{words}'", (result.status, words in result.output), (status, True))
+
+
+class Pair:
+    def __init__(self, lab: GuestLab) -> None:
+        self.lab = lab
+        self.stack = Drbd(lab, lab.hosts)
+        self.rows: list[str] = []
+
+    def roles(self) -> tuple[Host, Host]:
+        """Returns the active node and the other one, once the database is protected and has the expected rows."""
+        self.stack.settle()
+        active = wait_until("a node has the address", self.stack.holder, GUEST_DEADLINE)
+        standby = next(host for host in self.lab.hosts if host is not active)
+        wait_until_redundant(standby)
+        require("the rows", active.run("mariadb -Ne 'select * from shop.t'").split(), self.rows)
+        return active, standby
+
+    def insert(self, node: Host, row: str, *, is_kept: bool = True) -> None:
+        node.run("mariadb", f"insert into shop.t values ('{row}')")
+        self.rows += [row] if is_kept else []
+
+    def link(self, verb: str, node: Host) -> None:
+        self.lab.script("ctl", verb, str(node.number), "2")
+
+    def switch_over(self) -> None:
+        active, standby = self.roles()
+        active.run(f"crm resource move db-stack {standby} --wait")
+        require("the active node", self.roles()[0], standby)
+
+
+def setup(pair: Pair) -> None:
+    first, second = pair.lab.hosts
+    pair.stack.relax_timeouts()
+    says(first, f"crm script verify mysql-drbd drbd_resource=nosuch ip={Drbd.address}", "DRBD has no resource nosuch on node2")
+    first.run("mariadb -e 'create database shop; create table shop.t (name text)'")
+    pair.insert(first, "local")
+    second.run(f"mkfs.ext4 -qF {DISK}")
+    says(first, f"crm -F {WIZARD} from=node1", "has data (ext4)", 1)
+    command = f"{WIZARD} from=node1 erase=true"
+    says(first, f"crm {command}", "not done without a confirmation", 1)
+    second.run(f"blkid -p {DISK} | grep ext4")
+    pair.link("cut", second)
+    says(first, f"crm -y {command}", "The firewalls must allow TCP", 1)
+    pair.insert(first, "still-local")
+    pair.link("join", second)
+    says(second, f"crm -y {command}", "up and protected")
+    says(first, f"crm -y {command}", "has this stack already")
+    pair.roles()[0].run("! mariadb -e 'show databases' | grep lost")
+
+
+def planned_work(pair: Pair) -> None:
+    active, standby = pair.roles()
+    active.run("drbdadm pause-sync r0")
+    standby.run("drbdadm detach r0")
+    pair.insert(active, "during-resync")
+    standby.run("drbdadm attach r0")
+    active.wait_for("crm status | grep 'catching up'")
+    # A roll begins with the other node.
+    says(standby, "crm cluster roll --timeout=10 -- true", "of waiting, the copy of r0", 1)
+    active.run("systemctl stop --no-block crm")
+    active.wait_for("journalctl -u crm | grep 'waiting for up to.*catching up'")
+    pair.insert(active, "during-stop")
+    active.run("drbdadm resume-sync r0; systemctl stop crm; systemctl start crm")
+    require("the active node", pair.roles()[0], standby)
+
+
+def new_disk(pair: Pair) -> None:
+    active, standby = pair.roles()
+    standby.run(f"drbdadm detach r0; {BLANK}")
+    pair.insert(active, "one-disk")
+    active.wait_for("crm status | grep 'crm repair rebuild r0'")
+    says(active, f"crm -F repair rebuild r0 {active}", "may be the only good one", 1)
+    says(active, "crm -y repair rebuild r0", f"on {standby} is up to date")
+    pair.switch_over()
+
+
+def new_node(pair: Pair) -> None:
+    active, standby = pair.roles()
+    standby.run(f"crm cluster stop; rm /etc/drbd.d/r0.res; rmdir /srv/mysql || true; {BLANK}; systemctl enable --now mariadb; crm cluster start")
+    active.wait_for(f"crm status | grep 'crm repair rebuild r0 {standby}'", GUEST_DEADLINE)
+    other_name = standby.run(f"realpath {DISK}").strip()
+    says(active, f"crm -y repair rebuild db {standby} disk={other_name}", f"on {standby} is up to date")
+    pair.switch_over()
+
+
+def lose_newer_copy(pair: Pair, *, returns: bool) -> tuple[Host, Host]:
+    """Ends in a split brain, and returns the former primary and the survivor."""
+    active, standby = pair.roles()
+    pair.link("cut", standby)
+    pair.insert(active, "unreplicated", is_kept=returns)
+    standby.wait_for(f"{BANNED} && crm status | grep 'outdated, disconnected since'")
+    standby.run("crm configure history | grep drbd-fence-by-handler")
+    says(standby, "crm -F repair accept r0", "no loss has to be accepted", 1)
+    active.crash(lasting=True)
+    standby.wait_for(f"crm status | grep 'crm repair accept r0 {standby}'", GUEST_DEADLINE)
+    if returns:
+        # Now DRBD itself refuses the promotion, and not only the constraint.
+        standby.run("drbdadm outdate r0")
+    says(standby, "crm why db", "crm repair accept r0")
+    says(standby, "crm repair accept r0", "is LOST", 1)
+    says(standby, "crm -y repair accept r0", "is accepted")
+    pair.insert(standby, "accepted", is_kept=not returns)
+    pair.link("join", standby)
+    active.power_on()
+    standby.wait_for("crm status | grep 'crm repair split-brain r0'", GUEST_DEADLINE)
+    pair.stack.settle()
+    return active, standby
+
+
+def survivor_wins(pair: Pair) -> None:
+    former, _ = lose_newer_copy(pair, returns=False)
+    says(former, "crm -y repair split-brain r0", f"What {former} has written")
+    pair.switch_over()
+
+
+def former_primary_wins(pair: Pair) -> None:
+    former, survivor = lose_newer_copy(pair, returns=True)
+    says(former, f"crm -y repair split-brain r0 {survivor}", "SERVES THE CLIENTS")
+    pair.switch_over()
+
+
+def linbit_agent(pair: Pair) -> None:
+    """With monitors once an hour, only the events can tell the cluster."""
+    edit = "s/ocf:crm:drbd/ocf:linbit:drbd/; /role=/s/interval=\\([23]0\\)s/interval=36\\1s/g"
+    pair.roles()[0].run(f"crm -F configure filter \"sed '{edit}'\" db-drbd; crm configure show db-drbd | grep 3630s")
+    active, standby = pair.roles()
+    standby.run("drbdadm detach r0")
+    active.wait_for("crm status | grep disk-failed")
+    standby.wait_for("crm_attribute --lifetime reboot --name master-db-drbd --query --quiet | grep -x 10")
+    says(active, "crm -y repair rebuild r0", f"on {standby} is up to date")
+
+
+SCENES: list[Callable[[Pair], None]] = [planned_work, new_disk, new_node, survivor_wins, former_primary_wins, linbit_agent]
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--only", nargs="+", choices=[scene.__name__ for scene in SCENES], help="the scenes that follow the setup")
+    only = parser.parse_args().only
+    with GuestLab(2) as lab:
+        try:
+            Crm(lab, LAYOUTS["pair"]).form()
+            pair = Pair(lab)
+            for scene in [setup, *(scene for scene in SCENES if not only or scene.__name__ in only)]:
+                scene(pair)
+                pair.roles()
+                report(f"{scene.__name__} has passed")
+        except AssertionError:
+            print(lab.diagnostics(150), file=sys.stderr)
+            raise
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -5,6 +5,7 @@ use std::fmt;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 
 use crate::declare::{Code, Failure};
 
@@ -30,6 +31,16 @@ pub struct Client<'a> {
     pub user: &'a str,
     /// The password. Without it, the client's option files may supply one.
     pub password: Option<&'a str>,
+    /// Takes over when the server refuses this account, which can happen between any two statements.
+    pub substitute: Option<Box<Substitute<'a>>>,
+}
+
+/// See [`Client::substitute`].
+pub struct Substitute<'a> {
+    /// The other account.
+    pub client: Client<'a>,
+    /// Why it has taken over, once it has.
+    pub refusal: OnceLock<Error>,
 }
 
 /// A result row, by column name.
@@ -102,6 +113,19 @@ impl Client<'_> {
     }
 
     fn run(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
+        let Some(substitute) = &self.substitute else { return self.call(statements, options) };
+        if substitute.refusal.get().is_none() {
+            match self.call(statements, options) {
+                Err(error) if error.is_refusal() && substitute.client.rows("DO 1").is_ok() => {
+                    substitute.refusal.get_or_init(|| error);
+                }
+                result => return result,
+            }
+        }
+        substitute.client.call(statements, options)
+    }
+
+    fn call(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
         let mut command = Command::new(&self.program);
         for name in SECRETS {
             command.env_remove(name);

@@ -1,58 +1,28 @@
 //! The agent's login to a replicated server. A server that refuses it is alive, and a restart would not help.
 
+use std::sync::OnceLock;
+
 use crm_scalar::condition::{Condition, Severity};
 
-use super::client::Error;
-use super::database::Database;
+use super::client::{Client, Error, Substitute};
 use super::server::Server;
 use crate::declare::{Context, Failure};
 
-/// The result of logging in to a server that answers.
-pub enum Login<'a> {
-    /// As `replication_user`.
-    Accepted(Database<'a>),
-    /// As root, because `replication_user` was refused. That keeps a failover possible during a change of the password,
-    /// and lets a server start that was offline then.
-    AsRoot(Database<'a>, Error),
-    /// The agent can neither observe nor control the server.
-    Refused(Error),
+/// A client for `replication_user`, with root as its substitute. That keeps a failover possible during a change of the
+/// password, and lets a server start that was offline then.
+pub fn client<'a>(context: &Context, server: &'a Server<'_>) -> Result<Client<'a>, Failure> {
+    let client = server.client("replication_user", "replication_passwd")?;
+    let root =
+        Substitute { client: server.client("test_user", "test_passwd")?, refusal: OnceLock::new() };
+    // Another test user would lack the privileges.
+    let substitute = (context.text("test_user") == Some("root")).then(|| root.into());
+    Ok(Client { substitute, ..client })
 }
 
-impl<'a> Login<'a> {
-    /// Tries the accounts that the parameters name.
-    pub fn attempt(context: &Context, server: &'a Server<'_>) -> Result<Self, Failure> {
-        let refusal = match Database::open(server.client("replication_user", "replication_passwd")?)
-        {
-            Ok(database) => return Ok(Self::Accepted(database)),
-            Err(error) if error.is_refusal() => error,
-            Err(error) => return Err(error.into()),
-        };
-        // Another test user would lack the privileges.
-        if context.text("test_user") == Some("root")
-            && let Ok(database) = Database::open(server.client("test_user", "test_passwd")?)
-        {
-            return Ok(Self::AsRoot(database, refusal));
-        }
-        Ok(Self::Refused(refusal))
-    }
-
-    /// What a monitor reports.
-    pub fn condition(&self) -> Option<Condition> {
-        let (effect, error) = match self {
-            Self::Accepted(_) => return None,
-            Self::AsRoot(_, error) => ("the agent logs in as root", error),
-            Self::Refused(error) => ("the agent cannot manage its replication", error),
-        };
-        Some(refused("replication", effect, error))
-    }
-
-    /// The session, for an action that needs one.
-    pub fn database(self) -> Result<Database<'a>, Failure> {
-        match self {
-            Self::Accepted(database) | Self::AsRoot(database, _) => Ok(database),
-            Self::Refused(error) => Err(error.into()),
-        }
-    }
+/// The condition for such a client, if root has taken over.
+pub fn substituted(client: &Client<'_>) -> Option<Condition> {
+    let refusal = client.substitute.as_ref()?.refusal.get()?;
+    Some(refused("replication", "the agent logs in as root", refusal))
 }
 
 /// The condition for the account in the parameters `ACCOUNT_user` and `ACCOUNT_passwd`.

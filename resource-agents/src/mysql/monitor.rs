@@ -2,12 +2,12 @@
 
 use crm_scalar::condition::{Condition, SUPPORTED, Severity};
 
+use super::database::Database;
 use super::eligibility::{Remedy, Verdict};
-use super::login::{self, Login};
 use super::replication::{Replication, warn_unless};
 use super::reseed::Reseed;
 use super::server::Server;
-use super::{resync, set_readable, space, warning};
+use super::{login, resync, set_readable, space, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure, Outcome};
 
@@ -97,14 +97,30 @@ impl Monitor<'_> {
         }
         self.reseed.require_settled()?;
         self.inform(self.reseed.reminder());
-        let login = Login::attempt(context, server)?;
-        self.conditions.extend(login.condition());
-        let is_accepted = match login {
-            Login::Refused(error) => return self.unobserved()?.ok_or_else(|| error.into()),
-            Login::AsRoot(..) => false,
-            Login::Accepted(_) => true,
+        let open = || login::client(context, server).map(Database::open);
+        let error = match open()?.map(|database| self.replicated(database)) {
+            Ok(Ok(code)) => return Ok(code),
+            // Each statement logs in anew, and the password may have changed meanwhile.
+            Ok(Err(failure)) => open()?.err().filter(|error| error.is_refusal()).ok_or(failure)?,
+            Err(error) => error,
         };
-        let replication = Replication::with(context, server, login.database()?);
+        if !error.is_refusal() {
+            return Err(error.into());
+        }
+        self.conditions.push(login::refused(
+            "replication",
+            "the agent cannot manage its replication",
+            &error,
+        ));
+        self.unobserved()?.ok_or_else(|| error.into())
+    }
+
+    fn replicated(&mut self, database: Database<'_>) -> Outcome {
+        let Self { context, server, .. } = *self;
+        let refused = login::substituted(&database.client);
+        let is_accepted = refused.is_none();
+        self.conditions.extend(refused);
+        let replication = Replication::with(context, server, database);
         replication.note_role(replication.is_primary());
         match (context.is_probe(), replication.is_primary()) {
             (true, _) => {}

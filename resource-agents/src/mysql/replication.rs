@@ -9,14 +9,13 @@ use super::database::{Channel, Database};
 use super::eligibility::{Facts, History, Verdict};
 use super::events::{self, Record};
 use super::gtid::{EMPTY, Position};
-use super::login::Login;
 use super::memory::{self, Role};
 use super::primary::{Mode, Primary};
 use super::record::{self, PROPERTY_SET};
 use super::scheduler::Scheduler;
 use super::semi_sync::SemiSync;
 use super::server::Server;
-use super::{password, pause, truncation, warning};
+use super::{login, password, pause, truncation, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
 use crate::state::StateFile;
@@ -53,7 +52,7 @@ pub struct Replication<'a> {
 impl<'a> Replication<'a> {
     /// Connects to the server.
     pub fn new(context: &'a Context, server: &'a Server<'_>) -> Result<Self, Failure> {
-        Ok(Self::with(context, server, Login::attempt(context, server)?.database()?))
+        Ok(Self::with(context, server, Database::open(login::client(context, server)?)?))
     }
 
     /// The same with an open session.

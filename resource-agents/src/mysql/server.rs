@@ -108,6 +108,7 @@ impl<'a> Server<'a> {
             socket: &self.socket,
             user: text(user),
             password: self.context.text(password),
+            substitute: None,
         })
     }
 

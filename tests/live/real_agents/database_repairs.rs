@@ -120,6 +120,8 @@ fn new_password(pair: &Pair) -> Done {
     })?;
     pair.sh("node1", "crm_standby -N node2 -v on")?;
     pair.until_idle("node1")?;
+    // On MySQL, a change of an account blocks all logins while it waits for a replica.
+    pair.sql("node1", "insert into shop.t select count(*) from shop.t")?;
     pair.change_account("secret").and_then(|()| set("secret", "secret"))?;
     pair.sh("node1", "crm_standby -N node2 -v off")?;
     pair.until_protected("node2")

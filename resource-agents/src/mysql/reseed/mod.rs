@@ -20,11 +20,11 @@ use std::{fs, io};
 
 use crm_scalar::condition::{Condition, Severity};
 
+use super::database::Database;
 use super::gtid::Position;
-use super::login::Login;
 use super::replication::{PROMOTED, uptime, warn_unless};
 use super::server::Server;
-use super::{record, resync, set_readable};
+use super::{login, record, resync, set_readable};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
 pub use rules::{has_own_transactions, source};
@@ -156,7 +156,7 @@ impl Reseed<'_> {
             let position = Position::read(&self.on_files(|_| fs::read_to_string(&file))?);
             let position =
                 position.ok_or_else(|| failure(format!("{} is damaged", file.display())))?;
-            Login::attempt(self.context, self.server)?.database()?.continue_after(&position)?;
+            Database::open(login::client(self.context, self.server)?)?.continue_after(&position)?;
             self.on_files(|_| {
                 fs::remove_file(&file).and_then(|()| fs::File::open(self.server.data())?.sync_all())
             })?;

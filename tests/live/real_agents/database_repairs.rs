@@ -17,6 +17,7 @@ const SCENES: &[(&str, Scene)] = &[
     ("a reseed of a server that cannot start", reseed_empty),
     ("an automatic reseed", automatic_reseed),
     ("crashes with a commit under way", crashes),
+    ("a crash that cannot be rolled back", lasting_write),
     ("the disk of a single server", single_disk),
 ];
 
@@ -162,10 +163,12 @@ fn reseed_diverged(pair: &Pair) -> Done {
     pair.has_every_row("node2", "copied")
 }
 
-/// The backup ends with an error after it has sent all its data.
+/// The backup ends with an error after it has sent all its data, and then it hangs. MySQL has a table that cannot be cloned.
 fn failed_reseed(pair: &Pair) -> Done {
     if !pair.is_mariadb()? {
-        return Ok(());
+        pair.sql("node1", "create table shop.plain (n int) engine=myisam")?;
+        pair.refuses("crm -F repair reseed db node2", "convert shop.plain")?;
+        return pair.sql("node1", "drop table shop.plain").map(drop);
     }
     let program = "$(dirname $(readlink /srv/server))/../bin/mariadb-backup";
     pair.undisturbed(|| {
@@ -175,9 +178,20 @@ fn failed_reseed(pair: &Pair) -> Done {
              chmod 755 /srv/failing; mount --bind /srv/failing {program}"
         ))?;
         pair.refuses("crm -F repair reseed db node2", "node1: .*planted")?;
-        pair.sh("node1", &format!("umount {program}"))?;
         pair.sh("node2", "test ! -e /srv/db/data/.crm-reseed").map(drop)
-    })
+    })?;
+    // A healthy replica can still be promoted during the copy.
+    pair.sh(
+        "node1",
+        "printf '#!/bin/sh\\nsleep 100001' > /srv/failing
+        crm -F repair reseed db node2 < /dev/null > /srv/said 2>&1 &",
+    )?;
+    pair.until_reported("node1", "being reseeded: copying")?;
+    pair.switch_to("node2")?;
+    pair.until("node1", "grep 'has failed' /srv/said; ! pgrep -f 'slee[p] 100001'")?;
+    pair.sh("node1", &format!("umount {program}"))?;
+    pair.until_protected("node1")?;
+    pair.switch_to("node1")
 }
 
 fn reseed_empty(pair: &Pair) -> Done {
@@ -239,6 +253,29 @@ fn crashes(pair: &Pair) -> Done {
         }
     }
     Ok(())
+}
+
+/// MariaDB refuses to truncate a write to a MyISAM table. The server must start all the same, and report its divergence.
+fn lasting_write(pair: &Pair) -> Done {
+    if !pair.is_mariadb()? {
+        return Ok(());
+    }
+    pair.sh("node1", "crm resource param db set semi_sync_timeout 100s")?;
+    pair.until_idle("node1")?;
+    pair.sql("node1", "create table shop.plain (n int) engine=myisam")?;
+    pair.until_protected("node2")?;
+    pair.block("node1", true)?;
+    for table in ["t", "plain"] {
+        let insert = format!("insert into shop.{table} values (-3)");
+        pair.sh("node1", &format!("sql -e '{insert}' < /dev/null > /dev/null 2>&1 &"))?;
+        pair.until("node1", &format!("grep -q '{insert}' /srv/db/data/binlog.0*"))?;
+    }
+    pair.lose("node1")?;
+    pair.until_primary("node2")?;
+    pair.cluster.hosts.power("node1", true)?;
+    pair.until_reported("node1", "has diverged")?;
+    pair.sh("node1", "grep 'without truncation' /var/log/crm.log; crm -F repair reseed db node1")?;
+    pair.switch_to("node1")
 }
 
 /// A third server, outside the cluster.

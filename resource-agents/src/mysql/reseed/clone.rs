@@ -17,15 +17,29 @@ const ISOLATED: [&str; 9] = [
     "--loose-mysqlx=0",
     "--skip-log-bin",
     "--skip-log-error",
-    "--init-file=",
+    "--init-file=/dev/null",
     "--read-only=0",
     "--super-read-only=0",
     "--innodb-buffer-pool-size=64M",
     "--loose-innodb-redo-log-capacity=8M",
 ];
 
+/// The plug-in would copy such a table without its rows.
+const OTHER_ENGINE: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name FROM information_schema.TABLES \
+    WHERE ENGINE IN ('MyISAM', 'CSV', 'ARCHIVE') AND TABLE_SCHEMA <> 'mysql' LIMIT 1";
+
+/// On the primary: makes it ready to be copied.
+pub fn offer(client: &Client<'_>) -> Result<(), Failure> {
+    match client.rows(OTHER_ENGINE)?.first().and_then(|row| row.get("name")) {
+        Some(table) => Err(failure(format!(
+            "the clone plug-in copies only InnoDB; convert {table}, or reseed by hand"
+        ))),
+        None => install(client),
+    }
+}
+
 /// Installs the plug-in, which is not replicated.
-pub fn install(client: &Client<'_>) -> Result<(), Failure> {
+fn install(client: &Client<'_>) -> Result<(), Failure> {
     if client
         .rows("SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone'")?
         .is_empty()

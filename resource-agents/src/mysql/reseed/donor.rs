@@ -24,7 +24,7 @@ pub fn run(reseed: Reseed<'_>, replica: &str, certificate: &str) -> Result<(), F
         let identity = Identity::new().explain("cannot make a key")?;
         let ready = Answer::Ready(workspace::size(server.data()), identity.certificate());
         if !server.is_mariadb()? {
-            return clone::install(&server.client("replication_user", "replication_passwd")?)
+            return clone::offer(&server.client("replication_user", "replication_passwd")?)
                 .map(|()| answer(ready));
         }
         let (backup, port) = (Backup::new(reseed)?, reseed.port());

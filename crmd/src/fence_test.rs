@@ -75,7 +75,7 @@ async fn check_outlets(lrm: &Lrm, device: &FenceDevice, survey: &mut Survey, dea
         };
         let status =
             if Instant::now() < deadline { timeout_at(deadline, query).await.ok() } else { None };
-        record_outlet(survey, host, status);
+        record_outlet(survey, host.clone(), status);
     }
 }
 

@@ -63,16 +63,25 @@ fn status(name: &str, objects: &[Object<'_>]) -> Status {
         has_quorum: it.get("quorum") != "no",
         size_kib: it.get("size").parse().ok(),
     }));
+    let devices = |id| all("peer-device").filter(move |device| device.get("peer-node-id") == id);
     let peers = all("connection").map(|it| Peer {
         name: Some(it.get("conn-name")).filter(|name| !["", "peer"].contains(name)).map(Into::into),
         connection: match it.get("connection") {
+            // The comparison of the data follows, which may still find a split brain.
+            "Connected"
+                if devices(it.get("peer-node-id"))
+                    .map(|it| it.get("replication") == "Off")
+                    .min()
+                    == Some(true) =>
+            {
+                Connection::Pending("WFReportParams".into())
+            }
             "Connected" => Connection::Connected,
             "StandAlone" => Connection::StandAlone,
             phase => Connection::Pending(phase.into()),
         },
         primary: it.get("role") == "Primary",
-        volumes: all("peer-device")
-            .filter(|device| device.get("peer-node-id") == it.get("peer-node-id"))
+        volumes: devices(it.get("peer-node-id"))
             .map(|device| peer_volume(device, &volumes))
             .collect(),
     });
@@ -151,6 +160,14 @@ mod tests {
         assert!(is_current("Secondary Connected Primary UpToDate UpToDate"));
         assert!(!is_current("Secondary Connecting Unknown UpToDate DUnknown"));
         assert!(!is_current("Primary Connected Secondary Novel UpToDate"));
+    }
+
+    #[test]
+    fn a_handshake_is_no_connection_yet() {
+        assert!(
+            !read_one(&example("Primary Off Unknown UpToDate Outdated"), "r0").peers[0]
+                .is_connected()
+        );
     }
 
     #[test]

@@ -64,10 +64,8 @@ fn reconnect(session: &mut Session, data: &mut Replicated) -> Result<bool, Failu
     let Some(peers @ 1..) = up(data).count().checked_sub(1) else {
         return Err(format!("DRBD must run on both nodes, but {}", subject::states(data)).into());
     };
-    let is_connected = |it: &Status| {
-        it.peers.iter().filter(|it| it.is_connected() && it.disk() != Disk::DUnknown).count()
-            >= peers
-    };
+    let is_connected =
+        |it: &Status| it.peers.iter().filter(|it| it.is_connected()).count() >= peers;
     let outcome = wait_for(session, "DRBD to connect", CONNECT_WITHIN, |session| {
         subject::refresh(session, data)?;
         let is_accepted = given_up(data).is_empty();

@@ -5,7 +5,6 @@ mod disk;
 mod drbd;
 mod host;
 mod program;
-mod replica;
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -36,13 +35,11 @@ pub fn main(arguments: &[String]) -> ExitCode {
 }
 
 fn perform(task: Task) -> Result<Value> {
-    let _lock =
-        (task.change().is_some() && !matches!(task, Task::Replica(_))).then(lock).transpose()?;
+    let _lock = task.change().is_some().then(lock).transpose()?;
     match task {
         Task::Host(task) => host::perform(task),
         Task::Drbd(resource, task) => drbd::perform(&resource, task),
         Task::Database(task) => database::perform(task),
-        Task::Replica(task) => replica::perform(task),
     }
 }
 

@@ -6,7 +6,6 @@
 pub mod database;
 pub mod drbd;
 pub mod host;
-pub mod replica;
 
 use std::time::Duration;
 
@@ -22,8 +21,6 @@ pub enum Task {
     Drbd(String, drbd::DrbdTask),
     /// It concerns a database on a DRBD device.
     Database(database::DatabaseTask),
-    /// It concerns a replicated database server.
-    Replica(replica::ReplicaTask),
 }
 
 impl Task {
@@ -33,7 +30,6 @@ impl Task {
             Task::Host(task) => task.change(),
             Task::Drbd(resource, task) => task.change(resource),
             Task::Database(task) => task.change(),
-            Task::Replica(task) => task.change(),
         }
     }
 

@@ -251,7 +251,7 @@ fn another_server(pair: &Pair) -> Done {
         ends 1 agent monitor; agent stop; ends 1 sql -e 'do 1'; umount /srv/db/data
         start_other
         mount --bind /srv/other/volume /srv/db/data
-        agent start; agent monitor; sql -e 'show databases' | grep on_volume
+        agent start; agent monitor; test -d /proc/$(cat /run/db/pid)/cwd/on_volume
         agent stop; umount /srv/db/data; rm -r /srv/other";
     pair.by_hand("node1", script).map(drop)
 }

@@ -21,6 +21,8 @@ const NAME: &str = "reseed";
 /// The limits for opening a connection and for each step of its handshake, and for a pause of the copy.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 const SILENCE: Duration = Duration::from_secs(600);
+/// A replica that has just been replaced is unreachable until its old hardware address has expired.
+const ATTEMPTS: usize = 6;
 /// The interval of the probes that detect a peer without power.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
@@ -117,7 +119,7 @@ impl Identity {
         };
         let mut connection = open().map_err(Error::other)?;
         let mut stream = Err(ErrorKind::AddrNotAvailable.into());
-        for address in address.to_socket_addrs()? {
+        for address in Vec::from_iter(address.to_socket_addrs()?).repeat(ATTEMPTS) {
             stream = stream.or_else(|_| TcpStream::connect_timeout(&address, HANDSHAKE));
         }
         let mut stream = stream?;

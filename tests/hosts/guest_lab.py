@@ -8,12 +8,23 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
-from lab import CURRENT, DEADLINE, HERE, Host, Lab, Package, Result, join_command
+from lab import (
+    CURRENT,
+    DEADLINE,
+    HERE,
+    Host,
+    Lab,
+    Package,
+    Result,
+    join_command,
+    tools_root,
+)
 
 GUESTS = HERE.parent / "guests"
 # As in the image's /etc/hosts. Labs do not collide, because each has its own network namespace.
@@ -33,8 +44,18 @@ def on_each(hosts: Sequence[Host], action: Callable[[Host], T]) -> list[T]:
         return list(pool.map(action, hosts))
 
 
+class Guest(Host):
+    lab: "GuestLab"
+
+    def apt_install(self, *packages: str) -> str:
+        """Installs files, or packages that the root of the systemd hosts offers, such as Pacemaker."""
+        self.write("/etc/apt/sources.list", f"deb [trusted=yes] file:{self.lab.share_repository()} ./\n")
+        self.run("rm -f /etc/apt/sources.list.d/*; apt-get -qq update")
+        return super().apt_install(*packages)
+
+
 class GuestLab(Lab):
-    """Guests with a disk and a second network for replication. They have no /storage and no package repository."""
+    """Guests with a disk and a second network for replication. They have no /storage."""
 
     network = f"{NET}.1"
     replication_network = f"{NET}.2"
@@ -44,11 +65,14 @@ class GuestLab(Lab):
     fence_agent = "fence_guest"
     disk = "/dev/lab/data"
 
-    def __init__(self, count: int) -> None:
+    def __init__(self, count: int, modules: Path | None = None) -> None:
+        """The kernel modules in the given directory take precedence over Debian's. They need QEMU."""
+        self.modules = sorted(modules.glob("*.ko")) if modules else []
+        self.sharing = threading.Lock()
         self.directory = Path(tempfile.mkdtemp(prefix="crm-guests.", dir=os.environ.get("HOSTS_LABS", "/var/tmp")))
         self.run_directory = self.directory / "run"
-        self.hosts = [Host(self, number + 1) for number in range(count)]
-        self.processes: list[subprocess.Popen[bytes]] = []
+        self.hosts = [Guest(self, number + 1) for number in range(count)]
+        self.processes: list[subprocess.Popen[Any]] = []
         self.switch: subprocess.Popen[bytes] | None = None
         self.environment = os.environ | {
             "LABVM_RUN": str(self.run_directory),
@@ -62,6 +86,8 @@ class GuestLab(Lab):
             "LABVM_BOOT_TIMEOUT": str(GUEST_DEADLINE),
             "LABVM_CONNECT_TIMEOUT": "20",
         }
+        if modules:
+            self.environment["LABVM_BACKEND"] = "qemu"
         signal.signal(signal.SIGTERM, signal.default_int_handler)
         atexit.register(self.close)
         try:
@@ -82,6 +108,8 @@ class GuestLab(Lab):
         switch = self.in_network([sys.executable, str(HERE / "guest_power.py"), *SWITCH])
         self.switch = subprocess.Popen(switch, stdin=subprocess.PIPE, env=self.environment, start_new_session=True)
         on_each(self.hosts, self.personalize)
+        if files := " ".join(self.share(module) for module in self.modules):
+            on_each(self.hosts, lambda host: host.run(f"install -D -m 644 -t /lib/modules/$(uname -r)/updates {files}; depmod; sync"))
 
     def personalize(self, host: Host) -> None:
         host.wait_for_boot()
@@ -141,6 +169,14 @@ class GuestLab(Lab):
         self.processes.append(process)
         return process
 
+    def share_repository(self) -> str:
+        """Returns the path of the package repository in the guests."""
+        copy = self.directory / "share/debs"
+        with self.sharing:
+            if not copy.exists():
+                shutil.copytree(Path(tools_root(), "srv/debs"), copy)
+        return "/share/debs"
+
     def install(self, package: Package = CURRENT, hosts: Sequence[Host] = ()) -> None:
         file = self.share(package.path())
         on_each(hosts or self.hosts, lambda host: host.run(f"dpkg --install {file}"))
@@ -158,5 +194,5 @@ class GuestLab(Lab):
         for host in self.hosts:
             console = (self.run_directory / host.name / "console.log").read_text(errors="replace")
             parts += [f"--- console of {host}", *console.splitlines()[-20:]]
-            parts += [f"--- DRBD and IPVS on {host}", host.attempt("cat /proc/drbd; ipvsadm -ln").output]
+            parts += [f"--- DRBD and IPVS on {host}", host.attempt("drbdsetup events2 --now all; ipvsadm -ln").output]
         return "\n".join([*parts, super().diagnostics(lines)])

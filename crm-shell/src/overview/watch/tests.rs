@@ -68,6 +68,7 @@ fn overview() -> Overview {
             node("n3", "UNCLEAN (offline)", Some("peer is gone")),
         ],
         resources: vec![resource("vip", "Started", "n1"), resource("db", "FAILED", "n2")],
+        drbd: Vec::new(),
         tickets: Vec::new(),
         leftovers: Vec::new(),
         plan: Plan {

@@ -522,6 +522,12 @@ async fn perform(
     operation: &Operation,
     abort: watch::Receiver<Abort>,
 ) -> RunEnd {
+    if agent.built_in
+        && operation.action == "notify"
+        && drbd::is_needless(&shared.state().drbd, &operation.params)
+    {
+        return calls::immediate(ExecutionStatus::Done, ExitCode::OK, String::new());
+    }
     let device = agent.interface.is_of_device();
     if device && let Some(end) = shared.device_state(operation) {
         return end;

@@ -10,6 +10,7 @@ pub mod completion;
 pub mod conf_file;
 pub mod daemon;
 mod dispatch;
+pub mod drbd_handler;
 pub mod editor;
 pub mod failure;
 pub mod help;

@@ -9,11 +9,11 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
-use crm_drbd::{Status, conditions};
+use crm_drbd::{Disk, Status, conditions};
 use crm_scalar::condition::Condition;
 use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::operation::Operation;
 
@@ -23,6 +23,8 @@ const SETTLE: Duration = Duration::from_millis(50);
 const BUSY_PERIOD: Duration = Duration::from_secs(2);
 const IDLE_PERIOD: Duration = Duration::from_secs(30);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The events that have none of these, such as a new role, are part of a move and must not compete with it.
+const URGENT: [&str; 5] = ["disk:", "connection:", "replication:", "quorum:", "destroy "];
 const ONE_PERCENT: u16 = 100;
 
 /// The resources that are up, or why that is not known.
@@ -39,6 +41,25 @@ pub(super) fn conditions(reading: &Reading, name: &str) -> Vec<Condition> {
         Ok(all) => find(all, name).map(conditions::of).unwrap_or_default(),
         Err(reason) => vec![conditions::unknown(name, reason)],
     }
+}
+
+/// Whether a notification leaves the built-in agent nothing to do that the events do not cause anyway. A move waits for four of
+/// them, and a failover for six.
+pub(super) fn is_needless(reading: &Reading, params: &BTreeMap<String, String>) -> bool {
+    let value = |name: &str| params.get(name).map_or("", String::as_str);
+    let status = reading.as_ref().ok().and_then(|all| find(all, value(crm_drbd::PARAMETER)));
+    let Some(status) = status.filter(|it| it.disk() == Disk::UpToDate) else {
+        return false;
+    };
+    let is_default = |name| matches!(value(name), "" | "false");
+    // A secondary drops a fenced peer when it is promoted.
+    let drops_peer =
+        status.primary && !value(&format!("CRM_meta_{}", crm_drbd::FENCED_NODES)).is_empty();
+    let task = value("CRM_meta_notify_operation");
+    (matches!(task, "promote" | "demote") || task == "stop" && !drops_peer)
+        && ["stop_outdates_secondary", "remove_master_score_if_peer_primary"]
+            .into_iter()
+            .all(is_default)
 }
 
 fn find<'a>(all: &'a [Status], name: &str) -> Option<&'a Status> {
@@ -98,9 +119,7 @@ impl Follower {
                 || latest.iter().flat_map(|it| &it.peers).any(|it| it.progress().is_some());
             publish(reading, &|name| is_news(&known, &latest, name));
             known = latest;
-            let _ =
-                timeout(if is_busy { BUSY_PERIOD } else { IDLE_PERIOD }, next_event(&mut events))
-                    .await;
+            await_events(&mut events, if is_busy { BUSY_PERIOD } else { IDLE_PERIOD }).await;
         }
     }
 
@@ -123,16 +142,21 @@ impl Follower {
     }
 }
 
-async fn next_event(events: &mut Option<Child>) {
-    let mut buffer = vec![0; 16 << 10];
-    if let Some(pipe) = events.as_mut().and_then(|child| child.stdout.as_mut())
-        && let Ok(1..) = pipe.read(&mut buffer).await
-    {
-        let _ = timeout(SETTLE, tokio::io::copy(pipe, &mut tokio::io::sink())).await;
-    } else {
-        *events = None;
-        sleep(BUSY_PERIOD).await;
+/// Returns when the state is to be read again.
+async fn await_events(events: &mut Option<Child>, period: Duration) {
+    let (mut buffer, mut due) = (vec![0; 16 << 10], Instant::now() + period);
+    while let Some(pipe) = events.as_mut().and_then(|child| child.stdout.as_mut()) {
+        match timeout_at(due, pipe.read(&mut buffer)).await {
+            Err(_) => return,
+            Ok(Ok(length @ 1..)) => {
+                let text = String::from_utf8_lossy(&buffer[..length]);
+                let is_urgent = URGENT.iter().any(|word| text.contains(word));
+                due = due.min(Instant::now() + if is_urgent { SETTLE } else { BUSY_PERIOD });
+            }
+            Ok(_) => *events = None,
+        }
     }
+    sleep(BUSY_PERIOD).await;
 }
 
 #[cfg(test)]
@@ -150,6 +174,27 @@ mod tests {
         assert!(is_news(&state("Secondary Connected Primary UpToDate UpToDate")) && is_news(&[]));
         assert!(!is_news(&state("Primary SyncTarget Secondary Inconsistent UpToDate")));
         assert!(!is_news(&crm_drbd::read(&crm_drbd::example(words).replace("600", "100"))));
+    }
+
+    #[test]
+    fn the_agent_gets_the_notifications_that_it_acts_on() {
+        for (role, parameters, expected) in [
+            ("Primary", "CRM_meta_notify_operation=demote", true),
+            ("Primary", "CRM_meta_notify_operation=start", false),
+            ("Primary", "CRM_meta_notify_operation=stop CRM_meta_fenced_uname=n2", false),
+            ("Secondary", "CRM_meta_notify_operation=stop CRM_meta_fenced_uname=n2", true),
+            ("Secondary", "CRM_meta_notify_operation=promote stop_outdates_secondary=1", false),
+            ("Secondary", "CRM_meta_notify_operation=promote drbd_resource=unknown", false),
+        ] {
+            let pairs = ["drbd_resource=r0"]
+                .into_iter()
+                .chain(parameters.split(' '))
+                .filter_map(|it| it.split_once('='));
+            let params = pairs.map(|(name, value)| (name.into(), value.into())).collect();
+
+            let reading = Ok(state(&format!("{role} Connected Secondary UpToDate UpToDate")));
+            assert_eq!(is_needless(&reading, &params), expected, "{parameters}");
+        }
     }
 
     #[test]

@@ -9,6 +9,9 @@ pub const HEADER: &str = "# Created by the wizard mysql-drbd. Keep this file equ
 /// By default, DRBD throttles a resynchronization to 250 kB/s while the database writes.
 const RATES: &str = "c-plan-ahead 0; c-min-rate 0; resync-rate 50M;";
 
+/// The status 7 tells DRBD that the peer is fenced.
+const SHORTCUT: &str = "crm drbd-ban-peer && exit 7";
+
 /// The whole file. It has the fence handlers for the installed version.
 pub fn file(name: &str, minor: u32, hosts: &[Host], drbd: &DrbdFacts) -> String {
     let handlers = drbd.handlers.as_deref().unwrap_or_default();
@@ -16,7 +19,7 @@ pub fn file(name: &str, minor: u32, hosts: &[Host], drbd: &DrbdFacts) -> String 
     if drbd.version < 9 {
         lines.push("net { protocol C; }".into());
         lines.push(format!("disk {{ fencing resource-and-stonith; {RATES} }}"));
-        lines.push(format!(r#"handlers {{ fence-peer "{handlers}/crm-fence-peer.sh"; after-resync-target "{handlers}/crm-unfence-peer.sh"; }}"#));
+        lines.push(format!(r#"handlers {{ fence-peer "{SHORTCUT}; {handlers}/crm-fence-peer.sh"; after-resync-target "{handlers}/crm-unfence-peer.sh"; }}"#));
         lines.extend(hosts.iter().map(|host| format!("{} }}", section(host))));
     } else {
         if hosts.len() > 2 {

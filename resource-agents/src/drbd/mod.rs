@@ -630,22 +630,12 @@ impl<'a> Device<'a> {
             && self.context.other_nodes("master").any(stays)
     }
 
-    /// Whether a promotion or demotion, which waits for its notifications, leaves something to do. On a member, a change of the
-    /// disks or connections runs the monitor.
-    fn follows_roles(&self) -> bool {
-        let is_set = |name| self.context.text(name) != Some("false");
-        self.context.variable(crm_scalar::condition::SUPPORTED).is_none()
-            || ["stop_outdates_secondary", "remove_master_score_if_peer_primary"]
-                .into_iter()
-                .any(is_set)
-    }
-
     /// Failures of `drbdadm` are ignored here: the cluster does not act on the result of a notification.
     fn notify(&self) -> Outcome {
         let is_start = self.context.meta("notify_operation") == Some("start");
         let is_post = self.context.meta("notify_type") == Some("post");
         let is_stop = self.context.meta("notify_operation") == Some("stop");
-        if !(is_start || is_post && (is_stop || self.follows_roles())) {
+        if !is_start && !is_post {
             return Ok(Code::Ok);
         }
         let mut status = self.status()?;

@@ -44,7 +44,9 @@ fn split_brain(session: &mut Session, call: &Call<'_>) -> Outcome {
         data.copies.iter().any(|copy| id == own_ban(&data, copy))
     })?;
     subject::clean_up(session, &data)?;
-    up(&data).try_for_each(|copy| subject::wait_until_synchronized(session, &data, &copy.node))
+    up(&data)
+        .filter(|copy| !copy.is_promoted)
+        .try_for_each(|copy| subject::wait_until_synchronized(session, &data, &copy.node))
 }
 
 fn up(data: &Replicated) -> impl Iterator<Item = &Replica> {

@@ -1,0 +1,104 @@
+//! `crm drbd-ban-peer`: the common case of DRBD 8.4's `fence-peer` handler, for which every failover waits.
+//!
+//! If a device has fenced the peer and this node's disk is up to date, it places the same constraint as `crm-fence-peer.sh`, which
+//! needs some thirty processes for that. In any other case it fails, and the handler's line continues with that script.
+
+use std::io::Write as _;
+use std::process::{Command, ExitCode};
+
+use crm_core::cib::Element;
+use crm_core::model::ownership::DRBD_CONSTRAINT;
+use crm_core::model::status::fencing::fenced_by_devices;
+
+/// DRBD passes its input in the environment.
+pub fn main(arguments: &[String]) -> ExitCode {
+    let ([], Ok(resource), Ok(peer)) =
+        (arguments, std::env::var("DRBD_RESOURCE"), std::env::var("DRBD_PEER"))
+    else {
+        let _ = writeln!(std::io::stderr(), "crm drbd-ban-peer is for DRBD's fence-peer handler");
+        return ExitCode::FAILURE;
+    };
+    ban(&resource, &peer).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+fn ban(resource: &str, peer: &str) -> Option<()> {
+    let mut access = crm_client::access::open();
+    let (node, cib) = (access.state(None).ok()?.local_node, access.cib().ok()?);
+    let constraint = constraint(&cib, resource, &node, peer)?;
+    let output = Command::new("drbdsetup").args(crm_drbd::QUERY).output().ok()?;
+    let status = crm_drbd::read_one(&String::from_utf8_lossy(&output.stdout), resource);
+    if status.disk() != crm_drbd::Disk::UpToDate
+        || status.peers.iter().any(crm_drbd::Peer::is_connected)
+    {
+        return None;
+    }
+    let mut configuration = cib.child("configuration")?.clone();
+    configuration.child_or_insert("constraints").push(constraint);
+    access.commit(&cib, &configuration, "crm drbd-ban-peer").ok()
+}
+
+/// It allows only `node` to be promoted.
+fn constraint(cib: &Element, resource: &str, node: &str, peer: &str) -> Option<Element> {
+    fenced_by_devices(cib).find(|name| *name == peer)?;
+    let names_it = |it: &Element| {
+        it.attr("name") == Some(crm_drbd::PARAMETER) && it.attr("value") == Some(resource)
+    };
+    let all = || cib.child("configuration").into_iter().flat_map(Element::descendants);
+    let clone = all()
+        .find(|it| matches!(it.name(), "clone" | "master") && it.descendants().any(names_it))?
+        .id()?;
+    let [id, rule, expression] =
+        ["", "rule-", "expr-"].map(|part| format!("{DRBD_CONSTRAINT}-{resource}-{part}{clone}"));
+    let expression = Element::new("expression")
+        .with("attribute", "#uname")
+        .with("operation", "ne")
+        .with("value", node)
+        .with("id", expression);
+    let rule = Element::new("rule")
+        .with("role", "Master")
+        .with("score", "-INFINITY")
+        .with("id", rule)
+        .with_child(expression);
+    all()
+        .all(|it| it.id() != Some(&id))
+        .then(|| Element::new("rsc_location").with("rsc", clone).with("id", &id).with_child(rule))
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::model::status::fencing::{Attempt, OPERATOR, State};
+    use crm_core::model::status::{Standing, StatusMut};
+
+    use super::*;
+
+    #[test]
+    fn only_a_peer_that_a_device_has_fenced_is_banned_and_no_ban_is_replaced() {
+        let text = "<cib><configuration><clone id='c'><nvpair name='drbd_resource' value='r0'/></clone></configuration><status/></cib>";
+        for (device, standing, is_banned) in [
+            ("bmc", Standing::Fenced, true),
+            (OPERATOR, Standing::Fenced, false),
+            ("bmc", Standing::Lost, false),
+        ] {
+            let mut cib = crm_core::cib::parse(text).unwrap();
+            let mut status = StatusMut::new(&mut cib);
+            [Standing::Member, standing]
+                .into_iter()
+                .for_each(|it| status.set_standing(2u32, "n2", it));
+            status.record_fencing(Attempt {
+                target: "n2",
+                device,
+                state: State::Successful,
+                ..Attempt::default()
+            });
+            let ban = constraint(&cib, "r0", "n1", "n2");
+            assert_eq!(
+                ban.as_ref().and_then(Element::id),
+                is_banned.then_some("drbd-fence-by-handler-r0-c")
+            );
+            if let Some(ban) = ban {
+                cib.child_or_insert("configuration").push(ban);
+                assert_eq!(constraint(&cib, "r0", "n1", "n2"), None);
+            }
+        }
+    }
+}

@@ -43,7 +43,7 @@ groups:
           description: "Run 'crm incident {{ $labels.node }}'."
 
       - alert: CrmResourceAtRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-blocked|condition-critical"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"resource-blocked|condition-critical|data-outdated"})
         for: 1m
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"

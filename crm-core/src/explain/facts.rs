@@ -495,15 +495,7 @@ fn banned(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> (Clause, Optio
         Cause::Failure => failure(plan, rsc, node),
         Cause::FailureThreshold => failed_operation(plan, rsc, node),
         // An instance that has no node is not the reason.
-        Cause::Colocation(ix, other)
-            if plan[ix].primary_role == Some(Role::Promoted)
-                && lacks_promotion(plan, other, node) =>
-        {
-            let id = &plan[other].xml_id;
-            clause.remedy =
-                Some(format!("let {id} be promoted; 'crm why {id}' shows its promotion scores"));
-            None
-        }
+        _ if source::unpromoted_primary(plan, node, cause).is_some() => None,
         Cause::Colocation(_, other) => {
             let leaf = plan.leaves(other).into_iter().find(|&l| plan[l].assigned.is_none());
             leaf.map(|l| Reason::Resource(l, Fact::Change))
@@ -522,14 +514,6 @@ fn banned(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> (Clause, Optio
         _ => None,
     };
     (clause, further)
-}
-
-/// Whether a clone has an instance on a node, and is promoted nowhere.
-fn lacks_promotion(plan: &Plan, clone: RscIx, node: NodeIx) -> bool {
-    let leaves = plan.leaves(clone);
-    plan[clone].promotable
-        && leaves.iter().any(|&leaf| plan[leaf].assigned == Some(node))
-        && leaves.iter().all(|&leaf| plan[leaf].next_role != Role::Promoted)
 }
 
 /// The operation whose failure bans a resource, or what it is in, from a node or from all.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::scheduler::model::{Block, Cause, ColocationIx, NodeIx, RscIx};
+use crate::scheduler::model::{Block, Cause, ColocationIx, NodeIx, Role, RscIx, View as _};
 
 use super::names::{configured, name, place, replica_node};
 
@@ -130,6 +130,9 @@ fn node_score(plan: &Plan, node: NodeIx) -> Source {
 
 /// What a person can do about a cause that rules a node out.
 pub(super) fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> Option<String> {
+    if let Some(id) = unpromoted_primary(plan, node, cause) {
+        return Some(format!("let {id} be promoted; 'crm why {id}' shows its promotion scores"));
+    }
     let text = match cause {
         Cause::FailureThreshold | Cause::Failure => return Some(cleanup(plan, rsc, node)),
         Cause::NodeFull | Cause::EnoughInstances if plan.bundle_of(rsc).is_some() => {
@@ -154,6 +157,16 @@ pub(super) fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> Opt
         _ => return None,
     };
     Some(text.into())
+}
+
+/// The clone whose promoted role a colocation needs, if it has an instance on the node and is promoted nowhere.
+pub(super) fn unpromoted_primary(plan: &Plan, node: NodeIx, cause: Cause) -> Option<&str> {
+    let Cause::Colocation(ix, clone) = cause else { return None };
+    let leaves = plan.leaves(clone);
+    let is_needed = plan[clone].promotable && plan[ix].primary_role == Some(Role::Promoted);
+    let is_there = leaves.iter().any(|&leaf| plan[leaf].assigned == Some(node));
+    (is_needed && is_there && leaves.iter().all(|&leaf| plan[leaf].next_role != Role::Promoted))
+        .then_some(&plan[clone].xml_id)
 }
 
 /// What to do about a failure.

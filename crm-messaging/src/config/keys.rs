@@ -469,7 +469,7 @@ const SECURITY: Kind = Kind {
     keys: &[
         works(
             "allow_remote_commands",
-            "`no` refuses the commands of `crm cluster run` and `crm cluster roll`; `yes` by default",
+            "`no` refuses the commands of `crm cluster run` and `crm cluster roll`, and the changes of wizards and `crm repair`; `yes` by default",
         ),
         works(
             "allow_remote_copy",

@@ -7,6 +7,7 @@ use crm_client::access::AccessError;
 use crm_client::overview::{self, InstanceState, Overview};
 use crm_client::resources;
 use crm_core::cib::Element;
+use crm_core::model::properties::Properties;
 use crm_core::scalar::condition::RESYNC;
 use crm_language::message::Message;
 use resource_agents::reseed::{self, State};
@@ -131,10 +132,7 @@ impl Replica {
     fn request(&self, session: &mut Session, cib: &Element, view: &Overview) -> Outcome {
         let Self { primitive, node, .. } = self;
         let name = format!("{primitive}-primary");
-        let mut properties =
-            cib.at(&["configuration", "crm_config"]).into_iter().flat_map(Element::descendants);
-        let record =
-            properties.find(|it| it.attr("name") == Some(&name)).and_then(|it| it.attr("value"));
+        let record = Properties::in_force(cib).text(&name);
         let is_promoted = |node: &str| self.instance(view, node) == Some(InstanceState::Promoted);
         if record.is_none() && view.nodes.iter().any(|row| is_promoted(&row.name)) {
             return Err(format!("{primitive} is not reseeded: the property {name} is missing, which ocf:crm:mysql sets at a promotion").into());

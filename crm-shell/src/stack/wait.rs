@@ -117,7 +117,8 @@ pub fn for_protection(session: &mut Session, resources: &[String]) -> Outcome {
         .for_each(|note| session.warn(note));
     until(session, main, missing)?;
     let it = assess(session)?;
-    let services = Vec::from_iter(it.services.iter().filter(is_ours));
+    let mut services = Vec::from_iter(it.services.iter().filter(is_ours));
+    services.sort_by_key(|it| &it.name);
     if let Some(problem) = problem(&it, &services) {
         session.printer.say(&Message::warning(&problem.text).help(&problem.help));
     }

@@ -13,7 +13,6 @@ use nix::unistd::{Gid, Group, Uid, User, chown};
 use super::client::{Client, SECRETS};
 use super::handshake::Greeted;
 use super::options::Options;
-use super::reseed::WORKSPACE;
 use super::stall::{Stall, Work};
 use super::{error_log, identity, persisted, scheduler, space};
 use crate::declare::{Code, Context, Failure};
@@ -22,10 +21,12 @@ use crate::process;
 use crate::state::StateFile;
 use crate::web::daemon;
 
+/// Where a reseed works, within the data directory. MySQL does not search a hidden directory for tables.
+pub const WORKSPACE: &str = ".crm-reseed";
 /// How often a starting server is checked if that needs a search of all processes.
 const POLL: Duration = Duration::from_millis(100);
 /// How often a server that was just launched is checked, which costs almost nothing.
-const POLL_CHILD: Duration = Duration::from_millis(4);
+const POLL_CHILD: Duration = Duration::from_millis(10);
 /// How often its progress is measured.
 const SAMPLE: Duration = Duration::from_secs(1);
 /// A server that takes longer to greet a client counts as failed.
@@ -447,19 +448,26 @@ impl<'a> Server<'a> {
         let failed =
             |text: String| Failure::new(Code::Error, text + &error_log::errors_since(log, offset));
         let limit = self.context.time("start_stall_timeout");
-        let (mut stall, mut sampled) = (Stall::new(limit), begin);
+        let (mut stall, mut sampled, mut looked) = (Stall::new(limit), begin, begin);
         let mut child = self.processes()?.is_empty().then(|| self.spawn(options)).transpose()?;
         loop {
-            // The other server may have been starting too.
-            self.require_no_other()?;
             let exit = match &mut child {
                 Some(child) => child.try_wait().ok().flatten().map(|status| format!(" ({status})")),
                 None => self.processes()?.is_empty().then(String::new),
             };
+            let is_up = exit.is_none()
+                && self.socket.exists()
+                && self.process().is_some()
+                && self.answers().is_ok();
+            // The other server may have been starting too. Looking at every poll would slow this one down.
+            if exit.is_some() || is_up || looked.elapsed() >= POLL {
+                self.require_no_other()?;
+                looked = Instant::now();
+            }
             if let Some(exit) = exit {
                 return Err(failed(format!("the server exited during startup{exit}")));
             }
-            if self.process().is_some() && self.socket.exists() && self.answers().is_ok() {
+            if is_up {
                 self.adopt();
                 return Ok(());
             }

@@ -66,6 +66,7 @@ pub const TABLE: &[Try] = &[
     // === repair: tests/hosts/drbd_repairs.py has a real DRBD ===
     bad("repair rebuild d c2", "the cluster manages none"),
     bad("repair split-brain d", "the cluster manages none"),
+    bad("repair reseed d c2", "mysql"),
     bad("repair accept d", "the cluster manages none"),
     // === sbd: its file is where the distribution has it ===
     good("cluster run 'mkdir -p /etc/sysconfig'", ""),

@@ -53,6 +53,7 @@ impl Client<'_> {
         while let Some(hindrance) = self.hindrance(departure) {
             let state = match hindrance {
                 Hindrance::Unusable(state) if hopeful.elapsed() >= GRACE => return Ok(Some(state)),
+                Hindrance::Resting(state) => return Ok(Some(state)),
                 Hindrance::Unusable(state) => state,
                 Hindrance::CatchingUp(state) => {
                     hopeful = Instant::now();

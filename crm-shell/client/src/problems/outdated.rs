@@ -64,7 +64,7 @@ mod tests {
         data.copies[1].drbd.as_mut().unwrap().isolated_since = Some(1000);
         let found = problem(&data).unwrap();
         assert!(found.text.ends_with(&format!(
-            "n2 is outdated, disconnected since {}",
+            "n2 is outdated, disconnected since {} or earlier",
             crate::describe::ctime(1000)
         )));
         assert_eq!(found.commands(), ["crm repair accept r0 n2"]);

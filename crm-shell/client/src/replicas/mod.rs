@@ -117,11 +117,17 @@ impl fmt::Display for Replica {
         if let Some(status) = &self.drbd {
             parts.push(match status.disk() {
                 _ if status.is_client() => "diskless on purpose".into(),
+                Disk::UpToDate | Disk::Consistent | Disk::Outdated
+                    if !status.primary && status.abandoned_peer().is_some() =>
+                {
+                    "possibly diverged".into()
+                }
                 Disk::UpToDate if !self.is_up_to_date() => "outdated".into(),
                 disk => disk.to_string(),
             });
             if !status.peers.iter().any(|peer| peer.is_connected()) {
-                let since = status.isolated_since.map(|time| format!(" since {}", ctime(time)));
+                let since =
+                    status.isolated_since.map(|time| format!(" since {} or earlier", ctime(time)));
                 parts.push(format!("disconnected{}", since.unwrap_or_default()));
             } else if self.is_banned && self.is_up_to_date() {
                 parts.push("still banned by DRBD's fence handler".into());

@@ -40,12 +40,19 @@ fn accept(session: &mut Session, call: &Call<'_>) -> Outcome {
     let since =
         behind_since(session, data, copy).map_or(format!("{node} was last connected"), ctime);
     plan.remarks = vec![
-        format!("The cluster starts the service on {node}, whose copy of {name} is {copy}."),
+        format!("The cluster starts the service from the copy of {name} on {node}."),
         format!("Everything that another node has written to {name} since {since} is LOST."),
         format!(
             "If that node returns with its disk, DRBD reports a split brain; 'crm repair split-brain {name}' resolves it."
         ),
     ];
+    if !copy.is_banned && has(copy, |it| it.disk() == Disk::Consistent) {
+        plan.remarks.insert(
+            2,
+            "No such write is known. If the nodes have lost their power together, there is none."
+                .into(),
+        );
+    }
     plan.confirm(session)?;
     if needs_force {
         // A monitor would take the forced promotion for a failure.

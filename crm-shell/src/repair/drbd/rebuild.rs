@@ -85,7 +85,10 @@ fn choose<'a>(
     })?;
     let node = &target.node;
     let source = data.copies.iter().find(|it| it.node != *node && has(it, Status::is_current)).ok_or_else(|| {
-        format!("the copy on {node} may be the only good one, because no other is known to have what a primary has written: {}", subject::states(data))
+        let is_down = data.copies.iter().all(|it| !it.is_promoted);
+        let next = is_down.then(|| format!(". If it is lost, first start from another one with 'crm repair accept {}'", data.name()));
+        let (states, next) = (subject::states(data), next.unwrap_or_default());
+        format!("the copy on {node} may be the only good one, because no other is known to be current: {states}{next}")
     })?;
     match has(target, |it| it.primary && !it.disk().is_lost()) && target.resync.is_none() {
         true => Err(format!(
@@ -126,6 +129,9 @@ fn plan(
     if find(&own).is_none() {
         layout::require_handlers(node, &host, &own)?;
         plan.take_over_units(&[(node, &host)]);
+    }
+    if has(target, Status::is_current) && new == *old {
+        plan.remarks.push(format!("The copy on {node} is UP TO DATE, so this is only needed if you do not trust its content."));
     }
     let is_attached = has(target, |it| it.disks().any(|disk| !disk.is_lost()));
     if target.drbd.is_some() {

@@ -68,6 +68,10 @@ fn reconnect(session: &mut Session, data: &mut Replicated) -> Result<bool, Failu
     };
     let is_connected =
         |it: &Status| it.peers.iter().filter(|it| it.is_connected()).count() >= peers;
+    session.note(format!(
+        "waiting up to {} s for DRBD to connect; only then does a split brain show",
+        CONNECT_WITHIN.as_secs()
+    ));
     let outcome = wait_for(session, "DRBD to connect", CONNECT_WITHIN, |session| {
         subject::refresh(session, data)?;
         let is_accepted = given_up(data).is_empty();

@@ -43,7 +43,7 @@ impl<'a> Backup<'a> {
         command
             .args(["--backup", "--stream=xbstream", "--target-dir=."])
             .current_dir(server.data());
-        command.arg(format!("--databases-exclude=lost+found {}", workspace::NAME));
+        command.arg(format!("--databases-exclude=lost+found {}", crate::mysql::server::WORKSPACE));
         command.args([server.option("datadir", "datadir"), server.option("socket", "socket")]);
         command.arg(server.option("user", "replication_user"));
         command.envs(context.text("replication_passwd").map(|password| ("MYSQL_PWD", password)));

@@ -30,7 +30,6 @@ use crate::declare::{Code, Context, Failure};
 pub use rules::{has_own_transactions, source};
 pub use state::State;
 use worker::Worker;
-pub(super) use workspace::NAME as WORKSPACE;
 use workspace::{POSITION, Workspace};
 
 /// Notes that outlast the server: its [`State`], when that last became a failure, and the certificate that was last served.

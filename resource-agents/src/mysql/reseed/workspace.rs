@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use nix::unistd::{Gid, Uid, setfsgid, setfsuid};
 
-/// MySQL does not search a hidden directory for tables.
-pub const NAME: &str = ".crm-reseed";
+use crate::mysql::server::WORKSPACE;
+
 /// Holds the copy while it is incomplete, and temporary files.
 const SCRATCH: &str = "scratch";
 /// The copy while the old files move out, and while its own move in.
@@ -40,7 +40,7 @@ pub fn size(directory: &Path) -> u64 {
         path.extension().is_some_and(|it| it.as_encoded_bytes().iter().all(u8::is_ascii_digit))
     };
     let bytes = |entry: fs::DirEntry| match entry.metadata() {
-        Ok(found) if found.is_dir() && entry.file_name() != NAME => size(&entry.path()),
+        Ok(found) if found.is_dir() && entry.file_name() != WORKSPACE => size(&entry.path()),
         Ok(found) if !is_log(&entry.path()) => found.blocks() * 512,
         _ => 0,
     };
@@ -50,7 +50,7 @@ pub fn size(directory: &Path) -> u64 {
 /// Whether a file belongs to this node rather than to the data: settings, certificates and the package's marks.
 fn stays(name: &str) -> bool {
     let has_suffix = [".cnf", ".pem", ".flag"].iter().any(|suffix| name.ends_with(suffix));
-    [NAME, "lost+found"].contains(&name) || has_suffix && name != "auto.cnf"
+    [WORKSPACE, "lost+found"].contains(&name) || has_suffix && name != "auto.cnf"
 }
 
 fn create(directory: &Path) -> io::Result<()> {
@@ -69,7 +69,7 @@ fn move_data(from: &Path, to: &Path) -> io::Result<()> {
 impl Workspace<'_> {
     /// The directory itself.
     pub fn root(&self) -> PathBuf {
-        self.0.join(NAME)
+        self.0.join(WORKSPACE)
     }
 
     /// A directory for temporary files.
@@ -158,7 +158,7 @@ mod tests {
             let data = tempfile::tempdir().unwrap();
             let file = |word: &'static str| {
                 let (name, text) = word.split_once('=').unwrap();
-                (data.path().join(name.replace('@', NAME)), text)
+                (data.path().join(name.replace('@', WORKSPACE)), text)
             };
             for (path, text) in stage.split(' ').chain(["key.pem=own"]).map(file) {
                 create(path.parent().unwrap()).and_then(|()| fs::write(&path, text)).unwrap();

@@ -213,7 +213,6 @@ fn the_same_mistake_on_both_nodes_counts_but_shared_storage_does_not() {
 
 #[test]
 fn a_missing_promotion_is_not_blamed_on_the_size_of_the_clone() {
-    use crm_core::scheduler::model::View as _;
     let it = Pair::new()
         .attribute("n1", "standby", "on")
         .attribute("n2", "master-disk", "-INFINITY")

@@ -106,6 +106,16 @@ def new_node(pair: Pair) -> None:
     pair.switch_over()
 
 
+def hung_secondary(pair: Pair) -> None:
+    """DRBD misses the peer before the ring does, so its handler runs before the fencing."""
+    active, standby = pair.roles()
+    pair.lab.script("ctl", "pause", str(standby.number))
+    active.wait_for("crm status | grep io-suspended")
+    pair.insert(active, "alone")
+    active.run("! dmesg | grep 'helper broken'")
+    standby.wait_for("crm cluster wait_for_startup", GUEST_DEADLINE)
+
+
 def lose_newer_copy(pair: Pair, *, returns: bool) -> tuple[Host, Host]:
     """Ends in a split brain, and returns the former primary and the survivor."""
     active, standby = pair.roles()
@@ -153,7 +163,7 @@ def linbit_agent(pair: Pair) -> None:
     says(active, "crm -y repair rebuild r0", f"on {standby} is up to date")
 
 
-SCENES: list[Callable[[Pair], None]] = [planned_work, new_disk, new_node, survivor_wins, former_primary_wins, linbit_agent]
+SCENES: list[Callable[[Pair], None]] = [hung_secondary, planned_work, new_disk, new_node, survivor_wins, former_primary_wins, linbit_agent]
 
 
 def main() -> int:

@@ -24,7 +24,8 @@ const BUSY_PERIOD: Duration = Duration::from_secs(2);
 const IDLE_PERIOD: Duration = Duration::from_secs(30);
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The events that have none of these, such as a new role, are part of a move and must not compete with it.
-const URGENT: [&str; 5] = ["disk:", "connection:", "replication:", "quorum:", "destroy "];
+const URGENT: [&str; 6] =
+    ["suspended:", "disk:", "connection:", "replication:", "quorum:", "destroy "];
 const ONE_PERCENT: u16 = 100;
 
 /// The resources that are up, or why that is not known.

@@ -24,6 +24,14 @@ pub fn of(status: &Status) -> Vec<Condition> {
             format!("bring its peers or its disk back; 'drbdadm status {resource}' shows them");
         all.push(Condition::new(Severity::Critical, "no-data", text, advice));
     }
+    if status.primary && status.awaits_fencing {
+        let text =
+            format!("all writes to {resource} wait until DRBD's fence handler has banned the peer");
+        let advice = format!(
+            "that needs the peer online or fenced. If 'dmesg' shows that the handler has failed, run 'drbdadm fence-peer {resource}', and once its constraint exists, 'drbdadm resume-io {resource}'"
+        );
+        all.push(Condition::new(Severity::Critical, "io-suspended", text, advice));
+    }
     all
 }
 
@@ -130,6 +138,7 @@ mod tests {
         let codes = |from, to| codes(&text.replace(from, to));
         assert_eq!(codes("", ""), "");
         assert_eq!(codes("peer-client:yes", "peer-client:no"), "disk-failed");
+        assert_eq!(codes("role:Primary", "role:Primary suspended:user,fencing"), "io-suspended");
         assert_eq!(codes("quorum:yes", "quorum:no"), "no-data");
     }
 }

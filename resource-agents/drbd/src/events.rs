@@ -86,7 +86,16 @@ fn status(name: &str, objects: &[Object<'_>]) -> Status {
             .collect(),
     });
     let primary = all("resource").any(|it| it.get("role") == "Primary");
-    Status { name: name.into(), primary, peers: peers.collect(), volumes, isolated_since: None }
+    let awaits_fencing =
+        all("resource").any(|it| it.get("suspended").split(',').any(|reason| reason == "fencing"));
+    Status {
+        name: name.into(),
+        primary,
+        awaits_fencing,
+        peers: peers.collect(),
+        volumes,
+        isolated_since: None,
+    }
 }
 
 fn peer_volume(object: &Object<'_>, own: &[Volume]) -> PeerVolume {

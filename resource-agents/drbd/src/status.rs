@@ -69,6 +69,9 @@ pub struct Status {
     pub name: String,
     /// This node may write.
     pub primary: bool,
+    /// All I/O waits for the fence handler to succeed.
+    #[serde(default)]
+    pub awaits_fencing: bool,
     /// Empty while the resource is down.
     pub volumes: Vec<Volume>,
     /// The other nodes.

@@ -35,8 +35,10 @@ const WITH_HANDLERS: &[Scene] = &[
     scene("drbd_8_bans_its_peer_until_it_is_up_to_date", drbd_8),
 ];
 
-const OF_PAIR: &Scene =
-    &scene("drbd_bans_its_peer_whichever_disk_of_a_pair_has_failed", drbd_with_failed_disks);
+const OF_PAIR: &[Scene] = &[
+    scene("drbd_bans_its_peer_whichever_disk_of_a_pair_has_failed", drbd_with_failed_disks),
+    scene("drbd_waits_with_its_ban_until_the_peer_is_fenced", drbd_before_fencing),
+];
 
 const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
     Scene { name, needs: &[], users: false, play }
@@ -81,7 +83,7 @@ pub fn cases() -> Vec<Case> {
     let handlers = || if unpacked().is_some() { Ok(()) } else { skip::files(&[HANDLER]) };
     let mut cases = stage::cases(SCENES, make);
     cases.extend(WITH_HANDLERS.iter().map(|scene| scene.case(make, handlers)));
-    cases.push(OF_PAIR.case(|| make_for(&HOSTS[..2]), handlers));
+    cases.extend(OF_PAIR.iter().map(|scene| scene.case(|| make_for(&HOSTS[..2]), handlers)));
     cases
 }
 
@@ -350,6 +352,31 @@ fn drbd_with_failed_disks(s: &Stage) -> Result<(), Failed> {
     s.lab.power_off("n2")?;
     s.rest(&["n1"])?;
     fence_peer(7)
+}
+
+fn drbd_before_fencing(s: &Stage) -> Result<(), Failed> {
+    replicated(s, &HOSTS[..2])?;
+    s.configure(
+        "n1",
+        "delete --force switch\nprimitive person stonith:meatware params hostlist=\"n1 n2\"",
+    )?;
+    s.rest(&HOSTS[..2])?;
+    s.lab.power_off("n2")?;
+    let ban = format!(r#"<rsc_location id="{RULE}" rsc="ms-r0" node="n2" score="-INFINITY"/>"#);
+    write(
+        s,
+        "ban",
+        &format!("DRBD_RESOURCE=r0 crm cibadmin -C -o constraints -X '{ban}'; echo \"=> $?\""),
+    )?;
+    s.until("n2 is lost", || s.sh("n1", "crm status | grep 'clearstate n2'").is_ok())?;
+    s.sh("n1", &format!("setsid -f sh {DRBD}/ban < /dev/null > {DRBD}/log 2>&1"))?;
+    let prints =
+        |words: &str| s.until(words, || s.sh("n1", &format!("grep '{words}' {DRBD}/log")).is_ok());
+    prints("waiting until")?;
+    is_banned(s, false)?;
+    s.sh("n1", "crm -F node clearstate n2")?;
+    prints("=> 0")?;
+    is_banned(s, true)
 }
 
 fn drbd_9(s: &Stage) -> Result<(), Failed> {

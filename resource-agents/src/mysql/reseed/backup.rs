@@ -7,7 +7,7 @@ use std::process::Stdio;
 
 use super::channel::{Incoming, Outgoing};
 use super::tool::Tool;
-use super::workspace::{self, POSITION};
+use super::workspace::POSITION;
 use super::{Explain as _, Reseed, failure};
 use crate::declare::Failure;
 use crate::mysql::gtid::Position;

@@ -268,7 +268,7 @@ fn work(run: &mut Run<'_>) -> Done {
     if ["replace", "patch", "xml-pipe"].into_iter().any(asked) {
         attempt(run)?;
     } else {
-        run.until_current(attempt)?;
+        run.outlasting_fence_race(attempt)?;
     }
     Ok(Exit::OK)
 }

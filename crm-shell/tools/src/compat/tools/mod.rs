@@ -12,6 +12,7 @@ mod described;
 mod diff;
 mod error;
 mod failcount;
+mod fence_race;
 mod fencing;
 mod logger;
 mod mended;
@@ -122,6 +123,8 @@ pub const TOOLS: &[(&str, Main)] = &[
 
 /// The code for a change of what somebody else has changed meanwhile.
 const STALE: Exit = Exit(103);
+/// The cluster accepts no such change now.
+const REFUSED: Exit = Exit(106);
 /// The code for a change of one thing where several are there.
 const MULTIPLE: Exit = Exit(109);
 /// How often a change is tried that others' changes overtake.
@@ -185,7 +188,7 @@ impl From<AccessError> for Failure {
             AccessError::Denied(_) => Exit(4),
             AccessError::File { .. } | AccessError::Malformed { .. } => Exit::NO_INPUT,
             AccessError::Stale(_) => STALE,
-            AccessError::Refused(_) => Exit(106),
+            AccessError::Refused(_) => REFUSED,
             AccessError::Invalid(_) => Exit::CONFIG,
             AccessError::NotFound(_) => Exit::NO_SUCH,
             AccessError::TimedOut(_) | AccessError::Undecided(_) => Exit(124),

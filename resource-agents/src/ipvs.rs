@@ -137,7 +137,11 @@ pub const AGENT: Agent = Agent {
             ..text("passwd", "That user's password", "Can be stored as a cluster secret.")
         },
         text("database", "Database for checks", "For mysql and pgsql."),
-        time("checktimeout", "Response timeout", "Default: 5 s."),
+        time(
+            "checktimeout",
+            "Response timeout",
+            "Default: 30 s for a check that sends a request, otherwise 5 s.",
+        ),
         time("checkinterval", "Time between checks", "Default: 5 s."),
         time("retryinterval", "Time between checks after a failure", "Default: 1 s."),
         Parameter {

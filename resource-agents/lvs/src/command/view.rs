@@ -231,6 +231,8 @@ impl fmt::Display for ServiceView {
             write!(f, "  {:>6}  {:>5}", row.inactive, row.connections_per_second)?;
             if let (Some(State::Down | State::Out), Some(seconds)) = (row.state, row.seconds) {
                 write!(f, "  for {}", since(seconds))?;
+            } else if row.reason.is_some() {
+                write!(f, "  last check")?;
             }
             if let Some(reason) = &row.reason {
                 write!(f, ": {reason}")?;

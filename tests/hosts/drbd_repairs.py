@@ -97,6 +97,14 @@ def new_disk(pair: Pair) -> None:
     pair.switch_over()
 
 
+def late_answer(pair: Pair) -> None:
+    """The copy that is to be erased becomes the only one while the question is open."""
+    active, standby = pair.roles()
+    answer = "until grep -qs Continue /run/terminal; do sleep 1; done; drbdadm detach r0; echo y"
+    says(active, f"({answer}) | script -qefc 'crm repair rebuild r0 {standby}' /run/terminal", "the state has changed", 1)
+    active.run("drbdadm attach r0")
+
+
 def new_node(pair: Pair) -> None:
     active, standby = pair.roles()
     standby.run(f"crm cluster stop; rm /etc/drbd.d/r0.res; rmdir /srv/mysql || true; {BLANK}; systemctl enable --now mariadb; crm cluster start")
@@ -111,6 +119,7 @@ def hung_secondary(pair: Pair) -> None:
     active, standby = pair.roles()
     pair.lab.script("ctl", "pause", str(standby.number))
     active.wait_for("crm status | grep io-suspended")
+    active.run("! crm status | grep 'db-stack.*up, protected'")
     pair.insert(active, "alone")
     active.run("! dmesg | grep 'helper broken'")
     standby.wait_for("crm cluster wait_for_startup", GUEST_DEADLINE)
@@ -163,7 +172,7 @@ def linbit_agent(pair: Pair) -> None:
     says(active, "crm -y repair rebuild r0", f"on {standby} is up to date")
 
 
-SCENES: list[Callable[[Pair], None]] = [hung_secondary, planned_work, new_disk, new_node, survivor_wins, former_primary_wins, linbit_agent]
+SCENES: list[Callable[[Pair], None]] = [hung_secondary, planned_work, new_disk, late_answer, new_node, survivor_wins, former_primary_wins, linbit_agent]
 
 
 def main() -> int:

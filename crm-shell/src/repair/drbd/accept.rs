@@ -53,7 +53,9 @@ fn accept(session: &mut Session, call: &Call<'_>) -> Outcome {
                 .into(),
         );
     }
-    plan.confirm(session)?;
+    subject::confirm(session, call, (&plan, data), |now| {
+        choose(now, Some(node)).map(|it| it.is_banned)
+    })?;
     if needs_force {
         // A monitor would take the forced promotion for a failure.
         let outcome = set_maintenance(session, data, Some("true"))

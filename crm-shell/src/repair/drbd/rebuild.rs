@@ -62,7 +62,7 @@ fn rebuild(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (target, source) = choose(data, options.node)?;
     let node = &target.node;
     if let Some(plan) = plan(session, data, target, source, &options)? {
-        plan.confirm(session)?;
+        subject::confirm(session, call, (&plan, data), |now| choose(now, Some(node)).map(drop))?;
         plan.run(session)?;
     }
     subject::clean_up(session, data)?;

@@ -38,7 +38,7 @@ fn split_brain(session: &mut Session, call: &Call<'_>) -> Outcome {
     if reconnect(session, &mut data)? {
         session.note(format!("{} is connected, so nothing has to be discarded", data.name()));
     } else {
-        discard(session, &data, victim(&data, call.get(1))?)?;
+        discard(session, call, &data, victim(&data, call.get(1))?)?;
     }
     subject::delete_constraints(session, |id| {
         data.copies.iter().any(|copy| id == own_ban(&data, copy))
@@ -100,7 +100,7 @@ fn own_ban(data: &Replicated, victim: &Replica) -> String {
     format!("{}-for-repair", ban_id(&data.clone, &victim.node))
 }
 
-fn discard(session: &mut Session, data: &Replicated, victim: &Replica) -> Outcome {
+fn discard(session: &mut Session, call: &Call<'_>, data: &Replicated, victim: &Replica) -> Outcome {
     let (name, node, mut plan) = (data.name(), &victim.node, Plan::default());
     let others = Vec::from_iter(up(data).filter(|it| it.node != *node));
     plan.add(node, subject::task(data, DrbdTask::DiscardChanges));
@@ -116,7 +116,9 @@ fn discard(session: &mut Session, data: &Replicated, victim: &Replica) -> Outcom
         true => format!("{node} SERVES THE CLIENTS, so their latest writes are among that. The service is stopped there first."),
         false => format!("To keep the data of {node} instead, name the other node in the command."),
     });
-    plan.confirm(session)?;
+    subject::confirm(session, call, (&plan, data), |now| {
+        self::victim(now, Some(node)).map(|it| has(it, |it| it.primary))
+    })?;
     if serves {
         let id = own_ban(data, victim);
         commit(session, |cib| {

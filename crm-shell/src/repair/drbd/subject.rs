@@ -13,6 +13,7 @@ use crate::command::Call;
 use crate::failure::{Failure, Outcome};
 use crate::lifecycle::{commit, quorate_state};
 use crate::session::Session;
+use crate::stack::plan::Plan;
 use crate::stack::wait;
 use crate::tasks;
 
@@ -54,6 +55,24 @@ pub fn find(session: &mut Session, call: &Call<'_>) -> Result<Replicated, Failur
         .into());
     }
     refresh(session, &mut data).map(|()| data)
+}
+
+/// Asks the user. A question can stay open for long, so `decide` must give the same result for the state after it.
+pub fn confirm<T: PartialEq>(
+    session: &mut Session,
+    call: &Call<'_>,
+    (plan, data): (&Plan, &Replicated),
+    decide: impl Fn(&Replicated) -> Result<T, String>,
+) -> Outcome {
+    plan.confirm(session)?;
+    let now = find(session, call)?;
+    let reason = match decide(&now) {
+        again if again == decide(data) => return Ok(()),
+        again => again.err().unwrap_or_else(|| states(&now)),
+    };
+    Err(Message::error(format!("the state has changed since the plan was made: {reason}"))
+        .help("nothing was done; repeat the command if the repair is still needed")
+        .into())
 }
 
 /// Asks the nodes for their current state.

@@ -4,6 +4,9 @@ use crm_scalar::condition::{Condition, PEER_UNREACHABLE, RESYNC, Severity};
 
 use crate::status::{Connection, Disk, Peer, Status};
 
+/// The code of [`unknown`].
+pub const STATE_UNKNOWN: &str = "state-unknown";
+
 /// Every node reports its own disk and its links. The primary also reports the disks of its peers, which may have no monitor.
 pub fn of(status: &Status) -> Vec<Condition> {
     let resource = &status.name;
@@ -39,7 +42,7 @@ pub fn of(status: &Status) -> Vec<Condition> {
 pub fn unknown(resource: &str, reason: &str) -> Condition {
     let text = format!("the state of {resource} cannot be read: {reason}");
     warning(
-        "state-unknown",
+        STATE_UNKNOWN,
         text,
         "try 'drbdsetup events2 --now all' on that node, and see 'dmesg'".into(),
     )

@@ -213,11 +213,13 @@ impl Assessment {
         agents::check(&it, &mut all);
         agents::failed_probes(&it, &mut all);
         all.extend(vrrp::check(&it));
-        it.services = serving::all(&it, daemon, &all);
-        // A file may have been recorded at any time.
         if let Some(daemon) = daemon {
             it.replicated =
                 replicas::all(&it.cluster, &it.schedule.plan, &daemon.observed, &daemon.troubles());
+        }
+        it.services = serving::all(&it, daemon, &all);
+        // A file may have been recorded at any time.
+        if let Some(daemon) = daemon {
             all.extend(outdated::check(&it));
             readiness::check(&it, &daemon.observed, &mut all);
             services::outages(&it, now, &mut all);

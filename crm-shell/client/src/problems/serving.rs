@@ -10,7 +10,10 @@ use crm_core::scheduler::model::{History, NodeIx, Role, RscIx, Task, View as _};
 
 use super::resources::is_enabled;
 use super::{Assessment, Code, Daemon, Problem};
+use crate::replicas::Replicated;
 use crate::service::{Service, Serving, is_monitored, since};
+
+type Impairments = BTreeMap<(String, String), String>;
 
 /// The state of an instance, a part or a service.
 struct State {
@@ -27,7 +30,7 @@ impl State {
 
 impl Daemon {
     /// Why primitives serve nobody although they may run, by ID and node.
-    pub fn impairments(&self) -> BTreeMap<(String, String), String> {
+    pub fn impairments(&self) -> Impairments {
         let mut all = BTreeMap::new();
         for trouble in self.troubles() {
             if let Trouble::Condition {
@@ -53,9 +56,24 @@ impl Daemon {
     }
 }
 
+/// What runs on a DRBD device that serves nobody does not serve either, whatever its monitors say.
+fn with_users(mut all: Impairments, replicated: &[Replicated]) -> Impairments {
+    for data in replicated.iter().filter(|it| it.drbd.is_some()) {
+        for copy in &data.copies {
+            let Some(reason) = all.get(&(data.id.clone(), copy.node.clone())).cloned() else {
+                continue;
+            };
+            for user in &data.users {
+                all.entry((user.clone(), copy.node.clone())).or_insert_with(|| reason.clone());
+            }
+        }
+    }
+    all
+}
+
 struct Judge<'a> {
     it: &'a Assessment,
-    impairments: BTreeMap<(String, String), String>,
+    impairments: Impairments,
     /// Those of the active instances.
     histories: BTreeMap<(RscIx, NodeIx), &'a History>,
     /// The nodes whose daemon is restarting.
@@ -72,7 +90,10 @@ pub(super) fn all(it: &Assessment, daemon: Option<&Daemon>, problems: &[Problem]
         .filter_map(|history| Some(((history.rsc?, history.node), history)));
     let judge = Judge {
         it,
-        impairments: daemon.map(Daemon::impairments).unwrap_or_default(),
+        impairments: with_users(
+            daemon.map(Daemon::impairments).unwrap_or_default(),
+            &it.replicated,
+        ),
         histories: histories
             .filter(|((rsc, node), _)| cluster[*rsc].active_on.contains(node))
             .collect(),
@@ -208,5 +229,20 @@ impl Judge<'_> {
         let limit = top.clone_data().filter(|it| it.promotable).map(|it| it.promoted_max);
         limit.or(top.bundle_data().map(|it| it.promoted_max)) > Some(0)
             && cluster[leaf].goal.is_none()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suspended_device_impairs_its_users_on_that_node() {
+        let data = Replicated { id: "disk".into(), ..Replicated::example(&["", ""]) };
+        let entry = |id: &str| ((id.to_string(), "n1".to_string()), "writes wait".to_string());
+        assert_eq!(
+            with_users([entry("disk")].into(), &[data]),
+            [entry("db"), entry("disk")].into()
+        );
     }
 }

@@ -72,7 +72,7 @@ impl Replicated {
             self.copies.iter().filter_map(|it| it.drbd.as_ref()).find(|it| it.primary),
         ) {
             (Some(own), _) => own.is_current(),
-            (None, primary) => primary.is_none_or(|it| it.has_good_peer()),
+            (None, primary) => primary.map_or(!copy.is_unreadable, |it| it.has_good_peer()),
         };
         match () {
             () if copy.resync.is_some() || !copy.is_active && is_busy => {
@@ -122,6 +122,15 @@ mod tests {
             [standby(&three, "n1"), three.hindrance(Departure::To("db", "n2"), false)],
             [None, waits]
         );
+    }
+
+    #[test]
+    fn a_copy_that_no_node_can_read_does_not_count_as_current() {
+        let mut data = Replicated::example(&[SOURCE, READY]);
+        data.copies
+            .iter_mut()
+            .for_each(|it| (it.drbd, it.resync, it.is_unreadable) = (None, None, true));
+        assert!(matches!(standby(&data, "n1"), Some(Hindrance::Unusable(_))));
     }
 
     #[test]

@@ -74,6 +74,8 @@ pub struct Replica {
     pub is_banned: bool,
     /// None while DRBD is down there, or if the node's release does not report it.
     pub drbd: Option<Status>,
+    /// Its node cannot read the state of DRBD.
+    pub is_unreadable: bool,
     /// While it catches up: the progress in percent, if that is known.
     pub resync: Option<Option<u8>>,
 }
@@ -262,6 +264,7 @@ fn placed(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) -> 
         is_assigned: instances.iter().any(|&leaf| plan[leaf].assigned == Some(node)),
         is_banned: bans().any(|it| it.id.starts_with(DRBD_CONSTRAINT)),
         drbd: None,
+        is_unreadable: false,
         resync: None,
     })
 }
@@ -277,6 +280,7 @@ fn add_reports(it: &mut Replicated, observed: &Observed, troubles: &[Trouble]) {
                 && (base(resource), node) == (&it.id, &copy.node)
             {
                 copy.is_failed |= *severity == Severity::Critical;
+                copy.is_unreadable |= code == crm_drbd::conditions::STATE_UNKNOWN;
                 // A DRBD primary reports that about its peers too.
                 if code == RESYNC && it.drbd.is_none() {
                     copy.resync = Some(*progress);

@@ -9,10 +9,10 @@ import time
 from contextlib import suppress
 from typing import NamedTuple
 
+from drbd_by_hand import ADDRESS
 from guest_lab import GUEST_DEADLINE, GuestLab
 from lab import Host, wait_until
 
-ADDRESS = f"{GuestLab.network}.120"
 SCHEMA = "create database shop; create table shop.sold (thing int primary key); create user client; grant all on shop.* to client; flush tables"
 
 

@@ -3,7 +3,8 @@
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 
-from lab import Lab, corosync_conf
+from guest_lab import GUEST_TOKEN, GuestLab
+from lab import TOKEN, Lab, corosync_conf
 
 
 @dataclass(frozen=True)
@@ -77,6 +78,9 @@ class Crm(Manager):
 class Pacemaker(Manager):
     def start(self, conf: str) -> None:
         units = ["corosync", "pacemaker", *(["corosync-qdevice"] if self.layout.has_witness else [])]
+        if isinstance(self.lab, GuestLab):
+            # With real-time priority, Corosync can occupy a guest's only processor for minutes.
+            conf = conf.replace(f"token: {TOKEN}", f"token: {GUEST_TOKEN}") + "system {\nsched_rr: no\n}\n"
         for node in self.nodes:
             node.install_stopped(*units, "pacemaker-cli-utils", *(["crmsh"] if node.number == 1 else []))
             node.write("/etc/corosync/corosync.conf", conf + "logging {\nto_syslog: yes\n}\n")

@@ -50,12 +50,9 @@ def play(plan: Plan, logs: Path) -> tuple[dict[str, str], str]:
     evidence = play_with(plan, Crm, service, logs / "crm")
     facts = ["reported" if evidence.is_reported else "not reported", "survived" if evidence.has_survived else "outage"]
     if not evidence.has_recovered_safely():
-        if counterpart := service.on_pacemaker():
-            # Rows may be lost only during the repair, so Pacemaker then has to go through that too.
-            evidence.pacemaker = play_with(plan, Pacemaker, counterpart, logs / "pacemaker", repair="safe" in judge(evidence))
-            facts.append(f"Pacemaker {'recovered' if evidence.pacemaker.has_recovered_safely() else 'failed'}")
-        else:
-            facts.append("no Pacemaker in this lab")
+        # Rows may be lost only during the repair, so Pacemaker then has to go through that too.
+        evidence.pacemaker = play_with(plan, Pacemaker, service.on_pacemaker(), logs / "pacemaker", repair="safe" in judge(evidence))
+        facts.append(f"Pacemaker {'recovered' if evidence.pacemaker.has_recovered_safely() else 'failed'}")
     return judge(evidence), f"{', '.join(facts)}, {time.monotonic() - began:.0f} s"
 
 
@@ -68,11 +65,11 @@ def attempt(logs: Path, plan: Plan) -> tuple[str, dict[str, str], str]:
         raise SystemExit(1) from None
 
 
-def attempt_all(plans: Sequence[Plan], lanes: int, logs: Path) -> Generator[tuple[str, dict[str, str], str], None, None]:
-    """Guests need whole processors, so their trials come last, one at a time."""
+def attempt_all(plans: Sequence[Plan], lanes: int, guest_lanes: int, logs: Path) -> Generator[tuple[str, dict[str, str], str], None, None]:
+    """Guests need whole processors, so their trials come last."""
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     in_guests = [plan for plan in plans if SERVICES[plan.service].lab_type is not Lab]
-    for group, workers in ([plan for plan in plans if plan not in in_guests], lanes), (in_guests, 1):
+    for group, workers in ([plan for plan in plans if plan not in in_guests], lanes), (in_guests, guest_lanes):
         # Only the pool interrupts its workers: a second signal would keep them from taking their labs down.
         with multiprocessing.Pool(workers, initializer=os.setpgrp) as pool:
             yield from pool.imap_unordered(partial(attempt, logs), group)
@@ -80,13 +77,13 @@ def attempt_all(plans: Sequence[Plan], lanes: int, logs: Path) -> Generator[tupl
             pool.join()
 
 
-def run(plans: Sequence[Plan], lanes: int) -> bool:
+def run(plans: Sequence[Plan], lanes: int, guest_lanes: int) -> bool:
     """Fails if a trial cannot be played, or breaks a law that is not listed for it."""
     known = known_failures()
     logs = Path(tempfile.mkdtemp(prefix="crm-soak.", dir="/var/tmp"))
-    print(f"{len(plans)} trials, {lanes} at a time; each takes a few minutes. Their logs are in {logs}", flush=True)
+    print(f"{len(plans)} trials; each takes a few minutes. Their logs are in {logs}", flush=True)
     totals = Counter[str]()
-    with closing(attempt_all(plans, lanes, logs)) as results:
+    with closing(attempt_all(plans, lanes, guest_lanes, logs)) as results:
         for number, (name, broken, summary) in enumerate(results, 1):
             listed = known.get(name, set())
             verdict = "FAILED" if broken.keys() - listed else "known" if broken else "ok"

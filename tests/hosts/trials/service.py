@@ -42,9 +42,9 @@ class Service(ABC):
         """
 
     @classmethod
-    def on_pacemaker(cls) -> "type[Service] | None":
-        """Returns the same service for Pacemaker, if the lab can run that."""
-        return None
+    @abstractmethod
+    def on_pacemaker(cls) -> "type[Service]":
+        """Returns the same service for Pacemaker."""
 
     def holder(self) -> Host | None:
         """Returns a node that has the address. No node may hang."""

@@ -5,6 +5,7 @@ import sys
 from collections.abc import Callable
 from typing import ClassVar
 
+from drbd_by_hand import ADDRESS, STACK, create_database
 from guest_lab import GUEST_DEADLINE, GuestLab, on_each
 from guide import Command, commands
 from lab import Lab, wait_until
@@ -78,7 +79,7 @@ class Stack(Service):
 
 class Drbd(Stack):
     page = "mysql-drbd.md"
-    address = f"{GuestLab.network}.120"
+    address = ADDRESS
     resource = "db-stack"
     program = "/usr/sbin/mariadbd"
     configuration_file = "/etc/drbd.d/r0.res"
@@ -92,7 +93,11 @@ class Drbd(Stack):
     def start(self, configure: Callable[[str], None]) -> Client:
         self.relax_timeouts()
         self.follow("The short way")
+        return self.connect()
+
+    def connect(self) -> Client:
         active = wait_until("a node has the database's address", self.holder, GUEST_DEADLINE)
+        active.wait_for("mariadb-admin ping", GUEST_DEADLINE)
         active.run("mariadb", f"{Writer.SCHEMA}; FLUSH TABLES")
         return DatabaseClient(self.lab, self.address)
 
@@ -100,6 +105,21 @@ class Drbd(Stack):
         # A guest on a busy machine does not always answer within the default of 0.5 s.
         # Each connection would wait for a whole ping-timeout unless socket-check-timeout is set.
         self.run("both", r"sed -i 's/^\s*net {/& ping-timeout 100; socket-check-timeout 10;/' /etc/drbd.d/global_common.conf")
+
+    @classmethod
+    def on_pacemaker(cls) -> type[Service]:
+        return DrbdByHand
+
+
+class DrbdByHand(Drbd):
+    wrapper = "mysqld_safe"
+
+    def start(self, configure: Callable[[str], None]) -> Client:
+        self.relax_timeouts()
+        create_database(self.nodes)
+        self.run("both", "drbdadm down r0; sync")
+        configure(STACK)
+        return self.connect()
 
 
 class RealServer:
@@ -135,10 +155,30 @@ class Ipvs(Stack):
         self.real_servers = [RealServer(self.lab, number) for number in (1, 2, 3)]
         # The directors' nginx is the fallback server. Without a page it returns an error, so the client does not count as served.
         self.run("both", "rm /var/www/html/index.*")
-        self.follow("The short way", "The real servers")
+        self.set_up_directors(configure)
+        self.follow("The real servers")
         return WebClient(self.lab, self.address)
+
+    def set_up_directors(self, configure: Callable[[str], None]) -> None:
+        self.follow("The short way")
+
+    @classmethod
+    def on_pacemaker(cls) -> type[Service]:
+        return StaticIpvs
 
     def run(self, prompt: str, command: str) -> str:
         if prompt == "web":
             return "".join(server.run(command) for server in self.real_servers)
         return super().run(prompt, command)
+
+
+class StaticIpvs(Ipvs):
+    """Each director loads a fixed table at boot, and only the address moves. No trial lets a real server fail."""
+
+    def set_up_directors(self, configure: Callable[[str], None]) -> None:
+        rules = [f"-A -t {self.address}:80 -s rr", *(f"-a -t {self.address}:80 -r {self.lab.network}.2{n} -g" for n in (1, 2, 3))]
+        steps = "".join(f"ExecStart=ipvsadm {rule}\n" for rule in rules)
+        for node in self.nodes:
+            node.write("/etc/systemd/system/table.service", f"[Service]\nType=oneshot\n{steps}[Install]\nWantedBy=multi-user.target\n")
+            node.run("systemctl enable --now table")
+        configure(f"op_defaults timeout=240s\nprimitive {self.resource} ocf:heartbeat:IPaddr2 params ip={self.address} op monitor interval=10s\n")

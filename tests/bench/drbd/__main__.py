@@ -18,6 +18,7 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[2] / "hosts"))
 
 from client import SCHEMA, Client
+from drbd_by_hand import on_all
 from events import EVENTS, Outage, timeline
 from guest_lab import GuestLab
 from lab import CURRENT, REPOSITORY
@@ -35,7 +36,7 @@ def sample(manager: Manager, client: Client, event: str) -> Outage:
         if not node.is_on():
             node.power_on()
     manager.settle(manager.active())
-    manager.on_both("sync")
+    on_all(manager.nodes, "sync")
     active, earlier = manager.active(), len(lab.power_log())
     outage = EVENTS[event](manager, client, active)
     fenced = {node for node in manager.nodes for line in lab.power_log()[earlier:] if f" off {node}," in line}

@@ -12,6 +12,7 @@ const ADM: &str = r#"#!/bin/sh
 state=$(dirname "$0")/state
 echo "$*" >> "${state%/*}/calls"
 case "$*" in --stacked*) [ -e "$state.stacked" ] ;; *) [ ! -e "$state.stacked" ] ;; esac || exit 1
+[ ! -e "$state.undefined" ] || exit 1
 for last; do :; done
 case "$*" in *sh-dev*) [ "$last" = r0 ] && echo /dev/drbd0; exit ;; esac
 [ -e "$state" ] && read -r role connection peer disk other < "$state"
@@ -125,6 +126,16 @@ fn bad_data_is_never_promoted() {
         assert_eq!(stand.call("monitor", &[]), Ok(Code::Ok));
         assert_eq!(stand.last_score(), "-Q -l reboot -D");
     }
+}
+
+#[test]
+fn a_lost_definition_fails_a_secondary_and_spares_a_primary() {
+    let stand = Stand::new();
+    fs::write(stand.place.path().join("state.undefined"), "").unwrap();
+    stand.state("Primary Connected Secondary UpToDate UpToDate\n");
+    assert_eq!(stand.call("monitor", &[]), Ok(Code::RunningPromoted));
+    stand.state("Secondary Connected Primary UpToDate UpToDate\n");
+    assert_eq!(stand.call("monitor", &[]).unwrap_err().code, Code::NotInstalled);
 }
 
 #[test]

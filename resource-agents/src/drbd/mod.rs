@@ -329,13 +329,19 @@ impl<'a> Device<'a> {
             self.validate_clone()?;
         }
         // Whatever else is done is done to what the kernel has.
-        let needs_definition = matches!(action, "start" | "stop" | "reload" | "validate-all");
-        if needs_definition && self.is_stacked()?.is_none() {
-            let why =
-                format!("{file} has no resource {}; {}", self.resource, self.rebuild_advice());
-            return Err(Failure::new(Code::NotInstalled, why));
+        if matches!(action, "start" | "stop" | "reload" | "validate-all") {
+            self.require_definition()?;
         }
         self.validate_version()
+    }
+
+    fn require_definition(&self) -> Result<(), Failure> {
+        if self.is_stacked()?.is_some() {
+            return Ok(());
+        }
+        let file = self.context.text("drbdconf").unwrap_or_default();
+        let why = format!("{file} has no resource {}; {}", self.resource, self.rebuild_advice());
+        Err(Failure::new(Code::NotInstalled, why))
     }
 
     /// What the cluster must know of such a resource.
@@ -516,6 +522,10 @@ impl<'a> Device<'a> {
             }
             return Ok(Code::NotRunning);
         }
+        // A secondary without its definition cannot take over. Once it is stopped, the primary can return alone after a crash.
+        if !status.primary && !self.context.is_probe() {
+            self.require_definition()?;
+        }
         self.tell(&status);
         let (well, ill) = match status.primary {
             true => (Code::RunningPromoted, Code::DegradedPromoted),
@@ -548,6 +558,9 @@ impl<'a> Device<'a> {
                     self.must(&["adjust"])?;
                 }
                 return Ok(Code::Ok);
+            }
+            if !first {
+                self.require_definition()?;
             }
             if !first
                 && self.context.is_true("fail_promote_early_if_peer_primary")

@@ -54,6 +54,8 @@ pub struct AgentPaths {
     pub stonith: PathBuf,
     /// Where `fence_*` programs are, best first.
     pub fence: Vec<PathBuf>,
+    /// A fence agent there may have any name. That is only for devices of the configuration, never for a name in a request.
+    pub any_fence_name: bool,
     /// The executable that carries the built-in agents.
     pub own_executable: PathBuf,
 }
@@ -81,6 +83,7 @@ impl Default for AgentPaths {
                 "/usr/lib/stonith/plugins".into(),
             ],
             stonith: PathBuf::from("/usr/sbin/stonith"),
+            any_fence_name: false,
             fence: vec![PathBuf::from("/usr/sbin"), PathBuf::from("/sbin")],
             own_executable: PathBuf::from("/proc/self/exe"),
         }
@@ -339,7 +342,9 @@ impl Catalog {
                 args: agent.args.iter().map(OsString::from).collect(),
                 built_in: true,
             }),
-            None if is_fence_agent(&name.kind) => {
+            None if self.paths.any_fence_name && !name.kind.starts_with("fence_")
+                || is_fence_agent(&name.kind) =>
+            {
                 find(name, Interface::Fence, &self.paths.fence).and_then(not_writable)
             }
             None => Err(AgentError::NotInstalled {

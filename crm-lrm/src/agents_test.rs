@@ -17,6 +17,7 @@ fn catalog(root: &Path) -> Catalog {
     };
     Catalog {
         paths: AgentPaths {
+            any_fence_name: false,
             ocf: vec![root.join("ocf1"), root.join("ocf2")],
             lsb: root.join("init.d"),
             heartbeat: root.join("resource.d"),

@@ -10,9 +10,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crm_scalar::secret;
+
 use crate::agents::{Agent, AgentError, Interface};
 use crate::metadata::Metadata;
-use crate::operation::{ExecutionStatus, ExitCode, Operation};
+use crate::operation::{ExecutionStatus, ExitCode, Operation, STARTED_AS};
 use crate::output::{exit_reason, last_error};
 use crate::process::{Command, Ending, Finished};
 use crate::schedule::RunEnd;
@@ -134,7 +136,10 @@ fn ocf_environment(
     set("OCF_ROOT", &around.ocf_root.to_string_lossy());
     set("OCF_RA_VERSION_MAJOR", "1");
     set("OCF_RA_VERSION_MINOR", "1");
-    set("OCF_RESOURCE_INSTANCE", &operation.resource);
+    set("OCF_RESOURCE_INSTANCE", params.get(STARTED_AS).unwrap_or(&operation.resource));
+    if params.contains_key(STARTED_AS) {
+        set(crm_scalar::RENAMED_TO, &operation.resource);
+    }
     set("OCF_RESOURCE_TYPE", &agent.kind);
     set("OCF_RESOURCE_PROVIDER", provider);
     set("OCF_EXIT_REASON_PREFIX", "ocf-exit-reason:");
@@ -171,20 +176,7 @@ fn positional(params: &BTreeMap<String, String>) -> Vec<OsString> {
 /// Whether an agent was given a secret. Its log lines may quote command lines, so they must not be copied into the
 /// replicated status.
 fn has_secrets(operation: &Operation) -> bool {
-    crate::secrets::are_in(&operation.params) || operation.params.keys().any(|name| is_secret(name))
-}
-
-fn is_secret(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    ["pass", "pwd", "secret", "token", "key", "credential", "community"]
-        .iter()
-        .any(|part| name.contains(part))
-}
-
-/// What an agent has said, with masks for the values of its secret parameters. Very short ones would mask anything.
-pub(crate) fn masked(said: String, params: &BTreeMap<String, String>) -> String {
-    let secrets = params.iter().filter(|(name, value)| is_secret(name) && value.len() > 2);
-    secrets.fold(said, |said, (_, value)| said.replace(value, crate::secrets::MASK))
+    crate::secrets::are_in(&operation.params) || !secret::values(&operation.params).is_empty()
 }
 
 /// What the end of an agent's program means.
@@ -216,7 +208,11 @@ pub fn outcome(interface: Interface, operation: &Operation, finished: Finished) 
                 }
                 _ => reason,
             };
-            (ExecutionStatus::Done, exit, masked(reason, &operation.params))
+            (
+                ExecutionStatus::Done,
+                exit,
+                secret::without_values(&reason, secret::values(&operation.params)),
+            )
         }
         Ending::Signalled(signal) => {
             let name = signal_name(signal);

@@ -557,10 +557,10 @@ async fn perform(
     // Only the reason of an agent that has run to its end is its own text.
     let is_own_text = end.status == ExecutionStatus::Done && !end.exit_reason.is_empty();
     if is_own_text && secrets::are_in(&operation.params) {
-        end.exit_reason = secrets::mask(&end.exit_reason, &shared.secrets, operation, |_| false);
+        end.exit_reason = secrets::mask(&end.exit_reason, &shared.secrets, operation);
     }
     if is_recurring_monitor(operation) {
-        let mask = |text: &str| secrets::mask(text, &shared.secrets, operation, |_| false);
+        let mask = |text: &str| secrets::mask(text, &shared.secrets, operation);
         end.conditions = crate::output::conditions(&end.stderr, mask).into();
     }
     // Other agents log for themselves, and a recurring operation would repeat its warnings.

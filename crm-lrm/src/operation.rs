@@ -9,6 +9,9 @@ pub use crm_scalar::Implementation;
 
 use crate::metadata::Metadata;
 
+/// The parameter with the name under which a renamed resource was started. Its agent gets that name.
+pub const STARTED_AS: &str = "CRM_meta_started_as";
+
 /// An agent's name: `class:[provider:]type`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AgentName {

@@ -9,21 +9,24 @@
 //! modification, so that a file that was put there by hand counts, too; a secret that was deleted
 //! leaves an empty mark for a while, or a node that was away would bring it back.
 
+mod writer;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use crm_scalar::secret;
+use crm_text::atomic;
+pub use writer::Writer;
+
 use crate::operation::Operation;
 
-/// Replaces a secret in what an agent has printed.
-pub(crate) const MASK: &str = "******";
-
 /// What stands in the CIB instead of a secret (as Pacemaker).
-pub const REFERENCE: &str = "lrm://";
+pub const REFERENCE: &str = secret::STORED;
 
 /// The longest secret, in bytes.
 pub const LENGTH_MAX: usize = 64 * 1024;
@@ -134,23 +137,15 @@ pub fn resolve<'a>(
     Ok(Cow::Owned(resolved))
 }
 
-/// What an agent has printed, without the values of its stored secrets and of the parameters whose name `is_secret`.
-pub fn mask(
-    text: &str,
-    directory: &Path,
-    operation: &Operation,
-    is_secret: impl Fn(&str) -> bool,
-) -> String {
+/// What an agent has printed, without the values of its secrets.
+pub fn mask(text: &str, directory: &Path, operation: &Operation) -> String {
     let Ok(resolved) = resolve(directory, &operation.resource, &operation.params) else {
         return "(omitted, because it may contain a secret that cannot be read for masking)".into();
     };
     let is_stored = |name: &str| operation.params.get(name).is_some_and(|value| value == REFERENCE);
-    let secrets = resolved.iter().filter(|(name, _)| is_secret(name) || is_stored(name));
-    let mut values: Vec<&str> =
-        secrets.map(|(_, value)| value.trim()).filter(|value| !value.is_empty()).collect();
-    // One secret may contain another.
-    values.sort_by_key(|value| std::cmp::Reverse(value.len()));
-    values.into_iter().fold(text.to_owned(), |text, value| text.replace(value, MASK))
+    let stored =
+        resolved.iter().filter(|(name, _)| is_stored(name)).map(|(_, value)| value.as_str());
+    secret::without_values(text, stored.chain(secret::values(&resolved)))
 }
 
 /// Keeps a secret on this node.
@@ -162,13 +157,8 @@ pub fn store(directory: &Path, resource: &str, parameter: &str, value: &str) -> 
     let mut private = fs::DirBuilder::new();
     private.recursive(true).mode(0o700);
     private.create(directory.join(resource))?;
-    // Written beside and put in its place: nobody ever reads half a secret.
-    let new = path.with_file_name(format!(".{parameter}.new"));
-    let _ = fs::remove_file(&new);
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
-    file.write_all(value.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&new, &path)
+    atomic::put(&path, value.as_bytes(), 0o600)?;
+    fs::File::open(directory)?.sync_all()
 }
 
 /// Forgets a secret on this node; `false` if there was none.
@@ -199,12 +189,14 @@ pub fn keep(directory: &Path, secret: &Secret) -> io::Result<()> {
         None => {
             remove(directory, resource, parameter)?;
             fs::DirBuilder::new().recursive(true).mode(0o700).create(directory.join(resource))?;
-            fs::File::create(&mark)?;
+            atomic::put(&mark, b"", 0o600)?;
             mark
         }
     };
     let stamp = UNIX_EPOCH + Duration::from_millis(*stamp_ms);
-    fs::File::options().write(true).open(file)?.set_modified(stamp)
+    let file = fs::File::options().write(true).open(file)?;
+    file.set_modified(stamp)?;
+    file.sync_all()
 }
 
 /// All secrets of this node, deleted ones that are remembered included. What cannot be read, or
@@ -279,6 +271,9 @@ pub fn read(directory: &Path, resource: &str, parameter: &str) -> Result<String,
         cause,
     };
     let path = place(directory, resource, parameter).map_err(|e| unreadable(e.kind()))?;
+    if let Some(newer) = writer::unstored(&path) {
+        return newer.value.map(|it| it.0).ok_or_else(|| unreadable(io::ErrorKind::NotFound));
+    }
     let metadata = fs::metadata(&path).map_err(|error| unreadable(error.kind()))?;
     if metadata.permissions().mode() & 0o077 != 0 {
         return Err(SecretError::Open {

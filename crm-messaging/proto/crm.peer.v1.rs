@@ -422,6 +422,11 @@ pub struct Commit {
     /// It is applied even if no era is open. This counts only if every member has feature level 4.
     #[prost(bool, tag = "14")]
     pub provisional: bool,
+    /// As in the request of a client. Both count only if every member has feature level 4.
+    #[prost(bool, tag = "15")]
+    pub orderly: bool,
+    #[prost(uint64, tag = "16")]
+    pub reverts_since_ms: u64,
 }
 /// The sender has this configuration on disk.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -8,6 +8,7 @@ use crm_language::{Content, Line, Word, lines, without_secrets};
 use crate::command::{Action, Call, Command};
 use crate::failure::{Failure, Outcome};
 use crate::level::Level;
+use crate::rules::ShellOption;
 use crate::session::{JSON, Session};
 use crate::{editor, help, rules, skill, table};
 
@@ -142,9 +143,34 @@ impl Session {
             self.printer.print(&text);
             return Ok(());
         }
-        if !call.command.is_absent() {
-            rules::check_options(self.level(), call)?;
+        let own = if call.command.is_absent() {
+            Vec::new()
+        } else {
+            rules::check_options(self.level(), call)?
+        };
+        if own.is_empty() {
+            return self.invoke_checked(call);
         }
+        let (before, mut arguments) =
+            ((self.options.wait, self.options.force, self.options.answer), call.arguments.to_vec());
+        for (at, option) in own.into_iter().rev() {
+            arguments.remove(at);
+            match option {
+                ShellOption::Wait => self.options.wait = true,
+                // It must not revive a batch that has failed.
+                ShellOption::Force => self.options.force = !self.is_aborted(),
+                ShellOption::Yes => self.options.answer = Some(true),
+            }
+        }
+        let outcome = self.invoke_checked(&Call { arguments: &arguments, ..*call });
+        // The commit of a command line follows later.
+        if self.interactive || call.source.name.is_some() {
+            (self.options.wait, self.options.force, self.options.answer) = before;
+        }
+        outcome
+    }
+
+    fn invoke_checked(&mut self, call: &Call<'_>) -> Outcome {
         let (least, most) = call.command.arguments;
         let given = call.arguments.len();
         if given < least || most.is_some_and(|m| given > m) {
@@ -201,7 +227,7 @@ impl Session {
             return run(self, call);
         }
         let changes = rules::changes(self.level(), call);
-        if changes && self.failed > 0 && !self.options.force {
+        if changes && self.is_aborted() {
             self.skipped += 1;
             if self.skipped == 1 {
                 let text = "not run, because an earlier command has failed";
@@ -213,6 +239,8 @@ impl Session {
             |it: &Session| it.editor.as_ref().is_some_and(|it| it.is_previewed && it.is_changed());
         let had_preview = is_previewed(self) && self.level() != Level::Configure;
         let outcome = run(self, call);
+        self.failed_queries +=
+            usize::from(outcome.is_err() && !self.lost && rules::is_query(self.level(), call));
         if had_preview && !is_previewed(self) {
             self.note("the changes that the dry run has shown are discarded");
         }
@@ -264,8 +292,15 @@ impl Session {
                 let mut message = Message::error(format!("{at}Unknown command '{}'", name.text))
                     .at(Some(Place { source: source.clone(), span: name.span.clone() }));
                 let is_it = |c: &Command| c.name == name.text;
-                if level == Level::Root && Level::Configure.commands().iter().any(is_it) {
-                    message = message.help(format!("'configure {}' is there", name.text));
+                let usual = [Level::Configure, Level::Cluster, Level::Resource, Level::Node];
+                let mut homes = usual
+                    .into_iter()
+                    .filter(|it| level == Level::Root && it.commands().iter().any(is_it))
+                    .peekable();
+                if homes.peek().is_some() {
+                    let all =
+                        Vec::from_iter(homes.map(|it| format!("'{} {}'", it.name(), name.text)));
+                    message = message.help(format!("{} is there", all.join(" or ")));
                 } else if !near.is_empty() {
                     message = message.help(format!("did you mean {}?", near.join(" or ")));
                 }
@@ -319,7 +354,7 @@ impl Session {
             ));
         }
         let carried_out = std::mem::take(&mut self.carried_out);
-        if self.failed > 0 && !self.options.force && !carried_out.is_empty() {
+        if self.is_aborted() && !carried_out.is_empty() {
             self.warn(format!("already carried out:\n  {}", carried_out.join("\n  ")));
         }
         if self.failed == 0 { self.exit_status } else { 1 }

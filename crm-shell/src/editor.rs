@@ -4,7 +4,7 @@ mod state;
 
 use std::rc::Rc;
 
-use crm_client::predict::{Outlook, Predictor, now};
+use crm_client::predict::{Outlook, Predictor};
 use crm_client::{Commit, Terms};
 use crm_core::cib::Element;
 use crm_core::model::properties::name::VERSION;
@@ -79,7 +79,7 @@ pub fn define(session: &mut Session, words: &[Word], source: &Rc<Source>) -> Out
             session.warn(format!("'{old}' is the old notation; write \"{better}\""));
         }
         crate::advice::follow(session, &mut statement.element);
-        convert_pasted_dump(session, &mut statement)?;
+        convert_old_properties(session, &mut statement)?;
         edit(session, |editing| {
             let id = editing.add(statement, words, source)?;
             if checks_at_once {
@@ -91,16 +91,23 @@ pub fn define(session: &mut Session, words: &[Word], source: &Rc<Source>) -> Out
     Ok(())
 }
 
-/// Properties with a `dc-version` were printed by a cluster, not typed. Those that today's schema refuses are converted
-/// as `load` does it, and each is named. A batch fails instead, as it does in crmsh, and is told of `load`.
-fn convert_pasted_dump(session: &mut Session, statement: &mut Statement) -> Outcome {
+/// Converts the properties of old clusters as `load` does, and names each. A batch for a file whose schema refuses them
+/// fails instead, as it does in crmsh.
+fn convert_old_properties(session: &mut Session, statement: &mut Statement) -> Outcome {
+    // Such a statement was printed by a cluster, not typed.
     let is_dump = statement.element.children().any(|pair| pair.attr("name") == Some(VERSION));
-    if !session.interactive || !is_dump || open(session)?.now.schema() < SchemaVersion(3, 0) {
+    let (schema, is_replaced) = (
+        open(session)?.now.schema(),
+        legacy::replaced_properties(&statement.element).next().is_some(),
+    );
+    let converts = is_dump && session.interactive
+        || is_replaced && (session.access.is_live() || schema >= SchemaVersion(4, 0));
+    if !converts || schema < SchemaVersion(3, 0) {
         return Ok(());
     }
     let (defaults, changes) = legacy::todays_properties(std::iter::once(&mut *statement));
     changes.into_iter().for_each(|change| session.note(change));
-    if session.access.is_live() {
+    if is_dump && session.access.is_live() {
         statement.element.retain(|pair| pair.attr("name") != Some(VERSION));
         session.note(format!("property {VERSION} is left out: the cluster writes it itself"));
     }
@@ -127,7 +134,7 @@ pub fn verify(session: &mut Session, all: bool) -> Result<Verdict, Failure> {
             // What was reported when it was typed has scrolled away by now.
             editing.draft.forget_findings();
         }
-        Ok(editing.verify(all, Moment { epoch: now(), offset: 0 }))
+        Ok(editing.verify(all, Moment::now()))
     })
 }
 
@@ -199,7 +206,7 @@ pub fn flush(session: &mut Session) -> Outcome {
 /// # Errors
 /// See [`flush`].
 pub fn settle(session: &mut Session) -> Outcome {
-    if session.failed > 0 && !session.options.force {
+    if session.is_aborted() {
         return Ok(());
     }
     flush(session)
@@ -243,7 +250,7 @@ pub fn finish(session: &mut Session) -> Outcome {
         .as_ref()
         .and_then(|e| e.pending.as_ref().map(|p| p.root() != e.start.root()))
         .unwrap_or(false);
-    if session.failed > 0 && !session.options.force {
+    if session.is_aborted() {
         if changed {
             session.note("nothing was committed, because there were errors");
         }
@@ -285,7 +292,7 @@ pub fn outlook(session: &mut Session) -> Result<Outlook, Failure> {
         return Ok(Outlook::default());
     };
     let predictor = Predictor::new(access.as_mut(), &editor.base)?;
-    Ok(predictor.change(&predictor.configured(editor.now.root()), &[])?)
+    Ok(predictor.commit(editor.now.root())?)
 }
 
 /// Shows the difference and its consequences; true if something that runs would be touched.

@@ -61,9 +61,6 @@ pub fn level(level: Level) -> String {
         out.push_str("\nNot available here ('help COMMAND' explains why):\n");
         absent.iter().for_each(|c| out.push_str(&line(c)));
     }
-    if level == Level::Root {
-        out.push_str(&format!("\nPrograms:\n  {:width$}  {LVS}\n", "lvs"));
-    }
     out.push_str("\nEverywhere:\n");
     EVERYWHERE.iter().for_each(|c| out.push_str(&line(c)));
     if level == Level::Root {

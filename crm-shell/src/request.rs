@@ -104,7 +104,22 @@ pub fn attempt(
 /// # Errors
 /// The action has failed.
 pub fn apply(session: &mut Session, call: &Call<'_>, action: &Action) -> Result<Applied, Failure> {
-    attempt(session, action)?.map_err(|error| explain(session, call, error))
+    attempt(session, action)?.map_err(|error| {
+        let near = error.resource().and_then(|id| similar_resource(session, id));
+        match (explain(session, call, error), near) {
+            (Failure::Message(it), Some(near)) => it.help(format!("did you mean '{near}'?")).into(),
+            (failure, _) => failure,
+        }
+    })
+}
+
+/// The resource that an unknown ID is probably a misspelling of.
+fn similar_resource(session: &mut Session, id: &str) -> Option<String> {
+    let cib = session.access.cib_without_history().ok()?;
+    let all = crm_core::model::change::resources(cib.child("configuration")?);
+    crm_language::vocabulary::nearest(id, all.into_keys())
+        .filter(|near| *near != id)
+        .map(String::from)
 }
 
 /// An error of a command, at the argument that it is about.

@@ -4,7 +4,7 @@ use crm_language::message::Message;
 use crm_language::vocabulary::nearest;
 
 use crate::command::{Argument, Call, Command};
-use crate::failure::Outcome;
+use crate::failure::Failure;
 use crate::level::Level;
 
 const DRY_RUN: &str = "--dry-run";
@@ -95,6 +95,16 @@ pub fn changes(level: Level, call: &Call<'_>) -> bool {
     }
 }
 
+/// Whether a call only prints something. A check such as `verify` or `cluster health` is none: a batch may depend on it.
+pub fn is_query(level: Level, call: &Call<'_>) -> bool {
+    let only_prints = matches!(level, Level::Resource | Level::Node)
+        || matches!(
+            call.command.name,
+            "why" | "incident" | "get_property" | "info" | "list" | "get"
+        );
+    only_prints && !changes(level, call) && call.get(1) != Some("check")
+}
+
 /// The options in a usage, each with whether the next word is its value.
 fn listed(usage: &str) -> impl Iterator<Item = (&str, bool)> {
     let is_separator = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_';
@@ -126,12 +136,34 @@ fn is_option(word: &str, allows_short: bool) -> bool {
         || (allows_short && !is_score && word.strip_prefix('-').is_some_and(is_name))
 }
 
-/// Refuses an option that the command does not have, before it runs.
+/// An option of the shell that may also follow a command.
+#[derive(Clone, Copy, Debug)]
+pub enum ShellOption {
+    /// `-w`
+    Wait,
+    /// `-F`
+    Force,
+    /// `-y`
+    Yes,
+}
+
+impl ShellOption {
+    fn named(word: &str) -> Option<ShellOption> {
+        match word {
+            "-w" | "--wait" => Some(ShellOption::Wait),
+            "-F" | "--force" => Some(ShellOption::Force),
+            "-y" | "--yes" => Some(ShellOption::Yes),
+            _ => None,
+        }
+    }
+}
+
+/// Refuses an option that the command does not have, before it runs. Returns those of the shell, with their positions.
 ///
 /// # Errors
 /// There is one.
-pub fn check_options(level: Level, call: &Call<'_>) -> Outcome {
-    let command = call.command;
+pub fn check_options(level: Level, call: &Call<'_>) -> Result<Vec<(usize, ShellOption)>, Failure> {
+    let (command, mut own) = (call.command, Vec::new());
     let is_statement = matches!(command.complete, [Argument::Statement(_)]);
     let is_free = |at: usize| {
         FREE_TEXT.contains(&(level, command.name, at))
@@ -152,19 +184,23 @@ pub fn check_options(level: Level, call: &Call<'_>) -> Outcome {
             continue;
         }
         if !takes(level, command, option) {
-            return Err(unknown(command, option).at(call.place(at)).into());
+            own.push((
+                at,
+                ShellOption::named(&word.text)
+                    .ok_or_else(|| unknown(command, option).at(call.place(at)))?,
+            ));
         }
         if !word.text.contains('=') && listed(command.usage).any(|it| it == (option, true)) {
             words.next();
         }
     }
-    Ok(())
+    Ok(own)
 }
 
 fn unknown(command: &Command, option: &str) -> Message {
     let help = match (option, nearest(option, listed(command.usage).map(|(name, _)| name))) {
         (DRY_RUN, _) => "to preview a change, use 'configure commit --dry-run', 'apply --dry-run' or a shadow CIB".into(),
-        ("--json" | "-w" | "--wait" | "-F" | "--force" | "-y" | "--yes", _) => format!("put it before the command: crm {option} ..."),
+        ("--json", _) => format!("put it before the command: crm {option} ..."),
         (_, Some(near)) => format!("did you mean {near}?"),
         (_, None) => format!("usage: {}", command.usage),
     };

@@ -87,6 +87,8 @@ pub struct Session {
     pub failed: usize,
     /// How many commands of this batch were not run because of them.
     pub skipped: usize,
+    /// How many of the failed commands of a batch were mere queries.
+    pub failed_queries: usize,
     /// The commands of this batch that have changed something, without secrets.
     pub carried_out: Vec<String>,
     /// The exit status if no command fails, as `apply --check` or `health --nagios` has set it.
@@ -122,6 +124,7 @@ impl Session {
             line: String::new(),
             failed: 0,
             skipped: 0,
+            failed_queries: 0,
             carried_out: Vec::new(),
             exit_status: 0,
             shadow: None,
@@ -136,6 +139,11 @@ impl Session {
     /// The innermost level.
     pub fn level(&self) -> Level {
         self.levels.last().copied().unwrap_or(Level::Root)
+    }
+
+    /// Whether an error keeps the rest of a batch from changing anything.
+    pub fn is_aborted(&self) -> bool {
+        self.failed > self.failed_queries && !self.options.force
     }
 
     /// Says why a command failed, and counts it.

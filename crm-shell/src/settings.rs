@@ -100,11 +100,7 @@ pub(crate) const SETTINGS: &[(&str, Form, &str)] = &[
     ("has_fa_advised_op", Form::YesNo, "no"),
     ("has_ra_advised_op", Form::YesNo, "no"),
     ("manage_children", Form::OneOf(&["ask", "always", "never"]), "ask"),
-    (
-        "obscure_pattern",
-        Form::Text,
-        "*passw* *Passw* *PASSW* *secret* *passphrase* *apikey* *api_key* *_token",
-    ),
+    ("obscure_pattern", Form::Text, crm_core::redact::RULE),
     ("output", Form::OneOf(COLOURS), "color"),
     ("pager", Form::Text, ""),
     ("script_dir", Form::Text, ""),

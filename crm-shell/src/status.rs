@@ -115,10 +115,26 @@ fn troubles(session: &mut Session) {
 /// # Errors
 /// The CIB cannot be read.
 pub fn resources(session: &mut Session) -> Outcome {
-    run_mon(session, vec!["-1".into(), "-r".into(), "--include=none,resources".into()])
+    let arguments = vec!["-1".into(), "-r".into(), "--include=none,resources".into()];
+    let (mut sink, exit) = output_of_mon(session, arguments)?;
+    // For a running cluster, crm_mon always begins with a line about its daemon.
+    if let Some((_, rest)) =
+        sink.out.split_once('\n').filter(|_| exit == 0 && session.access.is_live())
+    {
+        sink.out = rest.into();
+    }
+    finish(session, &sink, exit)
 }
 
-fn run_mon(session: &mut Session, mut arguments: Vec<String>) -> Outcome {
+fn run_mon(session: &mut Session, arguments: Vec<String>) -> Outcome {
+    let (sink, exit) = output_of_mon(session, arguments)?;
+    finish(session, &sink, exit)
+}
+
+fn output_of_mon(
+    session: &mut Session,
+    mut arguments: Vec<String>,
+) -> Result<(Collected, u8), Failure> {
     let shadow = shadow_file(session)?;
     if let Some(file) = &shadow {
         arguments.push("--xml-file".into());
@@ -126,7 +142,7 @@ fn run_mon(session: &mut Session, mut arguments: Vec<String>) -> Outcome {
     }
     let mut sink = Collected::default();
     let exit = mon::run(&arguments, &mut sink);
-    finish(session, &sink, exit.0)
+    Ok((sink, exit.0))
 }
 
 fn finish(session: &mut Session, sink: &Collected, code: u8) -> Outcome {

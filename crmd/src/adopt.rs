@@ -7,9 +7,9 @@
 mod destruction;
 mod pair;
 
-use std::fs::{self, Permissions};
+use std::fs::{self};
 use std::io;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use crm_api::trouble::Trouble;
@@ -170,9 +170,8 @@ impl Places {
             };
             let linked = match *other == self.authkey {
                 // No hard link leads to another file system.
-                true => link(other, |new| fs::hard_link(file, new)).or_else(|_| {
-                    files::put(other, &fs::read(file)?, Permissions::from_mode(0o400))
-                }),
+                true => link(other, |new| fs::hard_link(file, new))
+                    .or_else(|_| crm_text::atomic::put(other, &fs::read(file)?, 0o400)),
                 false => link(other, |new| symlink(file, new)),
             };
             linked.map_err(failed(other))?;
@@ -239,7 +238,7 @@ mod tests {
         fn write(&self, name: &str, content: impl AsRef<[u8]>, second: u64) {
             let path = self.path(name);
             let _ = fs::remove_file(&path);
-            files::put(&path, content.as_ref(), Permissions::from_mode(0o400)).unwrap();
+            crm_text::atomic::put(&path, content.as_ref(), 0o400).unwrap();
             let file = fs::File::open(&path).unwrap();
             file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(second)).unwrap();
         }

@@ -8,11 +8,6 @@ pub fn wall_ms() -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The current offset of the local time zone, in seconds east of UTC; 0 if it is unknown.
-pub fn utc_offset_s() -> i32 {
-    jiff::Zoned::now().offset().seconds()
-}
-
 /// The time since the machine was booted.
 pub(crate) fn uptime() -> Option<Duration> {
     let text = std::fs::read_to_string("/proc/uptime").ok()?;

@@ -166,7 +166,7 @@ impl Driver {
         Ok(tokio::select! {
             biased;
             // These two come first, so that a busy loop is not mistaken for a hung disk or a hung daemon.
-            Some(stored) = disk.next_report() => Some(Input::Stored(stored)),
+            Some(stored) = disk.next_report() => Some(stored),
             () = heartbeat.next_second() => self.every_second()?,
             input = group.next() => return self.on_group(input),
             Some(result) = results.recv() => Some(Input::Operation(Box::new(result))),
@@ -242,6 +242,10 @@ impl Driver {
         if let Some(error) = self.parts.disk_probe.every_second() {
             self.step(Input::Stored(Err(error)))?;
         }
+        let offset = crm_core::rules::Moment::now().offset;
+        if offset != self.controller.utc_offset_s() {
+            self.step(Input::UtcOffset(offset))?;
+        }
         self.late_plan = self.parts.planner.every_second();
         self.report_troubles()?;
         let Parts { events, observer, .. } = &mut self.parts;
@@ -258,6 +262,7 @@ impl Driver {
         let Parts { configuration, disk_probe, executor, .. } = &self.parts;
         let mut troubles = configuration.troubles();
         troubles.extend(disk_probe.trouble(&self.controller.local_name()));
+        troubles.extend(self.parts.disk.trouble(&self.controller.local_name()));
         troubles.extend(self.late_plan.clone());
         troubles.extend(violations::trouble(&self.controller.local_name()));
         troubles.extend(conditions::troubles(&self.controller.local_name(), executor.conditions()));

@@ -31,6 +31,8 @@ pub struct Admission<'a> {
     pub cluster: String,
     /// What the host has asked for.
     pub request: enrollment::Request,
+    /// The name that its token was made for.
+    pub granted_name: Option<String>,
 }
 
 impl Admission<'_> {
@@ -125,6 +127,7 @@ impl Admission<'_> {
         else {
             return Err("this part of the cluster has no quorum: try another member".into());
         };
+        check_rights(&cib, &self.request.name, self.granted_name.as_deref())?;
         let configuration = with_node(&cib, &self.request)?;
         Ok(CommitRequest {
             base: Some(Version {
@@ -146,6 +149,25 @@ impl Admission<'_> {
             .blocking_send(ToController::Request(request, sender))
             .map_err(|_| stopping())?;
         reply.blocking_recv().map_err(|_| stopping())
+    }
+}
+
+/// A host gets the roles of its name, so only the administrator may choose one that has any, even while ACLs are off.
+fn check_rights(cib: &Element, name: &str, granted: Option<&str>) -> Result<(), String> {
+    let mut owners = cib
+        .at(&["configuration", "acls"])
+        .into_iter()
+        .flat_map(|it| it.children_named("acl_target"));
+    let has_roles = owners
+        .any(|it| it.attr("name").or(it.id()).is_some_and(|it| it.eq_ignore_ascii_case(name)));
+    match granted {
+        Some(granted) if granted != name => {
+            Err(format!("the token was made for another name: specify name={granted}"))
+        }
+        None if has_roles || ["root", "hacluster"].contains(&name) => Err(format!(
+            "the name {name} has access rights: specify another one with name=, or get a token from 'crm cluster token --remote name={name}'"
+        )),
+        _ => Ok(()),
     }
 }
 
@@ -219,6 +241,22 @@ fn is_entry(node: &Element, name: &str) -> bool {
 mod tests {
     use super::*;
     use crm_core::cib::parse;
+
+    #[test]
+    fn a_name_with_roles_needs_a_token_of_its_own() {
+        let cib = parse("<cib><configuration><acls><acl_target id='ops-rights' name='ops'/></acls></configuration></cib>").unwrap();
+        let cases = [
+            ("ops", None),
+            ("ops", Some("web")),
+            ("root", None),
+            ("ops", Some("ops")),
+            ("web", None),
+        ];
+        assert_eq!(
+            cases.map(|(name, granted)| check_rights(&cib, name, granted).is_ok()),
+            [false, false, false, true, true]
+        );
+    }
 
     #[test]
     fn a_host_cannot_take_a_name_that_is_in_use() {

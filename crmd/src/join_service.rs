@@ -148,7 +148,12 @@ impl JoinService {
                 Caller::New(token) => self.tokens.spend(token),
                 Caller::Remote(token) => self.remote_tokens.spend(token),
             };
-            return Admission { requests: &self.requests, cluster, request }
+            let granted_name = match &caller {
+                Caller::Remote(token) => self.remote_tokens.machine(token),
+                // They could become members, with all rights.
+                Caller::Member | Caller::New(_) => Some(request.name.clone()),
+            };
+            return Admission { requests: &self.requests, cluster, request, granted_name }
                 .run(&mut channel, spend_token);
         }
         let Ok(request) = DoorRequest::decode(&*request) else { return Err(JoinError::Foreign) };

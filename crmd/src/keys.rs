@@ -4,9 +4,9 @@
 //! Beside the key file, `NAME.next` holds a staged key and `NAME.previous` the key from before a switch. A daemon
 //! that starts during a rotation accepts those too.
 
-use std::fs::{self, Permissions};
+use std::fs::{self};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
@@ -15,7 +15,6 @@ use std::time::Duration;
 use crm_api::trouble::Trouble;
 use crm_messaging::config::{AuthKey, Keyring};
 use crm_messaging::link::rotation::{Recipient, Request, Status, Step};
-use crmd_core::files;
 use prost::Message as _;
 use tokio::sync::watch;
 
@@ -268,7 +267,7 @@ fn is_hard_link(path: &Path, other: &str) -> bool {
 }
 
 fn write(path: &Path, key: &AuthKey) -> Result<(), String> {
-    files::put(path, key.bytes(), Permissions::from_mode(0o400))
+    crm_text::atomic::put(path, key.bytes(), 0o400)
         .map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 

@@ -35,7 +35,7 @@ pub fn prepare(config: &Path, state: &Path, list: &Listing) -> Result<Prepared, 
     let conf = with_listing(&present, list)?;
     let nodes = Nodes::new(&conf).map_err(|e| e.to_string())?;
     let next = next(state);
-    files::replace(&next, conf.text().as_bytes())
+    crm_text::atomic::put(&next, conf.text().as_bytes(), 0o644)
         .map_err(|e| format!("{}: {e}", next.display()))?;
     Ok(Prepared { conf, nodes })
 }
@@ -47,7 +47,8 @@ pub fn prepare(config: &Path, state: &Path, list: &Listing) -> Result<Prepared, 
 pub fn finish(config: &Path, state: &Path) -> Result<(), String> {
     let next = next(state);
     let text = std::fs::read(&next).map_err(|e| format!("{}: {e}", next.display()))?;
-    files::replace(config, &text).map_err(|e| format!("{}: {e}", config.display()))?;
+    crm_text::atomic::replace(config, &text, false)
+        .map_err(|e| format!("{}: {e}", config.display()))?;
     std::fs::remove_file(&next).map_err(|e| format!("{}: {e}", next.display()))
 }
 

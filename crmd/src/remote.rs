@@ -3,8 +3,6 @@
 //! The requesting node has checked that the user may write the whole CIB. This node applies section `security` of its
 //! own cluster.conf.
 
-use std::fs::Permissions;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
@@ -38,7 +36,7 @@ impl Drop for Running {
 
 /// Runs a command unless `config` (cluster.conf) forbids it. Returns its output and an error text, empty on success.
 pub async fn run(wanted: &CommandWanted, author: &str, config: PathBuf) -> (Vec<u8>, String) {
-    let action = format!("run: {}", crmd_core::audit::shell_command(&wanted.command));
+    let action = format!("run: {}", redact::shell_command(&wanted.command));
     if let Err(why) = admit(author, &action, config).await {
         return (Vec::new(), why);
     }
@@ -156,7 +154,7 @@ fn copy_allowed(given: &FileGiven, target: &Path, config: &Path) -> Result<(), S
 /// The file gets its mode before it gets its name.
 fn store(target: &Path, given: &FileGiven) -> std::io::Result<()> {
     target.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-    files::put(target, &given.content, Permissions::from_mode(given.mode & 0o777))
+    crm_text::atomic::put(target, &given.content, given.mode & 0o777)
 }
 
 #[cfg(test)]

@@ -5,8 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write as _;
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -127,6 +126,7 @@ impl Running {
         entries
             .take(FILES_MAX)
             .filter_map(|entry| named(entry.path()))
+            .filter(|(name, _)| !name.starts_with('.'))
             .filter_map(|(resource, path)| Some((resource, self.read(&path)?)))
             .collect()
     }
@@ -170,11 +170,7 @@ impl Running {
 fn write(path: &Path, content: &[u8]) -> std::io::Result<()> {
     let directory = path.parent().unwrap_or(path);
     fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    let new = directory.join(".new");
-    let mut options = fs::OpenOptions::new();
-    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-    file.write_all(content)?;
-    fs::rename(new, path)
+    crm_text::atomic::write(path, content, 0o600, crm_text::atomic::Survives::Process, |_| Ok(()))
 }
 
 #[cfg(test)]

@@ -244,6 +244,7 @@ fn executor(
         node_name: node.to_string(),
         run_dir: places.run.clone(),
         built_in: agents,
+        paths: crm_lrm::agents::AgentPaths { any_fence_name: true, ..Default::default() },
         secrets: places.state.join("secrets"),
         in_flight: Some(places.run.join(supervisor::AGENT_NOTES)),
         describe: true,
@@ -315,7 +316,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
         boot,
         booted_by_ms: boot_age_ms.map(|age| -age),
         version: env!("CARGO_PKG_VERSION").to_string(),
-        utc_offset_s: crate::clock::utc_offset_s(),
+        utc_offset_s: crm_core::rules::Moment::now().offset,
         last_input: journal.last_input(),
         last_run: running.last_run(),
         ..Settings::new(&conf, local.id)

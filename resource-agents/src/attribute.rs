@@ -130,8 +130,13 @@ fn is_repeated(context: &Context, score: u32) -> bool {
 fn is_published(context: &Context, score: u32) -> bool {
     let Some(run) = context.variable("CRM_RUN_DIR") else { return false };
     let known = std::fs::read_to_string(Path::new(run).join("promotion-scores"));
-    let own = format!("{} {score}\n", context.instance());
+    let own = format!("{} {score}\n", current_id(context));
     known.is_ok_and(|known| known.split_inclusive('\n').any(|line| line == own))
+}
+
+/// What the cluster calls this instance, which may have been renamed since its start.
+fn current_id(context: &Context) -> &str {
+    context.variable(crm_scalar::RENAMED_TO).unwrap_or(context.instance())
 }
 
 /// Where the commands of the cluster are.
@@ -174,7 +179,7 @@ pub fn promotion_of(context: &Context, node: &str) -> Option<u32> {
 
 /// Whether the cluster has promoted this resource on another node.
 pub fn is_promoted_elsewhere(context: &Context) -> bool {
-    let located = ask(context, "crm_resource", &["--resource", context.instance(), "--locate"]);
+    let located = ask(context, "crm_resource", &["--resource", current_id(context), "--locate"]);
     let own = context.node();
     located.ok().flatten().unwrap_or_default().lines().any(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();

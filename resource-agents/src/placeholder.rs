@@ -34,7 +34,7 @@ pub fn main(name: &str, pid_file: &str) -> ExitCode {
     let run = || -> io::Result<()> {
         signals.thread_block()?;
         fs::write("/proc/self/comm", name)?;
-        crm_lvs::replace_file(Path::new(pid_file), &format!("{}\n", std::process::id()))?;
+        crm_text::atomic::replace_state(Path::new(pid_file), &format!("{}\n", std::process::id()))?;
         while !matches!(signals.wait()?, SIGTERM | SIGINT) {}
         fs::remove_file(pid_file)
     };

@@ -61,7 +61,8 @@ impl StateFile {
             fs::create_dir_all(directory)
                 .map_err(|error| self.failure("make a place for", &error))?;
         }
-        crm_lvs::replace_file(&self.0, text).map_err(|error| self.failure("write", &error))
+        crm_text::atomic::replace_state(&self.0, text)
+            .map_err(|error| self.failure("write", &error))
     }
 
     /// Writes it so that only its owner can read it. The directory must exist, and an agent that is killed may leave the

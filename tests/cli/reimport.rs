@@ -63,7 +63,7 @@ impl Cluster {
         delete(&|id| !self.members(id).is_empty());
         if !text.is_empty() {
             std::fs::write(self.0.path().join("text"), text).unwrap();
-            self.crm(&["apply", "text"]);
+            self.crm(&["-F", "apply", "text"]);
         }
         delete(&|_| true);
     }

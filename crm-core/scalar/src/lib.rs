@@ -10,11 +10,15 @@ compile_error!("crm runs only on Linux: build and run it in a Linux virtual mach
 pub mod condition;
 mod duration;
 mod implementation;
+pub mod secret;
 
 use std::cmp::Ordering;
 
 pub use duration::parse_duration;
 pub use implementation::Implementation;
+
+/// The environment variable with the current ID of a resource whose agent still runs under an earlier one.
+pub const RENAMED_TO: &str = "CRM_RENAMED_TO";
 
 /// A truth value; `None` if the text is none (I-1).
 #[inline]

@@ -160,10 +160,20 @@ pub fn add_entry(configuration: &mut Element, name: &str) {
 
 /// Adds a meta attribute to a resource in the scheduler's input.
 pub fn imply_meta(resource: &mut Element, name: &str, value: &str) {
+    imply(resource, "meta_attributes", name, value);
+}
+
+/// Gives every action of a resource a meta attribute. Actions do not inherit those of their resource, but they get its
+/// parameters, and digests ignore this prefix.
+pub fn imply_action_meta(resource: &mut Element, name: &str, value: &str) {
+    imply(resource, "instance_attributes", &format!("CRM_meta_{name}"), value);
+}
+
+fn imply(resource: &mut Element, set: &str, name: &str, value: &str) {
     let id = format!("{}-implied-{name}", resource.id().unwrap_or_default());
     let pair = Element::new("nvpair").with("id", format!("{id}-value"));
     let pair = pair.with("name", name).with("value", value);
-    resource.push(Element::new("meta_attributes").with("id", id).with_child(pair));
+    resource.push(Element::new(set).with("id", id).with_child(pair));
 }
 
 fn remove_from(parent: &mut Element, resources: &Element) {

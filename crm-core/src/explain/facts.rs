@@ -80,6 +80,10 @@ fn setting(plan: &Plan, meta: Meta, option: &str, value: &str) -> Clause {
 /// What limits the role of a resource that has not failed.
 fn limited(plan: &Plan, rsc: RscIx) -> Clause {
     let (r, role) = (&plan[rsc], plan[rsc].goal.unwrap_or(Role::Stopped));
+    if r.meta.get(crate::model::change::REMOVED).is_some() {
+        let text = format!("{} is no longer configured", configured(plan, rsc));
+        return Clause::new(text, Origin::Rule { rule: "P-30" });
+    }
     if r.orphan && r.goal.is_none() {
         return Clause::new(unconfigured(plan, rsc), named(plan, rsc));
     }

@@ -5,11 +5,13 @@
 //! | --- | --- |
 //! | [`properties`] | cluster properties |
 //! | [`attributes`] | changes of permanent and transient node attributes |
+//! | [`change`] | what a new configuration renames and removes |
 //! | [`ownership`] | which entries of the configuration are an operator's holds or an agent's records |
 //! | [`status`] | the status section: nodes, operation history, fail counts, tickets, fencing |
 //! | [`instances`] | the state of each resource instance, as the scheduler derives it from the history |
 
 pub mod attributes;
+pub mod change;
 pub mod instances;
 pub mod ownership;
 pub mod properties;

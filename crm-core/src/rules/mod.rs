@@ -1,6 +1,7 @@
 //! Rules: expressions over node attributes, agents, operations and dates (I-193 to I-207). Parsed
 //! once, evaluated often.
 
+mod clock;
 mod date;
 mod eval;
 mod flaws;

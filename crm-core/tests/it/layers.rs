@@ -91,7 +91,6 @@ const CIRCLES: [(&str, &[&str], &str); 2] = [
             "controller::membership::transfer",
             "controller::outbox",
             "controller::roster",
-            "controller::secrets",
         ],
         "the context consists of the shared components, which read each other and raise events that carry their types",
     ),

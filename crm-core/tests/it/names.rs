@@ -133,6 +133,12 @@ const ALLOWED: &[(&str, &str, &[&str], &str)] = &[
         &["crm_config", "cluster_property_set", "cib-bootstrap-options"],
         "Pacemaker's options name sections and sets",
     ),
+    (
+        "crm-core/scalar",
+        "secret",
+        &["transition-key"],
+        "it ends like the name of a secret, and is none",
+    ),
 ];
 
 /// The names in the production code of a module.

@@ -5,6 +5,7 @@
 //! Latin-1 or GBK) is decoded as Latin-1, which keeps every byte. The caller chooses where its format
 //! allows such lines: see [`Text`].
 
+pub mod atomic;
 pub mod environment;
 
 use std::collections::HashMap;

@@ -351,12 +351,11 @@ fn link_over(file: &Path, path: &Path) -> Result {
 
 /// Atomically replaces `path` with an executable file, since an agent may be reading the old one.
 fn write_over(path: &Path, content: &[u8]) -> Result {
-    let new = path.with_file_name(".new");
     let write = || {
         fs::create_dir_all(path.parent().unwrap_or(path))?;
-        fs::write(&new, content)?;
-        fs::set_permissions(&new, fs::Permissions::from_mode(0o755))?;
-        fs::rename(&new, path)
+        crm_text::atomic::write(path, content, 0o755, crm_text::atomic::Survives::Process, |file| {
+            file.set_permissions(fs::Permissions::from_mode(0o755))
+        })
     };
     write().map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }

@@ -15,7 +15,6 @@ mod node;
 mod production;
 mod protocol;
 mod scores;
-mod secrets;
 mod server;
 mod stand_ins;
 mod verify;

@@ -14,7 +14,7 @@ use crm_core::devices::is_sbd;
 use crm_core::model::properties::name::{self, WATCHDOG_TIMEOUT};
 use crm_core::model::properties::{Properties, names_of, written};
 use crm_core::model::status::failures;
-use crm_core::redact::is_secret_name;
+use crm_core::redact::{RULE, is_secret_name, secret_parts};
 use crm_shell::assess::input::document;
 
 use crate::Result;
@@ -22,7 +22,6 @@ use crate::node::AS_RECORDED;
 use crate::production::{Production, value};
 use crate::protocol::Rehearsal;
 use crate::scores::Scores;
-use crate::secrets::is_secret;
 
 /// What the providers and plug-ins of stand-ins begin with.
 pub const PREFIX: &str = "lab-";
@@ -328,7 +327,7 @@ fn replace(element: &mut Element, has_parameters: bool) {
             let is_hidden = |value: &str| {
                 value == "lrm://"
                     || is_secret_name(name)
-                    || has_parameters && is_secret(name, value)
+                    || has_parameters && !secret_parts(element, &[RULE.into()]).is_empty()
             };
             if element.attr("value").is_some_and(is_hidden) {
                 // The recipients of an alert must differ.

@@ -5,8 +5,7 @@
 //! noted instead. A note counts for the watchdog and the kind of machine that it was made for: a disk that was
 //! copied to other hardware proves nothing there.
 
-use std::fs::File;
-use std::io::{self, Write as _};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 
 /// The file with the result, in the directory of the state.
@@ -78,12 +77,8 @@ impl Trials {
     fn note(&self, watchdog: &str, result: &str) -> io::Result<()> {
         let directory = self.file.parent().unwrap_or(Path::new("/"));
         std::fs::create_dir_all(directory)?;
-        let new = self.file.with_extension("new");
-        let mut file = File::create(&new)?;
-        write!(file, "{watchdog}\n{}\n{}\n{result}\n", self.machine, self.boot)?;
-        file.sync_all()?;
-        std::fs::rename(&new, &self.file)?;
-        File::open(directory)?.sync_all()
+        let text = format!("{watchdog}\n{}\n{}\n{result}\n", self.machine, self.boot);
+        crm_text::atomic::put(&self.file, text.as_bytes(), 0o644)
     }
 }
 

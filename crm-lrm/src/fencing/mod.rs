@@ -17,6 +17,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crm_scalar::secret;
+
 use crate::Lrm;
 use crate::agents::{AgentError, Interface};
 use crate::calls::device_command;
@@ -354,13 +356,16 @@ fn judge(device: &FenceDevice, finished: Finished, timeout: Duration) -> FenceRe
             if said.is_empty() {
                 said = stonith::last_words(&stdout, &stderr);
             }
-            let said = crate::calls::masked(said, &device.params);
+            let said = secret::without_values(&said, secret::values(&device.params));
             let colon = if said.is_empty() { "" } else { ": " };
             let reason = format!("{} failed with exit code {code}{colon}{said}", device.id);
             (ExecutionStatus::Done, ExitCode::ERROR, reason)
         }
         Ending::TimedOut => {
-            let said = crate::calls::masked(stonith::last_words(&stdout, &stderr), &device.params);
+            let said = secret::without_values(
+                &stonith::last_words(&stdout, &stderr),
+                secret::values(&device.params),
+            );
             let before = if said.is_empty() { "" } else { "; its output: " };
             let reason = format!("{} did not answer within {timeout:?}{before}{said}", device.id);
             (ExecutionStatus::Timeout, ExitCode::ERROR, reason)

@@ -134,6 +134,11 @@ impl Service {
         self.kill_mode == "none"
     }
 
+    /// Whether it is a task whose last run has succeeded.
+    pub(super) fn has_finished(&self) -> bool {
+        self.kind == "oneshot" && self.outcome == Outcome::Success
+    }
+
     /// Why it is not running, as a predicate of the unit's name.
     pub(super) fn ending(&self) -> String {
         match &self.outcome {

@@ -80,6 +80,12 @@ impl<'a> Unit<'a> {
             _ if !became_active && self.was_skipped(&status).await? => {
                 "was skipped, because one of its conditions is not met".into()
             }
+            // It has done its work, as with Pacemaker. Only a monitor would miss it.
+            _ if status.activity == Activity::Inactive
+                && self.service(&status).await?.is_some_and(|it| it.has_finished()) =>
+            {
+                return Ok(SUCCESS);
+            }
             _ => self.ending(&status).await?,
         };
         Ok((ExitCode::ERROR, reason(&status, &ending)))

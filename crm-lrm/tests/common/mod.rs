@@ -31,6 +31,7 @@ impl Bench {
             node_name: "node1".to_owned(),
             run_dir: root.path().join("run"),
             paths: AgentPaths {
+                any_fence_name: false,
                 ocf: vec![root.path().join("ocf/resource.d")],
                 lsb: root.path().join("init.d"),
                 heartbeat: root.path().join("ha.d"),

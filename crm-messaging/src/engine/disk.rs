@@ -119,13 +119,19 @@ pub fn has_agreed_to(state_dir: &Path, list: ListId) -> bool {
 
 /// Stores a text so that after a crash the file holds either the old or the new one.
 fn store(state_dir: &Path, name: &str, text: &str) -> std::io::Result<()> {
-    replace(state_dir, name, text).or_else(|error| match error.kind() {
-        // A daemon that restarts must be able to join, or its node loses its services.
+    let path = &state_dir.join(name);
+    crm_text::atomic::put(path, text.as_bytes(), 0o644)
+        .or_else(|error| store_after(error, path, text))
+}
+
+/// A daemon that restarts must be able to join with a full disk, or its node loses its services.
+fn store_after(error: std::io::Error, path: &Path, text: &str) -> std::io::Result<()> {
+    match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
-            overwrite(&state_dir.join(name), text).map_err(|_| error)
+            overwrite(path, text).map_err(|_| error)
         }
         _ => Err(error),
-    })
+    }
 }
 
 /// Writes in place, which needs no free block unless the file system copies on write. That is atomic only for a text
@@ -137,16 +143,6 @@ fn overwrite(path: &Path, text: &str) -> std::io::Result<()> {
     }
     file.write_all(text.as_bytes())?;
     file.sync_all()
-}
-
-/// Writes a new file, syncs it, renames it and syncs the directory.
-fn replace(state_dir: &Path, name: &str, text: &str) -> std::io::Result<()> {
-    let temporary = state_dir.join(format!(".{name}.new"));
-    let mut file = File::create(&temporary)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&temporary, state_dir.join(name))?;
-    File::open(state_dir)?.sync_all()
 }
 
 impl Disk {
@@ -251,12 +247,11 @@ mod tests {
     fn a_full_disk_does_not_prevent_a_start() {
         let dir = tempfile::tempdir().unwrap();
         let (_, used) = load(dir.path(), 0, UNIX_EPOCH).unwrap();
-        // Every write to the new file fails with ENOSPC.
-        std::os::unix::fs::symlink("/dev/full", dir.path().join(".ring-number.new")).unwrap();
-        let (first, upto) = load(dir.path(), 0, UNIX_EPOCH).unwrap();
-        assert_eq!(first, used);
-        assert_eq!(load(dir.path(), 0, UNIX_EPOCH).unwrap().0, upto);
-        let shorter = store(dir.path(), NUMBER, "1\n").unwrap_err();
+        let store =
+            |text: &str| store_after(ErrorKind::StorageFull.into(), &dir.path().join(NUMBER), text);
+        store(&format!("{}\n", used + 1)).unwrap();
+        assert_eq!(load(dir.path(), 0, UNIX_EPOCH).unwrap().0, used + 1);
+        let shorter = store("1\n").unwrap_err();
         assert_eq!(shorter.kind(), ErrorKind::StorageFull);
     }
 

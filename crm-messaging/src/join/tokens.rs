@@ -89,6 +89,14 @@ impl Tokens {
     /// # Errors
     /// It cannot be stored, or there are no random bytes.
     pub fn make(&self, now: Duration) -> std::io::Result<Token> {
+        self.make_for("", now)
+    }
+
+    /// The same for the machine with this name, or for any if it is empty.
+    ///
+    /// # Errors
+    /// See [`make`](Self::make).
+    pub fn make_for(&self, machine: &str, now: Duration) -> std::io::Result<Token> {
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
         for old in fs::read_dir(&self.directory)?.flatten() {
             let expires = fs::read_to_string(old.path()).ok().and_then(|t| read(&t)).map(|t| t.1);
@@ -102,7 +110,7 @@ impl Tokens {
         let token = Token(bytes);
         let path = self.file(&name_of(token.secret()));
         let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-        writeln!(file, "{token} {}", (now + LIFE).as_secs())?;
+        writeln!(file, "{token} {} {machine}", (now + LIFE).as_secs())?;
         file.sync_all()?;
         Ok(token)
     }
@@ -119,6 +127,12 @@ impl Tokens {
             return Err(JoinError::Expired);
         }
         Ok(token)
+    }
+
+    /// The name that a token was made for, if any.
+    pub fn machine(&self, token: &Token) -> Option<String> {
+        let text = fs::read_to_string(self.file(&name_of(token.secret()))).ok()?;
+        text.split_whitespace().nth(2).map(String::from)
     }
 
     /// It was used: nobody else joins with it. `false`: somebody was faster.
@@ -144,7 +158,8 @@ impl Tokens {
 }
 
 fn read(text: &str) -> Option<(Token, Duration)> {
-    let (token, expires) = text.trim().split_once(' ')?;
+    let mut words = text.split_whitespace();
+    let (token, expires) = (words.next()?, words.next()?);
     Some((token.parse().ok()?, Duration::from_secs(expires.parse().ok()?)))
 }
 

@@ -91,6 +91,7 @@ impl Rules {
                 simulate(executed, cib, &is_known, &[], Missing::default(), self.now.epoch)?;
                 self.record_unfencing(cib, executed)?;
                 forget_outdated_digests(cib, executed);
+                erase_histories(cib, executed);
                 recovery.assumed.extend(self.agents.act(cib, &plan, events)?);
                 self.remove_fenced(cib, partition, timeline);
             }
@@ -168,6 +169,19 @@ fn forget_outdated_digests(cib: &mut Element, executed: &Graph) {
         executed.included().filter(|(_, a)| matches!(&*a.operation, "start" | "migrate_from"));
     for (node, resource) in starts.filter_map(|(_, a)| a.node.as_ref().zip(a.resource.as_ref())) {
         planning::forget_partial_digests(cib, &node.id, &resource.id);
+    }
+}
+
+/// As the daemon does for a resource whose agent has changed. The failures of the old agent no longer prevent a start then.
+fn erase_histories(cib: &mut Element, executed: &Graph) {
+    let places = |operation: &str| {
+        let actions = executed.included().filter(|(_, action)| action.operation == operation);
+        BTreeSet::from_iter(
+            actions.filter_map(|(_, it)| Some((&it.node.as_ref()?.id, &it.resource.as_ref()?.id))),
+        )
+    };
+    for (node, resource) in places("delete").difference(&places("start")) {
+        StatusMut::new(cib).forget_resource(node, resource);
     }
 }
 

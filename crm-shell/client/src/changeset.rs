@@ -14,8 +14,6 @@ use crm_language::message::{Message, Severity};
 use crate::client::Client;
 use crate::commit::{Commit, Terms};
 use crate::error::{Error, Reason, Result};
-use crate::predict::now;
-use crate::resources::places::Places;
 use crate::{conflict, revisions};
 
 /// One change in the configuration language.
@@ -41,7 +39,7 @@ pub enum Edit {
     Delete(Kind, String),
     /// Adds the objects that a text defines, and merges its sets of properties and its nodes into the existing ones.
     Merge(String),
-    /// Renames an object that is not a running resource, and updates the references to it.
+    /// Renames an object, and updates the references to it.
     Rename {
         /// Its ID.
         old: String,
@@ -62,6 +60,16 @@ impl Changeset {
     /// A changeset without changes.
     pub fn new(cib: Element) -> Changeset {
         Changeset { draft: Draft::new(Configuration::new(&cib)), cib }
+    }
+
+    /// Its commit, which is merged with concurrent ones.
+    pub fn as_commit(&self) -> Commit<'_> {
+        Commit {
+            base: &self.cib,
+            start: &self.draft.start,
+            wanted: &self.draft.now,
+            replaces: false,
+        }
     }
 
     /// Whether a commit would change anything.
@@ -92,9 +100,12 @@ impl Client<'_> {
         let Changeset { cib, draft } = &mut changeset;
         draft.now = base.clone();
         for edit in edits {
+            if let Edit::Rename { old, .. } = edit {
+                self.check_rename(cib, old).inspect_err(|error| self.report(error.to_message()))?;
+            }
             // A masked value stands for the value so far, which an earlier edit may have set.
             draft.start = draft.now.clone();
-            self.editing(draft, |editing| apply(editing, cib, edit))?;
+            self.editing(draft, |editing| apply(editing, edit))?;
         }
         if !is_current {
             let merged = merge(base.root(), theirs.root(), draft.now.root()).map_err(|both| {
@@ -147,7 +158,7 @@ impl Client<'_> {
 
     /// Checks the changed objects and the configuration as a whole. The findings are among the messages.
     pub fn verify(&mut self, changeset: &mut Changeset) -> Verdict {
-        let moment = Moment { epoch: now(), offset: 0 };
+        let moment = Moment::now();
         changeset.draft.is_partial = self.access.sight().is_ok_and(|sight| sight.is_partial());
         self.editing(&mut changeset.draft, |editing| Ok(editing.verify(false, moment)))
             .unwrap_or_default()
@@ -168,13 +179,14 @@ impl Client<'_> {
         if verdict.other > 0 {
             self.note("commit forced");
         }
-        let Changeset { cib, draft } = &*changeset;
-        let commit = Commit { base: cib, start: &draft.start, wanted: &draft.now, replaces: false };
-        self.commit(commit, terms)
+        self.commit(changeset.as_commit(), terms)
     }
 
     /// Works on a draft with this client's agents and settings, and reports the messages.
-    fn editing<T>(
+    ///
+    /// # Errors
+    /// [`Error::Rejected`] if the work fails.
+    pub fn editing<T>(
         &mut self,
         draft: &mut Draft,
         work: impl FnOnce(&mut Editing<'_>) -> draft::Result<T>,
@@ -214,13 +226,9 @@ impl Client<'_> {
     }
 }
 
-fn apply(editing: &mut Editing<'_>, cib: &Element, edit: &Edit) -> draft::Result<()> {
+fn apply(editing: &mut Editing<'_>, edit: &Edit) -> draft::Result<()> {
     match edit {
-        Edit::Rename { old, new } => {
-            editing.draft.rename(old, new, Places::of(cib).is_running(old))?;
-            editing.draft.now.follow_rename(old, new);
-            Ok(())
-        }
+        Edit::Rename { old, new } => editing.draft.rename(old, new),
         Edit::Merge(text) => editing.add_text("edited text", text.clone()),
         Edit::Put(kind, element) => editing.put_element(*kind, element),
         Edit::Delete(kind, id) => editing.delete_object(*kind, id),

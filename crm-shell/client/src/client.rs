@@ -31,7 +31,7 @@ pub struct Settings {
 
 impl Default for Settings {
     fn default() -> Settings {
-        let hidden = crm_core::redact::secret_patterns().collect();
+        let hidden = vec![crm_core::redact::RULE.into()];
         Settings { force: false, wait: false, checks: Checks::Strict, hidden }
     }
 }

@@ -1,6 +1,7 @@
 //! Commits: the check of the expected revision, and merging with concurrent commits.
 
 use crm_core::cib::Element;
+use crm_core::model::change;
 use crm_core::model::properties::name;
 use crm_language::configuration::{Configuration, merge};
 use crm_language::diff;
@@ -14,6 +15,7 @@ use crate::node_addresses;
 use crate::predict::environment::local_conf;
 use crate::problems::{Daemon, failover_advice, manages_nothing, newly_unfenceable};
 use crate::question::Question;
+use crate::resources::places::Places;
 use crm_core::rules::Moment;
 use crm_language::message::Message;
 
@@ -60,6 +62,7 @@ impl Client<'_> {
         if differ(start, wanted) {
             self.confirm_node_addresses(start, wanted)?;
             self.write(commit, terms)?;
+            self.warn_of_orphans(commit);
             self.advise_on_fencing(start, wanted);
             self.warn_of_alerts(start, wanted);
         }
@@ -73,6 +76,42 @@ impl Client<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether the cluster takes over renamed resources, and stops removed ones in their order.
+    pub(crate) fn has_orderly_changes(&mut self) -> bool {
+        self.access.state(None).is_ok_and(|state| state.orderly_changes)
+    }
+
+    fn warn_of_orphans(&mut self, Commit { base, start, wanted, .. }: Commit<'_>) {
+        let kept = change::resources(wanted.root());
+        let mut removed =
+            Vec::from_iter(change::primitives(start.root()).filter(|id| !kept.contains_key(id)));
+        if removed.is_empty() || !self.access.is_live() || self.has_orderly_changes() {
+            return;
+        }
+        let places = Places::of(base);
+        removed.retain(|id| places.is_running(id));
+        if !removed.is_empty() {
+            let text = format!(
+                "a node has an older release, so these stop in no order, with the default timeout: {}",
+                removed.join(", ")
+            );
+            self.report(Message::warning(text).help("until all nodes are upgraded, run 'crm -w resource stop' before you remove or rename a resource"));
+        }
+    }
+
+    /// Refuses the rename of a running resource, unless the cluster can take it over.
+    ///
+    /// # Errors
+    /// This is a file, or a node has an older release.
+    pub fn check_rename(&mut self, cib: &Element, id: &str) -> Result<()> {
+        match self.has_orderly_changes() || !Places::of(cib).is_running(id) {
+            true => Ok(()),
+            false => {
+                Err(Error::invalid(format!("cannot rename {id}: it is running; stop it first")))
+            }
+        }
     }
 
     fn confirm_node_addresses(
@@ -166,7 +205,7 @@ impl Client<'_> {
     /// Most commits do not concern a fence device, and must not pay for two more readings of the configuration.
     fn warn_if_unfenceable(&mut self, before: &Configuration, after: &Configuration) {
         if self.access.is_live() && fencing_parts(before) != fencing_parts(after) {
-            let now = Moment { epoch: crate::predict::now(), offset: 0 };
+            let now = Moment::now();
             for problem in newly_unfenceable(&before.document(), &after.document(), now) {
                 self.report(Message::warning(problem.text).help(problem.help));
             }

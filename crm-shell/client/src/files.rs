@@ -4,6 +4,7 @@ use std::io::{ErrorKind, Read, Seek as _, Write};
 use std::path::Path;
 
 use crm_text::Text;
+pub use crm_text::atomic::replace;
 
 /// The largest file that is read. A CIB of 64 nodes and 4000 resources, with its status, has 172 MB.
 const LARGEST: u64 = 256 << 20;
@@ -80,47 +81,6 @@ pub fn read_text(file: &str) -> Result<String, String> {
 /// The file exists and cannot be read, so it must not be overwritten.
 pub fn encode_edited(path: &Path, edited: &str) -> std::io::Result<Vec<u8>> {
     Ok(crm_text::read_optional(path)?.unwrap_or_default().encode_edited(edited))
-}
-
-/// Writes beside the target and renames over it, keeping the target's permissions: whoever reads it
-/// sees the old content or the new one, also when the disk is full. What is no regular file (a pipe,
-/// `/dev/stdout`) is written to. A new file can be read by its owner alone if `private`, for it may
-/// have passwords in it; else by whom the umask lets.
-///
-/// # Errors
-/// It cannot be written, and the target is as it was; or the rename cannot be made durable.
-pub fn replace(path: &Path, content: &[u8], private: bool) -> std::io::Result<()> {
-    let target = path.canonicalize().unwrap_or_else(|_| path.to_path_buf());
-    let old = match std::fs::metadata(&target) {
-        Ok(old) if !old.is_file() => return std::fs::write(path, content),
-        Ok(old) => Some(old),
-        Err(e) if e.kind() == ErrorKind::NotFound => None,
-        Err(e) => return Err(e),
-    };
-    let directory = target.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let mut builder = tempfile::Builder::new();
-    if old.is_none() && !private {
-        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o666));
-    }
-    let mut file = builder.prefix(".crm-").tempfile_in(directory)?;
-    file.write_all(content)?;
-    if let Some(old) = old {
-        file.as_file().set_permissions(old.permissions())?;
-    }
-    file.as_file().sync_all()?;
-    file.persist(&target).map_err(|e| e.error)?;
-    match std::fs::File::open(directory).and_then(|directory| directory.sync_all()) {
-        // The directory may be writable only, or on a file system that cannot sync directories.
-        Err(e)
-            if matches!(
-                e.kind(),
-                ErrorKind::PermissionDenied | ErrorKind::InvalidInput | ErrorKind::Unsupported
-            ) =>
-        {
-            Ok(())
-        }
-        synced => synced,
-    }
 }
 
 /// Like [`std::fs::write`], but a new file is readable by its owner only: it may contain passwords.

@@ -46,8 +46,10 @@ mod client;
 mod clock;
 mod commit;
 mod conflict;
+mod copies;
 pub mod describe;
 mod error;
+mod execute;
 pub mod fence_test;
 pub mod files;
 pub mod history;
@@ -75,7 +77,6 @@ pub mod summary;
 pub mod sys;
 #[cfg(test)]
 mod tests;
-mod watch;
 
 pub use action::{Action, Scope, TicketChange, ValueSet};
 pub use apply::{Applied, Reversion, value_owner};
@@ -83,6 +84,6 @@ pub use changeset::{Changeset, Edit};
 pub use client::{Client, Observer, Settings, WAIT};
 pub use commit::{Commit, Terms};
 pub use error::{Error, Reason, Result};
+pub use execute::{Guards, Watch, Watched};
 pub use preview::Preview;
 pub use question::Question;
-pub use watch::{Watch, Watched, disruption, expected_to_run};

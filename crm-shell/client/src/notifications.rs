@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use crm_api::proto::SecretUpdate;
 use crm_core::alerts::{self, MAIL, Recipient, WEBHOOK};
 use crm_core::cib::Element;
+use crm_core::rules::Moment;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 use crm_lrm::secrets;
@@ -15,7 +16,6 @@ use tonic::transport::Uri;
 
 use crate::client::Client;
 use crate::error::{Reason, Result};
-use crate::predict::moment;
 use crate::{paths, resources};
 
 /// The directory of the secrets that holds the URLs, by the ID of their recipient.
@@ -91,7 +91,7 @@ impl Destination {
 
 /// The enabled recipients of the built-in notifications.
 pub fn recipients(cib: &Element) -> Vec<Recipient> {
-    alerts::all(cib, moment()).into_iter().filter(Recipient::is_built_in).collect()
+    alerts::all(cib, Moment::now()).into_iter().filter(Recipient::is_built_in).collect()
 }
 
 /// The address or the host of a recipient.
@@ -219,7 +219,7 @@ impl Client<'_> {
         if !self.access.is_live() || before.root().child("alerts") == after.root().child("alerts") {
             return;
         }
-        let [old, new] = [before, after].map(|it| alerts::all(&it.document(), moment()));
+        let [old, new] = [before, after].map(|it| alerts::all(&it.document(), Moment::now()));
         let mut reasons: Vec<String> =
             new.iter().filter(|it| !old.contains(it)).filter_map(defect).collect();
         reasons.dedup();

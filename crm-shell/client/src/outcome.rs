@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crm_core::cib::{Element, upgrade};
-use crm_core::model::status::{self, history::base};
+use crm_core::model::status::{self, Standing, history::base};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 
@@ -38,10 +38,24 @@ fn has_failed(problems: &[Problem], resource: &str) -> bool {
     problems.iter().any(|it| it.code == Code::OperationFailed && subject(it) == resource)
 }
 
-/// The fencings and the failed operations that a CIB records, each with its time.
-fn setbacks(cib: &Element) -> BTreeSet<(i64, String)> {
-    let fenced = status::fencing::attempts(cib).filter(|it| it.has_fenced());
-    let fenced = fenced.map(|it| (it.completed.cast_signed(), format!("{} was fenced", it.target)));
+/// A fencing or a failed operation that a CIB records.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Setback {
+    time: i64,
+    text: String,
+    /// A stop has failed, or a node was fenced that had been a member.
+    is_grave: bool,
+}
+
+fn setbacks(cib: &Element, before: &Element) -> BTreeSet<Setback> {
+    let was_member = |name: &str| {
+        status::node_named(before, name).and_then(|it| it.standing()) == Some(Standing::Member)
+    };
+    let fenced = status::fencing::attempts(cib).filter(|it| it.has_fenced()).map(|it| Setback {
+        time: it.completed.cast_signed(),
+        text: format!("{} was fenced", it.target),
+        is_grave: was_member(it.target),
+    });
     let failed = status::node_states(cib).flat_map(|state| {
         let all = state
             .resources()
@@ -49,15 +63,25 @@ fn setbacks(cib: &Element) -> BTreeSet<(i64, String)> {
         // A probe that finds a resource running is recorded in the same way.
         let failures = all.filter(|(_, op)| op.is_last_failure() && op.name() != "monitor");
         failures.filter_map(move |(id, op)| {
-            Some((op.changed_at()?, format!("{} of {id} failed on {}", op.name(), state.name()?)))
+            let text = format!("{} of {id} failed on {}", op.name(), state.name()?);
+            Some(Setback { time: op.changed_at()?, text, is_grave: op.name() == "stop" })
         })
     });
     fenced.chain(failed).collect()
 }
 
-fn missed(problem: &Problem) -> Error {
-    let text = format!("the change is in force, but {}", problem.text);
-    Error::Failed(Reason::new(text).help(problem.help.as_str()))
+fn reason(problem: &Problem) -> Reason {
+    Reason::new(&problem.text).help(problem.help.as_str())
+}
+
+/// The error for a change that stays, although it has missed its goal.
+pub(crate) fn in_force(miss: Option<Reason>) -> Result<()> {
+    miss.map_or(Ok(()), |it| {
+        Err(Error::Failed(Reason {
+            text: format!("the change is in force, but {}", it.text),
+            ..it
+        }))
+    })
 }
 
 impl Client<'_> {
@@ -85,6 +109,16 @@ impl Client<'_> {
         expected: &BTreeSet<String>,
         timeout: Duration,
     ) -> Result<()> {
+        in_force(self.await_outcome(before, expected, timeout)?)
+    }
+
+    /// The same, with what is down as the result.
+    pub(crate) fn await_outcome(
+        &mut self,
+        before: &Element,
+        expected: &BTreeSet<String>,
+        timeout: Duration,
+    ) -> Result<Option<Reason>> {
         let (deadline, mut idle_since) = (Instant::now() + timeout, None);
         loop {
             self.wait(deadline.saturating_duration_since(Instant::now()).max(POLL))?;
@@ -96,7 +130,7 @@ impl Client<'_> {
             }
             let outages: Vec<&Problem> = all.iter().filter(|it| is_outage(it)).collect();
             if outages.is_empty() {
-                return Ok(());
+                return Ok(None);
             }
             let earlier = upgrade(before).map(|cib| Assessment::new(&cib, None, now()));
             let (earlier, services) =
@@ -106,7 +140,7 @@ impl Client<'_> {
             let is_failure =
                 |name: &str| has_failed(&all, name) && (is_new(name) || expected.contains(name));
             if let Some(problem) = outages.iter().find(|it| is_failure(subject(it))) {
-                return Err(missed(problem));
+                return Ok(Some(reason(problem)));
             }
             let may_follow = outages.iter().any(|it| it.code == Code::ResourceNotPromoted)
                 && Instant::now() < deadline;
@@ -115,7 +149,7 @@ impl Client<'_> {
             };
             let interrupted = outages.iter().find(|it| was_up(subject(it)));
             match (outages.iter().find(|it| expected.contains(subject(it))), interrupted) {
-                (Some(problem), _) if !may_follow => return Err(missed(problem)),
+                (Some(problem), _) if !may_follow => return Ok(Some(reason(problem))),
                 (Some(_), _) => {}
                 (None, Some(_))
                     if may_follow
@@ -124,27 +158,43 @@ impl Client<'_> {
                 // That may be the purpose of the change, as when the last node is put into standby.
                 (None, Some(problem)) => {
                     self.report(Message::warning(&problem.text).help(&problem.help));
-                    return Ok(());
+                    return Ok(None);
                 }
-                (None, None) => return Ok(()),
+                (None, None) => return Ok(None),
             }
             std::thread::sleep(POLL);
         }
     }
 
-    /// Warns about the operations that have failed and the nodes that were fenced since the CIB `before`, although the
-    /// cluster may have recovered from that.
+    /// Warns about the operations that have failed since the CIB `before`, although the cluster may have recovered from
+    /// that. Fails after a failed stop or a fencing.
     pub(crate) fn report_setbacks(&mut self, before: &Element) -> Result<()> {
-        let known = setbacks(before);
-        for text in
-            setbacks(&self.cib()?).into_iter().filter(|it| !known.contains(it)).map(|it| it.1)
-        {
-            self.report(
-                Message::warning(format!("meanwhile, {text}"))
-                    .help("'crm incident last' has the details"),
-            );
-        }
-        Ok(())
+        in_force(self.grave_setback(before)?)
+    }
+
+    /// The same, with the last grave setback as the result.
+    pub(crate) fn grave_setback(&mut self, before: &Element) -> Result<Option<Reason>> {
+        const HELP: &str = "'crm incident last' has the details";
+        let known = setbacks(before, before);
+        let mut new = Vec::from_iter(
+            setbacks(&self.cib()?, before).into_iter().filter(|it| !known.contains(it)),
+        );
+        let grave = new.iter().rposition(|it| it.is_grave).map(|at| new.remove(at));
+        new.iter().for_each(|it| {
+            self.report(Message::warning(format!("meanwhile, {}", it.text)).help(HELP))
+        });
+        Ok(grave.map(|it| Reason::new(format!("meanwhile, {}", it.text)).help(HELP)))
+    }
+
+    /// One of these resources that is down after a failure, whenever that was.
+    pub(crate) fn failed_among(&mut self, resources: &BTreeSet<String>) -> Result<Option<Reason>> {
+        let all = self.current_problems()?;
+        Ok(all
+            .iter()
+            .find(|it| {
+                is_outage(it) && resources.contains(subject(it)) && has_failed(&all, subject(it))
+            })
+            .map(reason))
     }
 
     /// None for a file, and for a user who may not read the status.

@@ -77,6 +77,9 @@ impl Client<'_> {
                 assume_probes(&mut changed, cib);
                 predictor.change(&changed, &[])?
             }
+            Action::Undo(_) | Action::Rollback(_) => {
+                predictor.commit(changed.child_or_insert("configuration"))?
+            }
             _ => predictor.change(&changed, &[])?,
         };
         let changes = diff::changes(&before, &Configuration::new(&changed), &self.settings.hidden);
@@ -92,7 +95,7 @@ impl Client<'_> {
         let written = document(cib, draft.now.root())?;
         let snapshot = Snapshot::new(cib.clone());
         let predictor = Predictor::new(self.access, &snapshot)?;
-        let outlook = predictor.change(&predictor.configured(draft.now.root()), &[])?;
+        let outlook = predictor.commit(draft.now.root())?;
         let changes = diff::changes(&draft.start, &draft.now, &self.settings.hidden);
         Ok(Preview { written, changes, outlook })
     }

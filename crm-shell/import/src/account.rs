@@ -5,10 +5,12 @@ use std::fmt::{self, Write as _};
 
 use serde::Serialize;
 
+use crm_scalar::secret::mentions_secret;
+
 use crate::Refusal;
 
-/// Words that mark a line as holding a secret, which the account does not repeat.
-const SECRET: &[&str] = &["pass", "secret", "community", "stonith_host", " md5 ", " sha1 "];
+/// Directives of Heartbeat whose arguments include a secret without a name.
+const SECRET: &[&str] = &["stonith_host", " md5 ", " sha1 "];
 /// Options with which common clients take credentials.
 const SECRET_OPTIONS: &[&str] = &[" -p", " -a ", " -u", " -w ", " --user", "authorization:"];
 /// The most that is said about one line.
@@ -148,7 +150,9 @@ fn without_secret(line: &str, hides_value: bool) -> String {
         .split_whitespace()
         .find(|word| !word.starts_with('@'))
         .is_some_and(|word| word.starts_with('$'));
+    let mut words = lower.split([' ', '=', '"']).zip(lower.match_indices([' ', '=', '"']));
     let others = [
+        words.find(|(word, _)| mentions_secret(word)).map(|(_, (end, _))| end),
         lower.find('=').filter(|_| is_parameter),
         after("value=").filter(|_| hides_value),
         after("://").filter(|at| lower[*at..].contains('@')),
@@ -166,7 +170,7 @@ fn without_secret(line: &str, hides_value: bool) -> String {
 fn secret_tag_lines(text: &str) -> BTreeSet<usize> {
     let (mut lines, mut first) = (BTreeSet::new(), 1);
     for tag in text.to_ascii_lowercase().split('<') {
-        if SECRET.iter().any(|word| tag.contains(word)) {
+        if mentions_secret(tag) {
             lines.extend(first..=first + tag.trim_end().matches('\n').count());
         }
         first += tag.matches('\n').count();

@@ -196,6 +196,11 @@ enum Format {
 fn recognize(input: &Input) -> Result<Format, Refusal> {
     let text = input.text.as_str();
     let start = At::new(&input.name, 1);
+    if text.lines().any(|line| {
+        ["primitive ", "property ", "rsc_defaults "].iter().any(|it| line.starts_with(it))
+    }) {
+        return Err(start.refuse("these are statements of crm, which need no import; use 'crm apply' or 'crm configure load'"));
+    }
     if text.trim().is_empty() {
         return Err(start.refuse("the file is empty"));
     }

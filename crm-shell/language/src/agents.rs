@@ -143,6 +143,16 @@ fn without_doctype(text: &str) -> String {
 
 /// The agents of a machine.
 pub trait Agents {
+    /// Whether root may configure a program of another name than `fence_*` as a fence agent. It is not run for that.
+    fn has_unlisted_fence_agent(&mut self, kind: &str) -> bool {
+        let mut catalog = self.standalone().catalog.clone();
+        catalog.paths.any_fence_name = nix::unistd::geteuid().is_root();
+        !kind.starts_with("fence_")
+            && catalog
+                .resolve(&AgentName { class: "stonith".into(), provider: None, kind: kind.into() })
+                .is_ok_and(|it| !it.built_in)
+    }
+
     /// What an agent says about itself; `None` if there is no such agent.
     fn metadata(&mut self, class: &str, provider: Option<&str>, kind: &str)
     -> Option<Rc<Metadata>>;

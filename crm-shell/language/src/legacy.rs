@@ -99,8 +99,10 @@ pub fn todays_properties<'a>(
             let name = pair.attr("name").unwrap_or_default();
             let value = pair.attr("value").unwrap_or_default();
             let Some(today) = today(name, value) else { return true };
-            said.push(format!("property {name}={value} is left out: {today}"));
-            match property_fate(name, value) {
+            let fate = property_fate(name, value);
+            let verb = if matches!(fate, Fate::Drop) { "left out" } else { "converted" };
+            said.push(format!("property {name}={value} is {verb}: {today}"));
+            match fate {
                 Fate::ToResources(new, value) => {
                     defaults.push((Kind::RscDefaults, new.to_string(), value));
                 }

@@ -6,6 +6,8 @@ use std::fmt::Write as _;
 use std::ops::Range;
 use std::rc::{Rc, Weak};
 
+use crm_core::scalar::secret;
+
 /// How bad it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
@@ -73,7 +75,15 @@ impl Place {
         let width = right[..right.floor_char_boundary(self.span.len())].chars().count();
         let lead: String = left.chars().map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
         let marks = "~".repeat(width.saturating_sub(1));
-        Some(format!("  {left}{right}{end}\n  {lead}^{marks}"))
+        // One asterisk for each character keeps the marks in place.
+        let mut line = format!("{left}{right}");
+        for part in secret::find(&line, secret::is_secret_name).into_iter().rev() {
+            let mask = "*".repeat(line[part.clone()].chars().count());
+            if !line[part.clone()].starts_with("${") {
+                line.replace_range(part, &mask);
+            }
+        }
+        Some(format!("  {line}{end}\n  {lead}^{marks}"))
     }
 }
 

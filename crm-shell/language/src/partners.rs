@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
+use crm_core::redact::declared::plain_id;
+use crm_core::redact::shown_value;
 
-use crate::masks::shown_value;
 use crate::roundtrip::is_default;
 use crate::{is_member, is_reference};
 
@@ -17,7 +18,8 @@ fn is_named(element: &Element) -> bool {
 pub fn has_numbered_recipients(alert: &Element) -> bool {
     let id = alert.id().unwrap_or_default();
     let mut recipients = alert.children_named("recipient").zip(1..);
-    recipients.all(|(it, number)| it.id() == Some(&format!("{id}-recipient-{number}")))
+    recipients
+        .all(|(it, number)| it.id().map(plain_id) == Some(&format!("{id}-recipient-{number}")))
 }
 
 /// What an element says, without IDs, defaults and hidden values.

@@ -5,10 +5,11 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::{Child, Element};
+use crm_core::redact::declared::plain_id;
+use crm_core::redact::{mask, shown_value};
 
 use super::acl;
 use super::ids::{automatic, prefix_of};
-use super::masks::{mask, shown_value};
 use super::statement::is_member;
 use super::token::{is_bare, quote};
 use super::vocabulary::{Kind, boolean};
@@ -547,10 +548,10 @@ fn recipient(e: &Element, alert: &Element, style: &Style) -> String {
     if braces {
         out.push("{".into());
     }
-    out.push(quote(e.attr("value").unwrap_or_default()));
+    out.push(quote(&shown_value(e, &style.hidden).unwrap_or_default()));
     for child in e.children() {
         if let Some(word) = section_word(Kind::Alert, child.name()) {
-            out.push(set(word, child, e.id().unwrap_or_default(), style));
+            out.push(set(word, child, plain_id(e.id().unwrap_or_default()), style));
         }
     }
     if braces {

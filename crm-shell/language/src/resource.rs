@@ -14,7 +14,6 @@ use super::statement::{References, Statement, new_id, reference, resource_name};
 use super::token::Word;
 use super::vocabulary::{
     ACTIONS, Kind, OP_ATTRIBUTES, ROLES, SECTION_WORDS, canonical, nearest, nearest_op_attribute,
-    stray_word,
 };
 
 type Rule<'a> = Box<dyn FnMut(Input<'a>) -> Res<'a, Statement> + 'a>;
@@ -176,11 +175,7 @@ fn op<'a>(refs: &References) -> impl Fn(Input<'a>) -> Res<'a, Element> {
                 Some(_) if native => {
                     return late(&start, &nom::Input::take_from(&start, at), key, &own);
                 }
-                Some(_) => own.push(pair),
-                None => match stray_word(key) {
-                    Some(mistake) => return fail(nom::Input::take_from(&start, at), mistake),
-                    None => own.push(pair),
-                },
+                _ => own.push(pair),
             }
         }
         if out.attr("interval").is_none() {

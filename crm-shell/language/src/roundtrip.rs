@@ -1,6 +1,7 @@
 //! Whether an object survives its own text form, and the listing that depends on it.
 
 use crm_core::cib::{Child, Element};
+use crm_core::redact::declared;
 
 use super::grammar::parse;
 use super::ids::{IdStore, assign};
@@ -136,6 +137,12 @@ fn gives_back(
     }
     let mut old = element.clone();
     old.retain(|c| !is_member(c));
+    // The language has no IDs for recipients. A draft restores their marks.
+    while let Some(recipient) =
+        old.find_child_mut(|it| it.name() == "recipient" && declared::is_marked(it))
+    {
+        declared::mark(recipient, None);
+    }
     let mut new = std::mem::replace(&mut statement.element, Element::new("x"));
     if let (None, Some(id), false) = (new.id(), old.id(), kind == Kind::Fencing) {
         let assumed = match kind {

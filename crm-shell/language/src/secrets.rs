@@ -3,35 +3,42 @@
 use std::ops::Range;
 
 use crm_core::cib::Element;
-use crm_core::redact::url_passwords;
+pub use crm_core::redact::mask;
+use crm_core::redact::{declared, secret_parts, shown_value};
 
 use crate::configuration::Configuration;
-use crate::masks::is_hidden;
-pub use crate::masks::mask;
 use crate::partners::partners;
 use crate::{Kind, MASK, is_member};
 
-/// The secret parts of a value that a pair of this name has.
-fn secrets<'a>(name: &str, value: &'a str, hidden: &[String]) -> Vec<&'a str> {
-    match is_hidden(hidden, name) {
-        true => vec![value],
-        false if hidden.is_empty() => Vec::new(),
-        false => url_passwords(value).map(|range| &value[range]).collect(),
-    }
+fn value(element: &Element) -> &str {
+    element.attr("value").unwrap_or_default()
 }
 
-/// A value with the passwords of `former` for the masks in its URLs. A URL is recognized by its user and host, or else
-/// by its position.
-fn with_url_passwords(value: &str, former: &str) -> Option<String> {
-    fn account<'a>(text: &'a str, password: &Range<usize>) -> [Option<&'a str>; 2] {
-        let ends = |c: char| c.is_whitespace() || "/,;".contains(c);
-        [text[..password.start].rsplit('/').next(), text[password.end..].split(ends).next()]
+/// What messages and variables call a pair or a recipient.
+pub fn name(element: &Element) -> &str {
+    element.attr("name").unwrap_or(element.name())
+}
+
+fn secrets<'a>(element: &'a Element, hidden: &[String]) -> Vec<&'a str> {
+    secret_parts(element, hidden).into_iter().map(|part| &value(element)[part]).collect()
+}
+
+/// A value with the secrets of `former` for its masks. A secret inside a value is recognized by what stands around it, such
+/// as the user and host of a URL, or else by its position.
+fn restored(pair: &Element, former: Option<&Element>, hidden: &[String]) -> Option<String> {
+    fn surroundings<'a>(text: &'a str, secret: &Range<usize>) -> [Option<&'a str>; 2] {
+        let ends = |c: char| c.is_whitespace() || "/,;&".contains(c);
+        [text[..secret.start].rsplit(ends).next(), text[secret.end..].split(ends).next()]
     }
-    let (given, known): (Vec<_>, Vec<_>) =
-        (url_passwords(value).collect(), url_passwords(former).collect());
+    let (given, known) =
+        (secret_parts(pair, hidden), former.map(|it| secret_parts(it, hidden)).unwrap_or_default());
+    if value(pair) == MASK {
+        return former.map(|it| value(it).into());
+    }
+    let (value, former) = (value(pair), former.map_or("", value));
     let (mut out, mut from) = (String::new(), 0);
     for (at, mask) in given.iter().enumerate().filter(|(_, it)| value[(*it).clone()] == *MASK) {
-        let is_same = |it: &&Range<usize>| account(former, it) == account(value, mask);
+        let is_same = |it: &&Range<usize>| surroundings(former, it) == surroundings(value, mask);
         let in_place = known.get(at).filter(|_| known.len() == given.len());
         let source = in_place.filter(is_same).or(known.iter().find(is_same)).or(in_place)?;
         out.extend([&value[from..mask.start], &former[source.clone()]]);
@@ -44,13 +51,14 @@ fn with_url_passwords(value: &str, former: &str) -> Option<String> {
 struct Walk<'a> {
     before: &'a Configuration,
     hidden: &'a [String],
-    visit: &'a mut dyn FnMut(&mut Element, Option<&str>),
+    visit: &'a mut dyn FnMut(&mut Element, Option<&Element>),
 }
 
 impl Walk<'_> {
     fn is_secret(&self, pair: &Element) -> bool {
-        let named = pair.attr("name").zip(pair.attr("value")).filter(|_| pair.name() == "nvpair");
-        named.is_some_and(|(name, value)| !secrets(name, value, self.hidden).is_empty())
+        // A statement does not show that its mask stands for a declared secret.
+        let is_mask = declared::has_value(pair) && value(pair) == MASK && !self.hidden.is_empty();
+        is_mask || !secret_parts(pair, self.hidden).is_empty()
     }
 
     fn object(&mut self, kind: Kind, element: &mut Element) {
@@ -74,22 +82,26 @@ impl Walk<'_> {
             let partner = found.get(at).copied().flatten().map(|at| originals[at]);
             if let Some(kind) = Kind::from_element(child.name(), "").filter(|_| is_member(child)) {
                 self.object(kind, child);
-            } else if self.is_secret(child) {
-                let former = partner.and_then(|pair| pair.attr("value"));
-                let former = former.or_else(|| only_value(owner?, &tag, child.attr("name")));
+                continue;
+            }
+            if self.is_secret(child) {
+                let former = partner
+                    .filter(|it| it.attr("value").is_some())
+                    .or_else(|| only_pair(owner?, &tag, child.attr("name")?));
                 (self.visit)(child, former);
-            } else {
+            }
+            if child.children().next().is_some() {
                 self.holder(child, partner, old);
             }
         }
     }
 }
 
-/// The value of a pair, if all sets of one kind agree on it.
-fn only_value<'a>(owner: &'a Element, tag: &str, name: Option<&str>) -> Option<&'a str> {
+/// A pair, if all sets of one kind agree on its value.
+fn only_pair<'a>(owner: &'a Element, tag: &str, name: &str) -> Option<&'a Element> {
     let pairs = owner.children().filter(|set| set.name() == tag).flat_map(Element::children);
-    let mut values = pairs.filter(|it| it.attr("name") == name).filter_map(|it| it.attr("value"));
-    values.next().filter(|first| values.all(|value| value == *first))
+    let mut pairs = pairs.filter(|it| it.attr("name") == Some(name) && it.attr("value").is_some());
+    pairs.next().filter(|first| pairs.all(|it| value(it) == value(first)))
 }
 
 /// Replaces the masks in an object and its members with the values that they stand for in `before`.
@@ -103,18 +115,11 @@ pub fn unmask(
     hidden: &[String],
 ) -> Result<(), String> {
     let mut missing = None;
-    let visit = &mut |pair: &mut Element, former: Option<&str>| {
-        let [name, value] = ["name", "value"].map(|it| pair.attr(it).unwrap_or_default());
-        let restored = match is_hidden(hidden, name) {
-            true if value == MASK => former.map(str::to_string),
-            true => return,
-            false => with_url_passwords(value, former.unwrap_or_default()),
-        };
-        match restored {
+    let visit =
+        &mut |pair: &mut Element, former: Option<&Element>| match restored(pair, former, hidden) {
             Some(value) => pair.set_attr("value", value),
-            None => missing = Some(name.to_string()),
-        }
-    };
+            None => missing = Some(name(pair).to_string()),
+        };
     Walk { before, hidden, visit }.object(kind, element);
     missing.map_or(Ok(()), Err)
 }
@@ -128,12 +133,12 @@ pub fn mask_unchanged(
     hidden: &[String],
     replace: &mut dyn FnMut(&str) -> String,
 ) {
-    let visit = &mut |pair: &mut Element, former: Option<&str>| {
-        let [name, value] = ["name", "value"].map(|it| pair.attr(it).unwrap_or_default());
-        if former.is_some_and(|old| secrets(name, old, hidden) == secrets(name, value, hidden)) {
-            return mask(pair, hidden);
+    let visit = &mut |pair: &mut Element, former: Option<&Element>| {
+        if former.is_some_and(|old| secrets(old, hidden) == secrets(pair, hidden)) {
+            let shown = shown_value(pair, hidden).unwrap_or_default().into_owned();
+            return pair.set_attr("value", shown);
         }
-        let value = replace(name);
+        let value = replace(name(pair));
         pair.set_attr("value", value);
     };
     Walk { before, hidden, visit }.object(kind, element);

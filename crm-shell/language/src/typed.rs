@@ -1,8 +1,8 @@
 //! Command lines as they are recorded in the history: without secret values.
 
-use crm_core::redact::{is_secret_name, without_url_passwords};
+use crm_core::scalar::secret::{RULE, conceal, is_hidden, mentions_secret};
 
-use crate::{MASK, matches_glob, quote_word};
+use crate::{MASK, quote_word};
 
 /// Joins the words of a command line and masks secrets: those with a well-known name, and those that match `hidden`.
 ///
@@ -13,11 +13,10 @@ use crate::{MASK, matches_glob, quote_word};
 /// - A statement in one word is masked as a whole if it mentions a secret, and XML if it contains any value: an
 ///   element that is addressed by its id does not show its name.
 pub fn without_secrets<'a>(words: impl IntoIterator<Item = &'a str>, hidden: &[String]) -> String {
-    let is_secret =
-        |name: &str| is_secret_name(name) || hidden.iter().any(|p| matches_glob(p, name));
+    let own = Vec::from_iter(hidden.iter().filter(|it| *it != RULE).cloned());
     let mentions = |text: &str| {
-        is_secret(text)
-            || text.split(|c: char| c.is_whitespace() || "\"'=<>/:.".contains(c)).any(is_secret)
+        let names = text.split(|c: char| c.is_whitespace() || "\"'=<>/:.".contains(c));
+        mentions_secret(text) || names.chain([text]).any(|name| is_hidden(&own, name))
     };
     let is_compound = |text: &str| text.contains(|c: char| c.is_whitespace() || "<=".contains(c));
     let holds_secret = |text: &str| {
@@ -55,7 +54,7 @@ pub fn without_secrets<'a>(words: impl IntoIterator<Item = &'a str>, hidden: &[S
                 format!("{name}={MASK}")
             }
             None if holds_secret(word) => MASK.to_string(),
-            _ => quote_word(&without_url_passwords(word)),
+            _ => quote_word(&conceal(word, |_| false)),
         }
     };
     words.iter().enumerate().map(shown).collect::<Vec<_>>().join(" ")

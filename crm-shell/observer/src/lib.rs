@@ -12,7 +12,7 @@ use std::process::ExitCode;
 
 use crm_api::observation::{Duty, MAX_BYTES, Order, Output};
 use crm_client::access::{LiveAccess, socket_path};
-use crm_client::history::{History, report};
+use crm_client::history::History;
 use crm_lrm::BuiltIn;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
@@ -69,6 +69,6 @@ fn cpu_ms() -> u64 {
 /// This node's history, with the usual secrets masked.
 fn history() -> Result<History> {
     let mut history = History::default();
-    history.secrets = report::secrets(&Vec::from_iter(crm_core::redact::secret_patterns()))?;
+    history.secrets = crm_core::redact::Concealer::new(&[crm_core::redact::RULE.into()]);
     Ok(history)
 }

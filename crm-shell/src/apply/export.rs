@@ -4,25 +4,32 @@ use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
 use crm_core::model::ownership::{self, Kind as Owned};
-use crm_language::draft::Secret;
-use crm_language::{Kind, Style, is_member, matches_glob};
+use crm_core::redact::{declared, secret_parts};
+use crm_core::scalar::secret::{RULE, STORED, replace};
+use crm_language::draft::{Secret, visit_values};
+use crm_language::{Kind, Style, secrets};
 
 use crate::editor::open;
 use crate::failure::Outcome;
 use crate::session::Session;
 
-/// The value of a parameter that is stored outside the CIB.
-const STORED_ELSEWHERE: &str = "lrm://";
-
 pub(super) fn print(session: &mut Session) -> Outcome {
-    let (hidden, mut variables) = (session.options.hidden(), BTreeSet::new());
+    let (mut hidden, mut variables) = (session.options.hidden(), BTreeSet::new());
+    hidden.extend(hidden.first().map(|_| RULE.to_string()));
     let mut exported = open(session)?.now.clone();
     exported.edit(|root| {
         ownership::remove(root, &[Owned::Hold, Owned::Record, Owned::Fact]);
-        for object in root.children_mut().flat_map(Element::children_mut) {
-            let id = object.id().unwrap_or_default().to_string();
-            refer_to_secrets(object, &id, &hidden, &mut variables);
+        for declaration in root.descendants().filter_map(declared::declaration) {
+            variables.extend(
+                declaration
+                    .split("${env:")
+                    .skip(1)
+                    .filter_map(|it| Some(it.split_once('}')?.0.to_string())),
+            );
         }
+        visit_values(root, "", &mut |pair, object| {
+            refer_to_secrets(pair, object, &hidden, &mut variables)
+        });
     });
     let style = Style { ids: true, ..exported.style() };
     let mut objects = exported.select(&[], &exported)?.objects;
@@ -42,23 +49,19 @@ pub(super) fn print(session: &mut Session) -> Outcome {
 }
 
 fn refer_to_secrets(
-    element: &mut Element,
+    pair: &mut Element,
     object: &str,
     hidden: &[String],
     variables: &mut BTreeSet<String>,
 ) {
-    let is_secret = |name: &&str| hidden.iter().any(|pattern| matches_glob(pattern, name));
-    let has_value = element.attr("value").is_some_and(|value| value != STORED_ELSEWHERE);
-    if let Some(name) = element.attr("name").filter(is_secret).filter(|_| has_value) {
-        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
-        let mut variable: String = format!("{object}_{name}").chars().map(plain).collect();
-        while !variables.insert(variable.clone()) {
-            variable.push('_');
-        }
-        return element.set_attr("value", Secret::Variable(&variable).to_string());
+    if let Some(id) = pair.attr("id-ref").map(|id| declared::plain_id(id).to_string()) {
+        pair.set_attr("id-ref", id);
     }
-    for child in element.children_mut() {
-        let owner = child.id().filter(|_| is_member(child)).unwrap_or(object).to_string();
-        refer_to_secrets(child, &owner, hidden, variables);
+    if let Some(value) = pair.attr("value").filter(|value| ![STORED, ""].contains(value)) {
+        let variable = || Secret::new_variable(object, secrets::name(pair), variables);
+        let value = declared::declaration(pair)
+            .unwrap_or_else(|| replace(value, &secret_parts(pair, hidden), variable).into());
+        pair.set_attr("value", value);
     }
+    declared::mark(pair, None);
 }

@@ -2,15 +2,14 @@
 
 mod export;
 
-use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 use crm_client::files::read_text;
 use crm_client::predict::Outlook;
-use crm_client::{WAIT, Watch, Watched, expected_to_run, revisions};
+use crm_client::{Commit, Guards, WAIT, Watch, Watched, revisions};
 use crm_language::diff::{self, Change};
-use crm_language::draft::{Declaration, Declared, Secret};
+use crm_language::draft::{Declaration, Declared};
+use crm_language::message::Message;
 use serde_json::json;
 
 use crate::assess::commit as failover;
@@ -26,7 +25,7 @@ const DRIFT: u8 = 3;
 
 /// The text of `help apply`.
 pub const HELP: &str = "Shows the difference and its effects, and commits. Standby, maintenance, manual stops, moves and bans stay, \
-    and so does what agents have recorded.\n\
+    and so does what agents have recorded. A renamed resource keeps running, and a removed one stops in its order.\n\
     --dry-run: change nothing; exit with 3 if there is a difference. --prune: delete what the files lack.\n\
     --no-disruption: refuse to stop, restart or move anything. --wait: fail unless the services come up.\n\
     --rollback-on-failure: also revert the commit then; the default time is 2m.\n\
@@ -68,18 +67,6 @@ fn request(call: &Call<'_>) -> Result<Request, Failure> {
     if request.files.is_empty() { Err(call.usage()) } else { Ok(request) }
 }
 
-fn read_secret(referrer: &str, secret: Secret<'_>) -> Result<String, String> {
-    let value = match secret {
-        Secret::Variable(name) => std::env::var(name)
-            .map_err(|_| format!("the environment variable {name} is not set"))?,
-        Secret::File(path) => {
-            let path = Path::new(referrer).parent().unwrap_or(Path::new("")).join(path);
-            read_text(&path.to_string_lossy())?.trim_end_matches(['\r', '\n']).to_string()
-        }
-    };
-    if value.is_empty() { Err(format!("{secret} is empty")) } else { Ok(value) }
-}
-
 /// The command.
 pub fn apply(session: &mut Session, call: &Call<'_>) -> Outcome {
     editor::settle(session)?;
@@ -97,10 +84,26 @@ pub fn apply(session: &mut Session, call: &Call<'_>) -> Outcome {
 fn run(session: &mut Session, request: &Request) -> Outcome {
     let read = |name: &String| Ok::<_, Failure>((name.clone(), read_text(name)?));
     let files = request.files.iter().map(read).collect::<Result<_, _>>()?;
-    let declaration =
-        Declaration { files, prunes: request.prunes, read_secret, is_preview: request.is_dry_run };
-    let Declared { holds, secrets, objects } =
+    let declaration = Declaration {
+        allows_leftovers: false,
+        files,
+        prunes: request.prunes,
+        is_preview: request.is_dry_run,
+    };
+    let Declared { holds, overruled, secrets, objects } =
         editor::edit(session, |editing| editing.declare(&declaration))?;
+    for (hold, command) in &overruled {
+        let text = format!("{hold} stays in force, although the files have another value");
+        session.printer.say(&Message::warning(text).help(format!("'{command}' ends this hold")));
+    }
+    let watch = match request.rollback {
+        Some(time) => Watch::RollBack(time),
+        None if request.waits || session.options.wait => Watch::Wait,
+        None => Watch::No,
+    };
+    let guards = &Guards { no_disruption: request.forbids_disruption, watch, subjects: objects };
+    let (holds, declares_secrets) =
+        (Holds { all: holds, contradict_files: !overruled.is_empty() }, !secrets.is_empty());
     let hidden: Vec<String> = session.options.hidden().into_iter().chain(secrets).collect();
     let editor = open(session)?;
     let changes = match editor.is_changed() {
@@ -108,11 +111,12 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
         false => Vec::new(),
     };
     if changes.is_empty() {
-        let waits = request.waits || session.options.wait;
-        // An earlier attempt may have made the change, and failed.
-        if waits && !request.is_dry_run && session.access.is_live() {
-            let cib = session.access.cib()?;
-            with_client(session, |client| client.await_services(&cib, &objects, WAIT))?;
+        // A difference does not show IDs. They matter only where they declare a secret.
+        if !declares_secrets {
+            editor.now = editor.start.clone();
+        }
+        if !request.is_dry_run {
+            execute(session, request, (&[], &Outlook::default()), guards)?;
         }
         return show(session, &changes, &Outlook::default(), &holds);
     }
@@ -129,10 +133,8 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
         show(session, &changes, &outlook, &holds)?;
     }
     warnings.iter().for_each(|warning| session.printer.say(warning));
-    if request.forbids_disruption && outlook.disturbs() {
-        return Err(crm_client::disruption(&outlook)
-            .help("apply it without --no-disruption when an interruption is acceptable")
-            .into());
+    if let Some(refusal) = guards.refusal(&outlook) {
+        return Err(refusal.into());
     }
     if request.is_dry_run {
         session.exit_status = DRIFT;
@@ -144,7 +146,7 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
     {
         return Err("nothing was changed".into());
     }
-    commit(session, request, &expected_to_run(&changes, &outlook))?;
+    execute(session, request, (&changes, &outlook), guards)?;
     match is_json {
         true => show(session, &changes, &outlook, &holds),
         false => {
@@ -155,7 +157,14 @@ fn run(session: &mut Session, request: &Request) -> Outcome {
     }
 }
 
-fn show(session: &mut Session, changes: &[Change], outlook: &Outlook, holds: &[String]) -> Outcome {
+/// The holds that stay in force.
+struct Holds {
+    all: Vec<String>,
+    contradict_files: bool,
+}
+
+fn show(session: &mut Session, changes: &[Change], outlook: &Outlook, holds: &Holds) -> Outcome {
+    let Holds { all: holds, contradict_files } = holds;
     if session.printer.json {
         let Outlook { effects, notes, .. } = outlook;
         let changed = !changes.is_empty();
@@ -164,6 +173,9 @@ fn show(session: &mut Session, changes: &[Change], outlook: &Outlook, holds: &[S
     }
     let mut text: String = changes.iter().map(Change::lines).collect();
     match changes.is_empty() {
+        true if *contradict_files => {
+            text.push_str("No changes: only holds differ from the files.\n")
+        }
         true => text.push_str("No changes: the configuration matches the files.\n"),
         false => text.push_str(&format!("\nEffects:\n{}", outlook.text(false))),
     }
@@ -174,24 +186,20 @@ fn show(session: &mut Session, changes: &[Change], outlook: &Outlook, holds: &[S
     Ok(())
 }
 
-fn commit(session: &mut Session, request: &Request, expected: &BTreeSet<String>) -> Outcome {
+fn execute(
+    session: &mut Session,
+    request: &Request,
+    preview: (&[Change], &Outlook),
+    guards: &Guards,
+) -> Outcome {
     let mut terms = terms(session);
     if !request.reason.is_empty() {
         terms.note.reason.clone_from(&request.reason);
     }
     let Some(editor) = session.editor.take() else { return Ok(()) };
-    let commit = crm_client::Commit {
-        base: &editor.base,
-        start: &editor.start,
-        wanted: &editor.now,
-        replaces: false,
-    };
-    let watch = match request.rollback {
-        Some(time) => Watch::RollBack(time),
-        None if request.waits || session.options.wait => Watch::Wait,
-        None => Watch::No,
-    };
-    match with_client(session, |client| client.commit_watched(commit, terms, watch, expected))? {
+    let commit =
+        Commit { base: &editor.base, start: &editor.start, wanted: &editor.now, replaces: false };
+    match with_client(session, |client| client.execute(commit, preview, guards, terms))? {
         Watched::InForce => Ok(()),
         Watched::RolledBack => Err(Failure::Said),
     }

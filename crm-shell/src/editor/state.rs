@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
+use std::path::Path;
 
 use crm_client::access::Note;
+use crm_client::files::read_text;
 use crm_client::predict::Snapshot;
 use crm_core::cib::Element;
 use crm_language::configuration::{Configuration, Object};
-use crm_language::draft::Draft;
+use crm_language::draft::{Draft, Secret};
 use crm_language::{Kind, is_member};
 
 /// A configuration that is being edited.
@@ -46,12 +48,26 @@ impl DerefMut for Editor {
     }
 }
 
+fn read_secret(referrer: &str, secret: Secret<'_>) -> Result<String, String> {
+    let value = match secret {
+        Secret::Variable(name) => std::env::var(name)
+            .map_err(|_| format!("the environment variable {name} is not set"))?,
+        Secret::File(path) => {
+            let path = Path::new(referrer).parent().unwrap_or(Path::new("")).join(path);
+            read_text(&path.to_string_lossy())?.trim_end_matches(['\r', '\n']).to_string()
+        }
+    };
+    if value.is_empty() { Err(format!("{secret} is empty")) } else { Ok(value) }
+}
+
 impl Editor {
     pub(super) fn new(base: Element) -> Editor {
         let start = Configuration::new(&base);
+        let mut draft = Draft::new(start);
+        draft.read_secret = read_secret;
         Editor {
-            begun: start.root().clone(),
-            draft: Draft::new(start),
+            begun: draft.start.root().clone(),
+            draft,
             base: Snapshot::new(base),
             pending: None,
             explicit: None,

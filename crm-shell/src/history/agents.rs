@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crm_client::history::report::{conceal, log_with};
+use crm_client::history::report::log_with;
 use crm_client::history::units;
 use crm_language::configuration::Configuration;
 use crm_language::vocabulary::OPERATIONS;
@@ -33,7 +33,7 @@ pub fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     let journals = journals(session, is_wanted);
     let secrets = session.history.secrets.as_ref();
     let [log, journals] =
-        [&log, &journals].map(|text| secrets.map_or(text.into(), |s| conceal(s, text)));
+        [&log, &journals].map(|text| secrets.map_or(text.into(), |s| s.conceal(text)));
     let lines: Vec<String> = log
         .lines()
         .filter(|line| {

@@ -1,6 +1,6 @@
 //! The past as a session sees it: of its cluster, and without its secrets.
 
-use crm_client::history::{History, Source, report};
+use crm_client::history::{History, Source};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 
@@ -18,7 +18,7 @@ pub fn past<T>(
     let hidden = session.options.hidden();
     let mut live = session.shadow.is_some().then(crm_client::access::origin);
     let Session { history, access, .. } = session;
-    history.secrets = report::secrets(&hidden)?;
+    history.secrets = crm_core::redact::Concealer::new(&hidden);
     // A copy of the configuration has no past; the cluster it was made of has.
     let access = live.as_mut().unwrap_or(access);
     if history.source == Source::Live && !access.is_live() {
@@ -37,7 +37,7 @@ pub fn past<T>(
 /// A pattern of secrets cannot be read.
 pub fn prepare(session: &mut Session) -> Outcome {
     let hidden = session.options.hidden();
-    session.history.secrets = report::secrets(&hidden)?;
+    session.history.secrets = crm_core::redact::Concealer::new(&hidden);
     Ok(())
 }
 

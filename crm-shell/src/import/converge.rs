@@ -113,10 +113,9 @@ fn edit(editing: &mut Editing<'_>, wanted: &Wanted) -> draft::Result<()> {
     delete(editing, &wanted.removed, |kind| kind == Kind::Group)?;
     if !wanted.text.trim().is_empty() {
         editing.declare(&Declaration {
+            allows_leftovers: true,
             files: vec![("the imported configuration".into(), wanted.text.clone())],
             prunes: false,
-            // The old systems have no such references, so the text stays as it is.
-            read_secret: |_, secret| Ok(secret.to_string()),
             is_preview: false,
         })?;
     }

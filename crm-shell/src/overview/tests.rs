@@ -155,6 +155,7 @@ fn the_overview_names_who_asked_for_a_move_and_what_is_on_trial() {
         ..Revision::default()
     };
     let trial = CommitTrial {
+        is_watched: false,
         version: Some(Version { epoch: 12, ..Version::default() }),
         author: "root".into(),
         node: "n2".into(),

@@ -247,6 +247,15 @@ fn expected(expect: &Expect, before: &[Word], prefix: &str, facts: &Facts) -> Ve
         Expect::Template => facts.templates.iter().map(|(t, _)| plain(format!("@{t}"))).collect(),
         Expect::Attribute(section) => attributes(section, before, prefix, facts),
         Expect::Operation => operations(before, facts),
+        // The score of a set is rarely meant.
+        Expect::Score
+            if prefix.is_empty()
+                && before.last().is_some_and(|it| {
+                    ["params", "meta", "attributes", "utilization"].contains(&&*it.text)
+                }) =>
+        {
+            Vec::new()
+        }
         Expect::Score => {
             let score = |text| Candidate { rank: Rank::Score, ..plain(text) };
             ["inf:", "-inf:", "0:", "100:"].map(score).into()
@@ -431,13 +440,13 @@ mod tests {
     }
 
     #[test]
-    fn required_parameters_come_first_and_scores_last() {
+    fn required_parameters_come_first_and_keywords_last() {
         let agent = "<resource-agent name='x'><parameters><parameter name='arp'/>\
                          <parameter name='ip' required='1'/></parameters></resource-agent>";
         let facts = Facts::new(Box::new(crm_language::agents::fake::Described(agent)));
         let (_, all) = candidates(Level::Configure, "primitive x ocf:p:x params ", &facts);
         let all: Vec<&str> = all.iter().map(|candidate| &*candidate.text).collect();
-        assert_eq!((all.first(), all.last()), (Some(&"ip="), Some(&"inf:")), "{all:?}");
+        assert_eq!((all.first(), all.last()), (Some(&"ip="), Some(&"utilization")), "{all:?}");
     }
 
     #[test]

@@ -7,7 +7,7 @@ mod helper;
 use std::path::PathBuf;
 
 use crm_client::sys::Interrupts;
-use crm_language::matches_glob;
+use crm_core::scalar::secret;
 use crm_language::message::{Message, Source};
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
@@ -135,7 +135,9 @@ fn save_history(lines: &mut LineEditor<Helper, FileHistory>, file: &PathBuf) {
 /// A line that says a password, or what else is not shown (`hidden`), is not kept.
 fn holds_secret(line: &str, hidden: &[String]) -> bool {
     // The URL of a webhook is a secret.
-    if line.contains("notify") && line.contains("://") {
+    let has_webhook =
+        ["notify", "alert"].iter().any(|it| line.contains(it)) && line.contains("://");
+    if has_webhook || !secret::find(line, secret::is_secret_name).is_empty() {
         return true;
     }
     let words: Vec<&str> = line.split_whitespace().collect();
@@ -143,8 +145,7 @@ fn holds_secret(line: &str, hidden: &[String]) -> bool {
         let name = word.trim_matches(['"', '\'']).rsplit(['.', ':']).next().unwrap_or_default();
         // The command `secret` is handled below.
         name != "secret"
-            && (crm_core::redact::is_secret_name(name)
-                || hidden.iter().any(|p| matches_glob(p, name)))
+            && (crm_core::redact::is_secret_name(name) || crm_core::redact::is_hidden(hidden, name))
     };
     let says = words.iter().enumerate().any(|(at, word)| match word.split_once('=') {
         Some((name, _)) => names_one(name),

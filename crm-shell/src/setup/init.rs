@@ -19,7 +19,6 @@ use crate::session::Session;
 use crate::setup::cluster_fs::{self, ClusterFs};
 use crate::setup::membership::{self, Membership};
 use crate::setup::{join, leftovers};
-use crm_client::predict::now;
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
 pub(crate) const KEY_BYTES: usize = 256;
@@ -220,7 +219,7 @@ fn refuse_existing(files: &[std::path::PathBuf]) -> Outcome {
 /// be about to join them. This one is known to be alone.
 fn use_newest_schema(session: &mut Session) -> Outcome {
     daemon::wait_idle(session)?;
-    let now = Moment { epoch: now(), offset: 0 };
+    let now = Moment::now();
     editor::open(session)?.now.upgrade(now).map_err(|error| Message::error(error.to_string()))?;
     let editor = editor::open(session)?;
     editor.pending = Some(editor.now.clone());

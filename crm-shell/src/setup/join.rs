@@ -37,24 +37,32 @@ fn now() -> Duration {
 
 /// A new one-time token of this node.
 pub(crate) fn make_token() -> Result<Token, Failure> {
-    make_token_in(&paths::state())
+    make_token_in(&paths::state(), "")
 }
 
-fn make_token_in(directory: &Path) -> Result<Token, Failure> {
-    Tokens::new(directory).make(now()).map_err(|e| Failure::from(format!("no token: {e}")))
+fn make_token_in(directory: &Path, machine: &str) -> Result<Token, Failure> {
+    Tokens::new(directory)
+        .make_for(machine, now())
+        .map_err(|e| Failure::from(format!("no token: {e}")))
 }
 
-/// `cluster token [--remote]`
+/// `cluster token [--remote [name=<node>]]`
 pub fn token(session: &mut Session, call: &Call<'_>) -> Outcome {
     let option = match call.get(0) {
         None => on_corosync::refuse(RingOnly::NewNode).map(|()| "")?,
         Some("--remote") => "--remote ",
         Some(_) => return Err(call.usage()),
     };
+    let name = call
+        .get(1)
+        .map(|word| word.strip_prefix("name=").ok_or_else(|| call.usage()))
+        .transpose()?;
+    name.map_or(Ok(()), enrollment::check_name)?;
+    let named = name.map(|name| format!(" name={name}")).unwrap_or_default();
     let conf = conf_file::read_nodes()?;
     let token = match option {
         "" => make_token()?,
-        _ => make_token_in(&paths::state().join(enrollment::TOKENS))?,
+        _ => make_token_in(&paths::state().join(enrollment::TOKENS), name.unwrap_or_default())?,
     };
     if session.printer.json {
         return session.printer.print_json(&serde_json::json!({
@@ -66,7 +74,7 @@ pub fn token(session: &mut Session, call: &Call<'_>) -> Outcome {
     let host = host.to_string_lossy();
     let own = conf.nodes.iter().find(|n| *n.name == *host).and_then(|n| Some(n.links().next()?.1));
     session.note(format!(
-        "good once, for {} minutes; on the new machine: crm cluster join {option}{} --token {token}",
+        "good once, for {} minutes; on the new machine: crm cluster join {option}{} --token {token}{named}",
         LIFE.as_secs() / 60,
         own.map_or(&*host, String::as_str),
     ));

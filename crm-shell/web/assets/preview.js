@@ -61,7 +61,8 @@ export function effectTable(effects) {
     .map((effect) => [
       badge(
         effect.blocked ? "bad" : effect.disturbs ? "warn" : "ok",
-        sentence(effect.action) + (effect.blocked ? " (blocked)" : effect.likely ? " (likely)" : ""),
+        sentence(effect.action) +
+          (effect.deferred ? " (after maintenance)" : effect.blocked ? " (blocked)" : effect.likely ? " (likely)" : ""),
       ),
       h("b", {}, effect.subject),
       span("nowrap", effect.place.replace("->", "→")),

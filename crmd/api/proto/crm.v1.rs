@@ -70,6 +70,12 @@ pub struct CommitRequest {
     /// The client was started by a resource agent, so the change counts as a record.
     #[prost(bool, tag = "13")]
     pub by_agent: bool,
+    /// Renames are recognized, and removed resources stop with their timeouts and in their order. Otherwise they become orphans.
+    #[prost(bool, tag = "14")]
+    pub orderly: bool,
+    /// It reverts what was committed at this time, in milliseconds of the epoch. The failures since then are cleared.
+    #[prost(uint64, tag = "15")]
+    pub reverts_since_ms: u64,
     #[prost(oneof = "commit_request::Change", tags = "2, 3")]
     pub change: ::core::option::Option<commit_request::Change>,
 }
@@ -413,6 +419,12 @@ pub struct StateReply {
         ::prost::alloc::string::String,
         u32,
     >,
+    /// All members honor `orderly` and `reverts_since_ms` of a commit.
+    #[prost(bool, tag = "82")]
+    pub orderly_changes: bool,
+    /// The offset with which this daemon evaluates date rules, in seconds east of UTC.
+    #[prost(int32, optional, tag = "83")]
+    pub utc_offset_s: ::core::option::Option<i32>,
 }
 /// A problem that a daemon reports. src/trouble.rs lists the kinds and their fields.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -456,6 +468,9 @@ pub struct CommitTrial {
     /// Until it is taken back.
     #[prost(uint64, tag = "4")]
     pub left_ms: u64,
+    /// It awaits resources, and not a person.
+    #[prost(bool, tag = "20")]
+    pub is_watched: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RingState {

@@ -129,6 +129,8 @@ troubles! {
     DiskFull { node: String } = "the disk of {node} is full, so the configuration is written to reserved space";
     /// It will soon have none.
     DiskLow { node: String, left: String } = "the disk of {node} is almost full, with {left} left";
+    /// A node has a secret only in memory.
+    SecretNotStored { node: String, secret: String, error: String } = "{node} cannot store the secret {secret}: {error}";
     /// Commits have been accepted that are not on enough disks to be acknowledged.
     Provisional { place: String } = "the latest configuration changes are provisional: they are stored {place}";
     /// Two machines use the ID of one node.

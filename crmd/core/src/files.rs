@@ -2,9 +2,8 @@
 //! everywhere (`crm cluster diff`). The node that has the file decides by a fixed list
 //! whether it is shown.
 
-use std::fs::Permissions;
-use std::io::{Read as _, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::io::Read as _;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Component, Path};
 
 use sha1::{Digest as _, Sha1};
@@ -151,31 +150,6 @@ pub fn digest(path: &Path) -> Option<String> {
     let file = path.is_file().then(|| std::fs::File::open(path))?.ok()?;
     file.take(64 * LARGEST).read_to_end(&mut content).ok()?;
     Some(sha1(&content))
-}
-
-/// Writes a file of ours anew, with the rights that it had: after a crash it has one text or the other.
-///
-/// # Errors
-/// It is as it was.
-pub fn replace(path: &Path, content: &[u8]) -> std::io::Result<()> {
-    // What a symbolic link leads to is replaced, not the link.
-    let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let rights = std::fs::metadata(&path).map(|m| m.permissions());
-    put(&path, content, rights.unwrap_or_else(|_| Permissions::from_mode(0o644)))
-}
-
-/// Writes a file with these rights, in the place of whatever has its name.
-///
-/// # Errors
-/// It is as it was.
-pub fn put(path: &Path, content: &[u8], rights: Permissions) -> std::io::Result<()> {
-    let directory = path.parent().unwrap_or(Path::new("/"));
-    let mut file = tempfile::NamedTempFile::new_in(directory)?;
-    file.write_all(content)?;
-    file.as_file().set_permissions(rights)?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    std::fs::File::open(directory)?.sync_all()
 }
 
 #[cfg(test)]

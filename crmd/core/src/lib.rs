@@ -2,7 +2,6 @@
 //!
 //! Nothing here is async. `crmd` connects it to the ring, the agents and the clients.
 
-pub mod audit;
 pub mod controller;
 pub mod files;
 pub mod nodelist;

@@ -311,6 +311,7 @@ fn shown(revision: &Revision) -> proto::Revision {
 /// What clients are told of a commit on trial.
 pub fn shown_trial(revision: &Revision, left: Duration) -> proto::CommitTrial {
     proto::CommitTrial {
+        is_watched: revision.commit.as_ref().is_some_and(|it| !it.awaited.is_empty()),
         version: Some(wire_version(version_of(revision.made.as_ref()))),
         author: revision.commit.as_ref().map(|c| c.author.clone()).unwrap_or_default(),
         node: revision.node.clone(),

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use crm_core::redact::is_secret_name;
 use crm_lrm::operation::{Operation, OperationResult};
 use crm_lrm::secrets;
 
@@ -34,7 +33,7 @@ pub fn excerpt(printed: &[u8], operation: &Operation, directory: &Path) -> Strin
     let text = String::from_utf8_lossy(printed);
     let text = match text.trim_end() {
         "" => return String::new(),
-        text => secrets::mask(text, directory, operation, is_secret_name),
+        text => secrets::mask(text, directory, operation),
     };
     let by_lines = text.rmatch_indices('\n').nth(MAX_LINES - 1).map_or(0, |(at, _)| at + 1);
     let by_bytes = text.ceil_char_boundary(text.len().saturating_sub(MAX_BYTES));

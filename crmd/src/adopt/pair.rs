@@ -3,9 +3,9 @@
 //! While they are linked, the digest of their content is recorded. It later shows which path was replaced, whatever the
 //! modification times are.
 
-use std::fs::{self, Permissions};
+use std::fs::{self};
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crmd_core::files;
@@ -63,7 +63,7 @@ impl Pair {
         if let Some(digest) = files::digest(&self.own).filter(|_| self.is_linked())
             && fs::read_to_string(&self.record).ok().as_ref() != Some(&digest)
         {
-            let _ = files::put(&self.record, digest.as_bytes(), Permissions::from_mode(0o600));
+            let _ = crm_text::atomic::put(&self.record, digest.as_bytes(), 0o600);
         }
     }
 }

@@ -1,28 +1,25 @@
 //! The main loop's connection to the threads that write the CIB and the secrets. A slow disk never blocks the loop.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{Sender, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::Sender;
 use std::time::Duration;
 
-use crm_lrm::secrets::Secret;
-use crmd_core::controller::Durable;
+use crm_api::trouble::Trouble;
+use crm_lrm::secrets::{Secret, Writer};
+use crmd_core::controller::Input;
 use crmd_core::controller::replica::Replica;
 use crmd_core::storage::{self, Job};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 /// How long the final checkpoint may delay the exit.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Secrets that may wait for the disk.
-const MAX_SECRETS: usize = 4096;
 
 /// See the module's description.
 pub struct Disk {
     storage: Sender<Vec<Job>>,
-    reports: UnboundedReceiver<Result<Durable, String>>,
-    /// The channel allocates all its slots at once, so they hold pointers.
-    secrets: SyncSender<Box<Secret>>,
+    reports: UnboundedReceiver<Input>,
+    secrets: Writer,
     /// The writes of the current step.
     jobs: Vec<Job>,
     /// The one copy of the replica that those writes share.
@@ -37,16 +34,20 @@ impl Disk {
     pub fn start(cib_directory: &Path, secrets_directory: PathBuf) -> Result<Disk, String> {
         let (reporter, reports) = unbounded_channel();
         // Sending fails only while the daemon exits.
-        let report = move |result| drop(reporter.send(result));
+        let for_secrets = reporter.clone();
+        let report = move |result| drop(reporter.send(Input::Stored(result)));
         let storage = storage::start(cib_directory.to_owned(), report)
             .map_err(|e| format!("cannot write to {}: {e}", cib_directory.display()))?;
-        let secrets = start_secret_writer(secrets_directory)
+        let report = move |secret, error| {
+            drop(for_secrets.send(Input::SecretStored { secret: Box::new(secret), error }))
+        };
+        let secrets = Writer::start(secrets_directory, report)
             .map_err(|e| format!("cannot start the thread that stores secrets: {e}"))?;
         Ok(Disk { storage, reports, secrets, jobs: Vec::new(), replica: None })
     }
 
     /// The next report of what is durable, or of a failed write. Cancel-safe.
-    pub(super) async fn next_report(&mut self) -> Option<Result<Durable, String>> {
+    pub(super) async fn next_report(&mut self) -> Option<Input> {
         self.reports.recv().await
     }
 
@@ -71,18 +72,23 @@ impl Disk {
     }
 
     pub(super) fn store_secret(&self, secret: Secret) {
-        if let Err(TrySendError::Full(secret) | TrySendError::Disconnected(secret)) =
-            self.secrets.try_send(Box::new(secret))
-        {
-            log_unsaved(&secret, "the disk does not respond");
-        }
+        self.secrets.store(secret);
+    }
+
+    /// The warning about a secret that is only in memory.
+    pub(super) fn trouble(&self, node: &str) -> Option<Trouble> {
+        self.secrets.failure().map(|(secret, error)| Trouble::SecretNotStored {
+            node: node.into(),
+            secret,
+            error,
+        })
     }
 
     /// Stops the storage thread, and folds the commit log into the snapshot. A failure loses nothing, but matters
     /// before a downgrade.
     pub(super) async fn checkpoint(self, directory: PathBuf) {
-        let Disk { storage, mut reports, .. } = self;
-        drop(storage);
+        let Disk { storage, mut reports, secrets, .. } = self;
+        drop((storage, secrets));
         let work = async {
             while reports.recv().await.is_some() {}
             let written =
@@ -99,21 +105,4 @@ impl Disk {
             );
         }
     }
-}
-
-/// Starts the thread that writes secrets, in order.
-fn start_secret_writer(directory: PathBuf) -> io::Result<SyncSender<Box<Secret>>> {
-    let (sender, secrets) = sync_channel::<Box<Secret>>(MAX_SECRETS);
-    std::thread::Builder::new().name("secrets".into()).spawn(move || {
-        for secret in secrets {
-            if let Err(error) = crm_lrm::secrets::keep(&directory, &secret) {
-                log_unsaved(&secret, &error.to_string());
-            }
-        }
-    })?;
-    Ok(sender)
-}
-
-fn log_unsaved(Secret { resource, parameter, .. }: &Secret, why: &str) {
-    tracing::error!("cannot store the secret {parameter} of {resource}: {why}");
 }

@@ -19,7 +19,6 @@ const DEADLINE_S: u32 = 120;
 /// See the module's description.
 pub struct Planner {
     background: Background,
-    utc_offset_s: i32,
     /// The generation, document and time of the newest run, until the controller decides whether to save them.
     last_input: Option<(u64, Element, u64)>,
     /// For each unfinished run: a token that it shares, and its age. Counting seconds leaves out a pause of the machine.
@@ -27,20 +26,15 @@ pub struct Planner {
 }
 
 impl Planner {
-    /// Date rules are evaluated in the time zone that is in effect now.
+    /// A planner without a run.
     pub fn new(background: Background) -> Planner {
-        Planner {
-            background,
-            utc_offset_s: crate::clock::utc_offset_s(),
-            last_input: None,
-            runs: Vec::new(),
-        }
+        Planner { background, last_input: None, runs: Vec::new() }
     }
 
     /// Starts a run. The plan arrives as [`Input::Planned`].
     pub(super) fn start(&mut self, generation: u64, cib: Element, now_s: u64) {
         self.last_input = Some((generation, cib.clone(), now_s));
-        let now = Moment { epoch: i64::try_from(now_s).unwrap_or(0), offset: self.utc_offset_s };
+        let now = Moment::local(now_s.cast_signed());
         let token = Arc::new(());
         self.runs.push((Arc::clone(&token), 0));
         self.background.spawn_blocking(move || {

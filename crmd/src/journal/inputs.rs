@@ -47,9 +47,7 @@ pub(super) fn write(
             free >> 20
         )));
     }
-    let new = directory.join("input.new");
-    std::fs::write(&new, text)?;
-    std::fs::rename(&new, path(directory, &series.name(number)))?;
+    crm_text::atomic::replace_state(&path(directory, &series.name(number)), &text)?;
     drop_surplus(directory, series, most, MAX_BYTES);
     Ok(())
 }

@@ -1,9 +1,7 @@
 //! The observer's files in the history: the coordinator's ledger, and the archive of incidents.
 
 use std::collections::BTreeMap;
-use std::fs::Permissions;
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -18,7 +16,7 @@ const MAX_NAMES: usize = 500;
 
 pub(super) fn write_ledger(history: &Path, (serial, ledger): &(u64, Bytes)) -> io::Result<()> {
     let content = [format!("{serial}\n").as_bytes(), ledger].concat();
-    crmd_core::files::put(&history.join(LEDGER), &content, Permissions::from_mode(0o600))
+    crm_text::atomic::put(&history.join(LEDGER), &content, 0o600)
 }
 
 impl Archive {

@@ -10,9 +10,6 @@ pub mod director;
 pub mod keepalived;
 pub mod kernel;
 pub mod probe;
-mod replace;
 pub mod run;
 mod sys;
 pub mod table;
-
-pub use replace::replace_file;

@@ -1,8 +1,8 @@
 //! MySQL's `SET PERSIST` file. Its values override the command line, and so could make a replica start writable.
 
-use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
 
 use serde_json::{Map, Value};
@@ -60,14 +60,16 @@ fn reset_in(path: &Path, found: &mut Found) -> io::Result<()> {
         return Ok(());
     }
     // The directory belongs to the server's user, so no link in it may be followed for writing.
-    let temporary = path.with_extension("crm-new");
-    let _ = fs::remove_file(&temporary);
-    let mut new = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
-    new.write_all(&serde_json::to_vec(&sections)?)?;
-    fchown(&new, Some(metadata.uid()), Some(metadata.gid()))?;
-    new.set_permissions(metadata.permissions())?;
-    new.sync_all()?;
-    fs::rename(&temporary, path)
+    crm_text::atomic::write(
+        path,
+        &serde_json::to_vec(&sections)?,
+        0o600,
+        crm_text::atomic::Survives::PowerLoss,
+        |new| {
+            fchown(new, Some(metadata.uid()), Some(metadata.gid()))?;
+            new.set_permissions(metadata.permissions())
+        },
+    )
 }
 
 /// The sections and their nesting depend on the server's version. The JSON parser limits the depth.
@@ -105,10 +107,10 @@ mod tests {
         };
         let before = text(r#""read_only":{"Value":"OFF"},"#, r#""skip_slave_start":{"Value":"0"}"#);
         for path in FILES.map(|name| data.path().join(name)) {
-            fs::write(&path, &before).unwrap();
+            std::fs::write(&path, &before).unwrap();
             let removed = reset_conflicts(data.path()).unwrap().removed;
             assert_eq!(removed, ["skip_slave_start=0", "read_only=OFF"]);
-            assert_eq!(fs::read_to_string(&path).unwrap(), text("", ""));
+            assert_eq!(std::fs::read_to_string(&path).unwrap(), text("", ""));
         }
     }
 }

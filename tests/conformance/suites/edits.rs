@@ -104,7 +104,7 @@ fn edits(
     object: &Object<'_>,
     agents: &mut Installed,
 ) -> Vec<Option<String>> {
-    let hidden: Vec<String> = crm_core::redact::secret_patterns().collect();
+    let hidden = [crm_core::redact::RULE.to_string()];
     let mut goals = vec![(start.root().clone(), object.element.clone())];
     if let Some((id, name)) = field(object) {
         let (mut root, mut element) = goals[0].clone();

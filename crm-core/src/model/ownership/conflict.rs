@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use super::recognize;
 use crate::cib::Element;
+use crate::model::change::resources;
 use crate::model::properties::written;
 
 /// The ID of the property set. Those of the constraints begin with it.
@@ -39,7 +40,7 @@ pub fn record(configuration: &mut Element, revision: &str, what: &str) {
 
 /// The promotable clones of `ours` about which the two configurations record different things.
 pub fn disputed_clones<'a>(ours: &'a Element, theirs: &Element) -> Vec<&'a Element> {
-    let clones = recognize::resources(ours).into_values().filter(|it| is_promotable(it));
+    let clones = resources(ours).into_values().filter(|it| is_promotable(it));
     clones.filter(|clone| records(ours, clone) != records(theirs, clone)).collect()
 }
 
@@ -60,7 +61,7 @@ pub fn primitives(clone: &Element) -> impl Iterator<Item = &str> {
 /// The records about a clone, as XML. Those of an unknown agent are recognized by the resource's ID in their names.
 fn records(configuration: &Element, clone: &Element) -> BTreeSet<String> {
     let ids: Vec<&str> = primitives(clone).chain(clone.id()).collect();
-    let entries = recognize::entries(configuration, &recognize::resources(configuration));
+    let entries = recognize::entries(configuration, &resources(configuration));
     let known = entries
         .iter()
         .filter(|it| it.describes_data() && it.resource.is_some_and(|id| ids.contains(&id)));

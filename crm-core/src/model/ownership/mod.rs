@@ -10,13 +10,13 @@ pub mod conflict;
 mod purpose;
 mod recognize;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use self::purpose::Purpose;
 pub use self::recognize::DRBD_CONSTRAINT;
-use self::recognize::Resources;
-use super::properties::SECTION as PROPERTIES;
+use super::change::{primitives, rename, resources};
+use super::properties::{SECTION as PROPERTIES, name};
 use crate::cib::{Child, Element};
 
 /// The property set in which `cluster roll` records its progress.
@@ -112,18 +112,19 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// A handler's constraint, for the clone that has taken over the primitive of a deleted one. The handler finds it by an
-    /// ID that ends with that of the clone.
-    fn for_renamed_clone(&self, old: &Resources<'_>, new: &Resources<'_>) -> Option<Element> {
-        let clone = self
-            .resource
-            .filter(|_| (self.kind, self.holder) == (Kind::Record, Holder::Constraints))?;
-        let primitive = old.get(clone)?.child("primitive")?.id();
-        let (heir, _) = new
-            .iter()
-            .find(|(_, it)| it.child("primitive").is_some_and(|it| it.id() == primitive))?;
-        let stem = self.element.id()?.strip_suffix(clone)?;
-        Some(self.element.clone().with("id", format!("{stem}{heir}")).with("rsc", heir))
+    /// Gives the meta attribute of a dissolved group or clone to a former member, and describes the result.
+    fn pass_to(&self, member: &str, configuration: &mut Element) -> Option<String> {
+        let tag = self.set.filter(|_| matches!(self.holder, Holder::Resource(_)))?.1.name();
+        let set = Element::new(tag).with("id", format!("{member}-{tag}"));
+        let element = &self.element.clone().with("id", format!("{member}-{tag}-{}", self.name()));
+        let own = Entry {
+            holder: Holder::Resource(member),
+            set: Some((usize::MAX, &set)),
+            element,
+            ..self.clone()
+        };
+        own.restore(configuration);
+        Some(own.to_string())
     }
 
     /// Takes it out of a configuration, together with a set that has nothing else.
@@ -182,22 +183,22 @@ pub fn keep_holds_and_records(current: &Element, wanted: &mut Element) -> Vec<St
 
 /// Entries are restored in document order, so that each gets its position back.
 fn keep(current: &Element, wanted: &mut Element, kinds: &[Kind], reported: Kind) -> Vec<String> {
-    let given = wanted.clone();
-    let (ours, theirs) = (recognize::resources(current), recognize::resources(&given));
+    let (given, mut renamed) = (wanted.clone(), current.clone());
+    rename::apply(&mut renamed, &rename::recognize(current, wanted));
+    let current = &renamed;
+    let (ours, theirs) = (resources(current), resources(&given));
     let is_asked = |it: &Entry<'_>| kinds.contains(&it.kind);
     let is_shared = |it: &Entry<'_>| {
         it.resource.is_none_or(|id| ours.contains_key(id) && theirs.contains_key(id))
     };
     let offered = recognize::entries(&given, &theirs).into_iter().filter(is_asked);
     let mut offered: BTreeMap<_, _> = offered.map(|it| (it.key(), it)).collect();
-    let mut kept = Vec::new();
+    let (mut kept, mut homeless) = (Vec::new(), Vec::new());
     for entry in recognize::entries(current, &ours).into_iter().filter(is_asked) {
         if !is_shared(&entry)
             && !entry.set.is_some_and(|(_, set)| recognize::outlives_resources(set))
         {
-            if let Some(renamed) = entry.for_renamed_clone(&ours, &theirs) {
-                Entry { element: &renamed, ..entry }.restore(wanted);
-            }
+            homeless.extend((entry.kind == Kind::Hold && entry.is_binding).then_some(entry));
             continue;
         }
         let other = offered.remove(&entry.key());
@@ -205,6 +206,13 @@ fn keep(current: &Element, wanted: &mut Element, kinds: &[Kind], reported: Kind)
             entry.restore(wanted);
             kept.extend((entry.is_binding && entry.kind == reported).then(|| entry.to_string()));
         }
+    }
+    for entry in homeless {
+        let members =
+            entry.resource.and_then(|id| ours.get(id)).into_iter().flat_map(|it| primitives(it));
+        kept.extend(
+            members.filter(|id| theirs.contains_key(id)).filter_map(|id| entry.pass_to(id, wanted)),
+        );
     }
     // A file may set a hold. A record that is gone must not return.
     for entry in
@@ -215,10 +223,71 @@ fn keep(current: &Element, wanted: &mut Element, kinds: &[Kind], reported: Kind)
     kept
 }
 
+/// Repeats in `base` and `wanted` what has happened to holds between `base` and `current`, so that a merge of the three
+/// sees no conflict in that. A hold that `wanted` has changed too is left out.
+pub fn follow_holds(base: &mut Element, current: &Element, wanted: &mut Element) {
+    let given = [base.clone(), current.clone(), wanted.clone()];
+    let [old, new, own] = given.each_ref().map(|it| {
+        let holds = recognize::entries(it, &resources(it))
+            .into_iter()
+            .filter(|it| it.kind == Kind::Hold && it.set.is_some());
+        BTreeMap::from_iter(holds.map(|it| (it.key(), it)))
+    });
+    for (key, entry) in old.iter().chain(&new) {
+        let [was, is, wants] =
+            [&old, &new, &own].map(|it| it.get(key).map(|it| it.element.attr("value")));
+        for configuration in
+            [&mut *base, &mut *wanted].into_iter().filter(|_| was != is && was == wants)
+        {
+            match new.get(key) {
+                Some(now) => now.restore(configuration),
+                None => entry.remove(configuration),
+            }
+        }
+    }
+}
+
+/// The holds of `current` that `wanted` expressly ends, as with `target-role=Started`, each with the command that does so.
+pub fn contradicted_holds(current: &Element, wanted: &Element) -> Vec<(String, String)> {
+    let [ours, theirs] = [current, wanted].map(|it| recognize::entries(it, &resources(it)));
+    let ended = BTreeSet::from_iter(theirs.iter().filter(|it| !it.is_binding).map(Entry::key));
+    let command = |it: &Entry<'_>| match it.key() {
+        (Holder::Resource(id), "target-role") => format!("resource start {id}"),
+        (Holder::Resource(id), "is-managed") => format!("resource manage {id}"),
+        (Holder::Resource(id), _) => format!("resource maintenance {id} off"),
+        (Holder::Node(node), "standby") => format!("node online {node}"),
+        (Holder::Node(node), _) => format!("node ready {node}"),
+        (_, name) => format!("configure property {name}=false"),
+    };
+    let holds = ours
+        .iter()
+        .filter(|it| it.kind == Kind::Hold && it.is_binding && ended.contains(&it.key()));
+    holds.map(|it| (it.to_string(), format!("crm {}", command(it)))).collect()
+}
+
+/// Ends the holds that `current` has too. With `only_unmanaging`, just those that keep the cluster from acting: maintenance
+/// and `is-managed`. Returns whether there were any.
+pub fn end_holds(configuration: &mut Element, current: &Element, only_unmanaging: bool) -> bool {
+    let (given, mut renamed) = (configuration.clone(), current.clone());
+    rename::apply(&mut renamed, &rename::recognize(current, configuration));
+    let [ours, theirs] = [&given, &renamed].map(|it| {
+        let mut all = recognize::entries(it, &resources(it));
+        all.retain(|it| it.kind == Kind::Hold && it.is_binding);
+        all.retain(|it| {
+            !only_unmanaging
+                || [name::MAINTENANCE, "maintenance", "is-managed"].contains(&it.name())
+        });
+        BTreeMap::from_iter(all.into_iter().map(|it| (it.key(), it)))
+    });
+    let shared = Vec::from_iter(ours.values().filter(|it| theirs.contains_key(&it.key())));
+    shared.iter().for_each(|it| it.remove(configuration));
+    !shared.is_empty()
+}
+
 /// Removes all entries of these kinds.
 pub fn remove(configuration: &mut Element, kinds: &[Kind]) {
     let before = configuration.clone();
-    for entry in recognize::entries(&before, &recognize::resources(&before)) {
+    for entry in recognize::entries(&before, &resources(&before)) {
         if kinds.contains(&entry.kind) {
             entry.remove(configuration);
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Kind, recognize, remove};
 use crate::cib::Element;
+use crate::model::change::resources;
 use crate::model::properties::{name, older_name, written};
 
 /// The kind of a change.
@@ -31,13 +32,13 @@ impl Purpose {
 }
 
 fn records(configuration: &Element) -> Vec<&Element> {
-    let entries = recognize::entries(configuration, &recognize::resources(configuration));
+    let entries = recognize::entries(configuration, &resources(configuration));
     entries.iter().filter(|it| it.describes_data()).map(|it| it.element).collect()
 }
 
 /// A configuration without holds, records and fencing.
 fn remainder(configuration: &Element) -> Element {
-    let resources = recognize::resources(configuration);
+    let resources = resources(configuration);
     let is_device = |agent: &Element| {
         let template = agent.attr("template").and_then(|id| resources.get(id).copied());
         template.unwrap_or(agent).attr("class") == Some("stonith")

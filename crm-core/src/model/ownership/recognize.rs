@@ -1,9 +1,8 @@
 //! The names by which holds and records are recognized.
 
-use std::collections::BTreeMap;
-
 use super::{Entry, Holder, Kind, PROPERTIES, RENAME, ROLL, conflict};
 use crate::cib::{Child, Element, requests, restart};
+use crate::model::change::Resources;
 use crate::model::properties::name;
 use crate::scalar::{is_true, parse_bool};
 
@@ -29,17 +28,6 @@ const HANA_AGENT: &str = "SAPHana";
 const HANA_NAMES: [&str; 2] = ["hana_", "lpa_"];
 /// How the IDs begin of the constraints with which DRBD's handlers keep an outdated node from being promoted.
 pub const DRBD_CONSTRAINT: &str = "drbd-fence-by-handler";
-
-/// The resources of a configuration, by ID.
-pub(super) type Resources<'a> = BTreeMap<&'a str, &'a Element>;
-
-pub(super) fn resources(configuration: &Element) -> Resources<'_> {
-    let all = configuration.child("resources").into_iter().flat_map(Element::descendants);
-    let is_resource = |it: &&Element| {
-        matches!(it.name(), "primitive" | "template" | "group" | "clone" | "master" | "bundle")
-    };
-    all.filter(is_resource).filter_map(|it| Some((it.id()?, it))).collect()
-}
 
 /// Whether an element as a whole is the record of a command in progress, or of an unresolved conflict.
 pub(super) fn is_progress(set: &Element) -> bool {

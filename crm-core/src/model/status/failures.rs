@@ -2,6 +2,8 @@
 //!
 //! Documents from before feature set 3.0.13 do not name the operation (I-170).
 
+use std::collections::BTreeSet;
+
 use super::StatusMut;
 use super::history::base;
 use super::nodes::{NodeState, StateId};
@@ -101,6 +103,21 @@ impl<'a> NodeState<'a> {
     pub fn fail_counts(self) -> impl Iterator<Item = (Name<'a>, &'a str)> {
         self.attributes().filter_map(|(name, value)| Some((Name::parse_count(name)?, value)))
     }
+}
+
+/// The resources that have failed on a node since a time in seconds of the epoch, except those that have failed to stop.
+pub fn since(state: NodeState<'_>, time_s: u64) -> BTreeSet<&str> {
+    let times =
+        state.attributes().filter(|(_, value)| value.parse().is_ok_and(|at: u64| at >= time_s));
+    let counted = times
+        .filter_map(|(name, _)| Name::parse(name))
+        .filter(|it| it.kind == Kind::Time)
+        .map(|it| it.resource);
+    counted
+        .filter(|id| {
+            !state.resource(id).and_then(|it| it.activity()).is_some_and(|it| it.has_failed_stop)
+        })
+        .collect()
 }
 
 /// What a failure does to its count.

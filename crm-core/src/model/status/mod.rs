@@ -3,6 +3,7 @@
 //! Readers take the `cib` element and return borrowed views such as [`NodeState`]. All changes go through
 //! [`StatusMut`], whose methods are in the module of their subject.
 
+pub mod changes;
 pub mod facts;
 pub mod failures;
 pub mod fencing;
@@ -74,11 +75,11 @@ pub fn are_restarts_abandoned(cib: &Element) -> bool {
     section(cib).is_some_and(|status| status.attr(RESTARTS_ABANDONED).is_some())
 }
 
-/// The document as clients and the scheduler see it: without private attributes, facts and ticket changes.
+/// The document as clients and the scheduler see it: without private attributes, facts, and changes of tickets and resources.
 pub fn published(cib: &Element) -> Element {
     let mut cib = cib.clone();
     let mut status = StatusMut::new(&mut cib);
-    for name in [ticket_changes::SECTION, facts::SECTION] {
+    for name in [ticket_changes::SECTION, facts::SECTION, changes::SECTION] {
         if part(status.document(), name).is_some() {
             status.section().retain(|part| part.name() != name);
         }

@@ -9,7 +9,7 @@ use super::holds::{self, Lease};
 use super::nodes::{self, NodeState, NodeStateMut};
 use super::ticket_changes::{self, Records};
 use super::transient::{self, AttributeSets};
-use super::{SECTION, StatusMut, part, remove_section, section, tickets};
+use super::{SECTION, StatusMut, changes, part, remove_section, section, tickets};
 use crate::cib::{Element, ParseError, parse};
 
 const RESTART: &str = "restart-s";
@@ -35,9 +35,15 @@ impl Memory {
         Memory::with_parts(cib, &[ticket_changes::SECTION, holds::SECTION, facts::SECTION])
     }
 
-    /// The same and the tickets.
+    /// The same, the tickets and the unfinished changes of resources.
     pub fn for_next_daemon(cib: &Element) -> Memory {
-        let names = [tickets::SECTION, ticket_changes::SECTION, holds::SECTION, facts::SECTION];
+        let names = [
+            tickets::SECTION,
+            ticket_changes::SECTION,
+            holds::SECTION,
+            facts::SECTION,
+            changes::SECTION,
+        ];
         Memory::with_parts(cib, &names)
     }
 

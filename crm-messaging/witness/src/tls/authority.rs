@@ -1,9 +1,9 @@
 //! The authority in the server's directory: it signs the server's certificate at the first start, and
 //! those of clusters when somebody asks.
 
-use std::fs::{self, OpenOptions, Permissions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use rcgen::{
@@ -104,17 +104,8 @@ impl Authority {
 
     /// Nobody but the owner reads it, and it is never there in part.
     fn write(&self, name: &str, text: &str) -> Result<PathBuf, AuthorityError> {
-        let (path, new) = (self.path(name), self.path(&format!("{name}.new")));
-        let write = || {
-            let mut options = OpenOptions::new();
-            let mut file =
-                options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&new, &path)?;
-            fs::File::open(self.path("."))?.sync_all()
-        };
-        match write() {
+        let path = self.path(name);
+        match crm_text::atomic::put(&path, text.as_bytes(), 0o600) {
             Ok(()) => Ok(path),
             Err(source) => Err(AuthorityError::File { path, source }),
         }

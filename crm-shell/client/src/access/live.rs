@@ -280,17 +280,21 @@ fn from_status(status: &Status) -> AccessError {
     }
 }
 
-/// A commit without its change. Who makes it the daemon knows by the socket.
-fn request(note: &Note) -> proto::CommitRequest {
-    let trial_s = note.trial.map_or(0, |t| u32::try_from(t.as_secs()).unwrap_or(u32::MAX));
-    proto::CommitRequest {
-        command: note.command.clone(),
-        reason: note.reason.clone(),
-        trial_s,
-        awaited: note.awaited.clone(),
-        settles: note.settles,
-        by_agent: is_agent(),
-        ..proto::CommitRequest::default()
+impl Note {
+    /// A commit without its change. Who makes it the daemon knows by the socket.
+    pub fn request(&self) -> proto::CommitRequest {
+        let trial_s = self.trial.map_or(0, |t| u32::try_from(t.as_secs()).unwrap_or(u32::MAX));
+        proto::CommitRequest {
+            command: self.command.clone(),
+            reason: self.reason.clone(),
+            trial_s,
+            awaited: self.awaited.clone(),
+            settles: self.settles,
+            orderly: !self.is_plain,
+            reverts_since_ms: self.reverts_since_ms.unwrap_or(0),
+            by_agent: is_agent(),
+            ..proto::CommitRequest::default()
+        }
     }
 }
 
@@ -365,7 +369,7 @@ impl Access for LiveAccess {
     }
 
     fn commit(&mut self, base: &Element, configuration: &Element, command: &str) -> Result<()> {
-        let note = Note { command: typed(command), ..Note::default() };
+        let note = Note { command: typed(command), is_plain: true, ..Note::default() };
         self.commit_noted(base, configuration, &note)
     }
 
@@ -380,7 +384,7 @@ impl Access for LiveAccess {
             change: Some(change),
             schema: base.attr("validate-with").unwrap_or_default().into(),
             feature_set: base.attr(super::FEATURE_SET).unwrap_or_default().into(),
-            ..request(note)
+            ..note.request()
         };
         self.call(self.timeout, async |c| {
             c.commit(request).await.map(|reply| announce(&reply.get_ref().provisional))
@@ -389,7 +393,7 @@ impl Access for LiveAccess {
 
     fn confirm(&mut self, version: proto::Version, note: &Note) -> Result<()> {
         let request =
-            proto::CommitRequest { settles: Some(version), always: true, ..request(note) };
+            proto::CommitRequest { settles: Some(version), always: true, ..note.request() };
         self.call(self.timeout, async |c| {
             c.commit(request).await.map(|reply| announce(&reply.get_ref().provisional))
         })
@@ -402,7 +406,7 @@ impl Access for LiveAccess {
 
     fn bump(&mut self) -> Result<()> {
         let note = Note { command: typed("cibadmin --bump"), ..Note::default() };
-        let request = proto::CommitRequest { always: true, ..request(&note) };
+        let request = proto::CommitRequest { always: true, ..note.request() };
         self.call(self.timeout, async |c| {
             c.commit(request).await.map(|reply| announce(&reply.get_ref().provisional))
         })

@@ -136,6 +136,10 @@ pub struct Note {
     pub awaited: Vec<String>,
     /// The commit whose trial ends with this one.
     pub settles: Option<proto::Version>,
+    /// It reverts what was committed at this time, in milliseconds of the epoch, so the failures since then are cleared.
+    pub reverts_since_ms: Option<u64>,
+    /// Removed resources become orphans, and no rename is recognized, as the users of Pacemaker's commands expect.
+    pub is_plain: bool,
 }
 
 /// How much of the CIB the user may read.

@@ -3,6 +3,7 @@
 use crm_api::proto::{AttributeUpdate, FenceRequest};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::Properties;
+use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input};
 use crm_language::configuration::Configuration;
 
@@ -10,7 +11,6 @@ use crate::access::AccessError;
 use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
-use crate::predict::moment;
 use crate::problems::{require_status, runs_only_corosync};
 use crate::question::Question;
 use crate::resources::names::require_node;
@@ -64,7 +64,7 @@ impl Client<'_> {
         let cib = self.access.is_live().then(|| self.access.cib().ok()).flatten();
         // To a user who may not read the status, every node looks offline.
         let Some(cib) = cib.filter(|cib| require_status(cib).is_ok()) else { return };
-        let cluster = scheduler::status(&Input::new(&cib, moment()));
+        let cluster = scheduler::status(&Input::new(&cib, Moment::now()));
         if nodes.len() < cluster.nodes.len()
             && cluster.nodes.iter().all(|node| node.standby || !node.online)
         {

@@ -23,6 +23,8 @@ pub struct Reversion {
     pub configuration: Configuration,
     /// The commit awaiting confirmation that it reverts, for [`Note::settles`].
     pub settles: Option<Version>,
+    /// For [`Note::reverts_since_ms`].
+    pub since_ms: Option<u64>,
     /// What to report after the commit.
     pub summary: String,
 }
@@ -81,6 +83,7 @@ impl Client<'_> {
         Ok(Reversion {
             configuration: self.with_configuration(cib, &merged, schema),
             settles: self.unconfirmed(|trial| trial == version),
+            since_ms: Some(revision.time_ms),
             summary: format!(
                 "revision {number} is reverted ({}); 'configure undo' applies it again",
                 revision.command
@@ -95,9 +98,16 @@ impl Client<'_> {
     pub fn rollback(&mut self, cib: &Element, version: Version) -> Result<Reversion> {
         let Step { revision, after, .. } = Step::read(self.access, version)?;
         let key = |v: Version| (v.admin_epoch, v.epoch);
+        let later = self
+            .access
+            .revisions(None)?
+            .revisions
+            .into_iter()
+            .filter(|it| it.version.map(key) > Some(key(version)));
         Ok(Reversion {
             configuration: self.with_configuration(cib, after.root(), after.schema_name()),
             settles: self.unconfirmed(|trial| key(trial) > key(version)),
+            since_ms: later.map(|it| it.time_ms).min(),
             summary: format!(
                 "the configuration is as it was at revision {}; 'configure undo' reverts the rollback",
                 number(revision.version)
@@ -137,7 +147,7 @@ impl Client<'_> {
             self.note(Reversion::UNCHANGED);
             return Ok(());
         }
-        terms.note.settles = reversion.settles;
+        (terms.note.settles, terms.note.reverts_since_ms) = (reversion.settles, reversion.since_ms);
         self.commit_changeset(&mut changeset, terms)?;
         self.note(reversion.summary);
         Ok(())

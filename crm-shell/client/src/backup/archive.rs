@@ -1,7 +1,7 @@
 //! The file of a backup: a line with the format's name, its version and the SHA-256 digest of the rest, which is JSON.
 
 use std::collections::BTreeMap;
-use std::io::{Read as _, Write as _};
+use std::io::Read as _;
 use std::path::Path;
 
 use base64::Engine as _;
@@ -60,7 +60,7 @@ impl Backup {
             .map_err(|why| about(path, format!("{why}; nothing was changed")))
     }
 
-    /// Writes a file that only its owner can read. An earlier backup is replaced once the new one has been read back.
+    /// Writes a file that only its owner can read. An earlier backup is replaced only by one that can be decoded.
     ///
     /// # Errors
     /// The path names something other than a backup, or cannot be written. What is there stays.
@@ -70,18 +70,9 @@ impl Backup {
         {
             return Err(about(path, "it exists and is not a backup; specify another file name"));
         }
-        let failed = |error: std::io::Error| about(path, error);
-        let directory = path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
-        // Its mode is 0600.
-        let mut file =
-            tempfile::Builder::new().prefix(".crm-").tempfile_in(directory).map_err(failed)?;
         let text = self.encode().map_err(|error| about(path, error))?;
-        file.write_all(text.as_bytes()).and_then(|()| file.as_file().sync_all()).map_err(failed)?;
-        let written = files::open_bounded(file.path()).map_err(failed)?;
-        Backup::decode(&String::from_utf8_lossy(&written))
-            .map_err(|why| about(path, format!("not written, because {why}")))?;
-        file.persist(path).map_err(|error| failed(error.error))?;
-        std::fs::File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed)
+        Backup::decode(&text).map_err(|why| about(path, format!("not written, because {why}")))?;
+        crm_text::atomic::put(path, text.as_bytes(), 0o600).map_err(|error| about(path, error))
     }
 
     fn encode(&self) -> serde_json::Result<String> {

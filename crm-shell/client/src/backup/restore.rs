@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crm_api::proto::{SecretUpdate, StateReply};
 use crm_core::cib::Element;
+use crm_core::model::change::rename;
 use crm_core::model::ownership::{self, Kind};
 use crm_core::model::properties::{name, written};
 use crm_language::configuration::Configuration;
@@ -57,7 +58,9 @@ impl Backup {
     /// The configuration of `cib`, plus the resources that only the backup has. A record is recognized by its resource,
     /// and may have outlived it.
     fn with_deleted_resources(&self, cib: &Element) -> Element {
-        let (current, saved) = (configuration(cib), configuration(&self.cib));
+        let (mut current, saved) = (configuration(cib), configuration(&self.cib));
+        let renames = rename::recognize(&current, &saved);
+        rename::apply(&mut current, &renames);
         let ids: BTreeSet<_> = resources(&current).map(Element::id).collect();
         let mut all = current.clone();
         for deleted in

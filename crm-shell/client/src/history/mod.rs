@@ -65,7 +65,7 @@ pub struct History {
     /// Events whose line fits one of these are not shown.
     pub exclude: Vec<Regex>,
     /// What values look like that are not shown (`password=...`).
-    pub secrets: Option<Regex>,
+    pub secrets: Option<crm_core::redact::Concealer>,
     /// Show what transitions do, line by line.
     pub detail: bool,
     /// Only these nodes; empty: all.

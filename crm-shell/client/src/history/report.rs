@@ -7,11 +7,8 @@ use std::process::{Command as Process, Stdio};
 use std::time::UNIX_EPOCH;
 
 use crm_api::proto::Event;
-use crm_core::cib::Element;
-use crm_core::redact::without_url_passwords;
-use crm_language::{MASK, matches_glob};
+use crm_core::redact::{Concealer, MASK};
 use crm_messaging::config::ClusterConf;
-use regex::Regex;
 
 use super::Kept;
 use crate::error::{Error, Result};
@@ -29,64 +26,13 @@ pub const INPUTS: &str = "inputs";
 /// The end of a log that is taken along.
 const MAX_LOG: u64 = 8 << 20;
 
-/// A text with masks for what `secrets` finds, and for the passwords in URLs.
-pub fn conceal<'a>(secrets: &Regex, text: &'a str) -> Cow<'a, str> {
-    let mask = format!("${{1}}{MASK}");
-    match without_url_passwords(text) {
-        Cow::Borrowed(text) => secrets.replace_all(text, mask),
-        Cow::Owned(text) => secrets.replace_all(&text, mask).into_owned().into(),
-    }
-}
-
 /// Masks the secrets in every field of an event that has free text.
-pub fn conceal_event(secrets: &Regex, event: &mut Event) {
+pub fn conceal_event(secrets: &Concealer, event: &mut Event) {
     for text in [&mut event.text, &mut event.detail, &mut event.reason] {
-        // A secret follows `=`, or precedes the `@` of a URL. Most events have neither.
-        if (text.contains('=') || text.contains('@'))
-            && let Cow::Owned(masked) = conceal(secrets, text)
-        {
+        if let Cow::Owned(masked) = secrets.conceal(text) {
             *text = masked;
         }
     }
-}
-
-/// `name=value` in texts such as recorded commands and logs.
-///
-/// # Errors
-/// The patterns are too long for an expression.
-pub fn secrets(hidden: &[String]) -> Result<Option<Regex>> {
-    if hidden.is_empty() {
-        return Ok(None);
-    }
-    let name = |p: &String| regex::escape(p).replace("\\*", "[\\w-]*").replace("\\?", "[\\w-]");
-    let names: Vec<String> = hidden.iter().map(name).collect();
-    let pattern = format!("(?i)(\\b(?:{})=)(?:\"[^\"]*\"|'[^']*'|[^\\s\"']+)", names.join("|"));
-    Regex::new(&pattern)
-        .map(Some)
-        .map_err(|e| Error::invalid(format!("the patterns of secrets: {e}")))
-}
-
-/// A document in which the values of hidden parameters are masked.
-pub fn masked(element: &Element, hidden: &[String]) -> Element {
-    let mut copy = element.clone();
-    mask(&mut copy, hidden);
-    copy
-}
-
-fn mask(element: &mut Element, hidden: &[String]) {
-    let secret = element.name() == "nvpair"
-        && element.attr("name").is_some_and(|name| {
-            hidden.iter().any(|p| matches_glob(&p.to_lowercase(), &name.to_lowercase()))
-        });
-    if secret && element.attr("value").is_some_and(|value| value != crm_lrm::secrets::REFERENCE) {
-        element.set_attr("value", MASK);
-    } else if let Some(value) =
-        element.attr("value").filter(|_| element.name() == "nvpair" && !hidden.is_empty())
-        && let Cow::Owned(masked) = without_url_passwords(value)
-    {
-        element.set_attr("value", masked);
-    }
-    element.children_mut().for_each(|c| mask(c, hidden));
 }
 
 /// `cluster.conf` says where its key is, and may not say what it is.

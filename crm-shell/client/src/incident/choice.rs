@@ -16,8 +16,7 @@ pub fn replay(input: &Element) -> Option<Plan> {
         .attr("execution-date")
         .and_then(|it| it.parse().ok())
         .unwrap_or_else(crate::predict::now);
-    let time = jiff::Timestamp::from_second(epoch).ok()?;
-    let moment = Moment { epoch, offset: jiff::tz::TimeZone::system().to_offset(time).seconds() };
+    let moment = Moment::local(epoch);
     let cib = upgrade(input).ok()?;
     Some(
         scheduler::schedule(&Input {

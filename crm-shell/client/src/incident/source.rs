@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use crm_api::observation::INDEX;
 use crm_core::cib::{Element, parse, upgrade};
 use crm_core::model::status::history::base;
-use regex::Regex;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -74,18 +73,16 @@ pub fn read(history: &mut History, access: &mut dyn Access) -> Result<Analysis> 
 
 /// The usual secrets were masked before a document was archived, but a user may name further ones.
 fn decode<T: DeserializeOwned>(data: &[u8], history: &History) -> serde_json::Result<T> {
-    fn conceal(secrets: &Regex, value: &mut Value) {
+    fn conceal(secrets: &crm_core::redact::Concealer, value: &mut Value) {
         match value {
-            Value::String(text) => *text = report::conceal(secrets, text).into_owned(),
+            Value::String(text) => *text = secrets.conceal(text).into_owned(),
             Value::Array(all) => all.iter_mut().for_each(|it| conceal(secrets, it)),
             Value::Object(all) => all.values_mut().for_each(|it| conceal(secrets, it)),
             Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
     }
     let text = std::str::from_utf8(data).map_err(serde::de::Error::custom)?;
-    let Some(secrets) =
-        history.secrets.as_ref().filter(|it| text.contains('=') && it.is_match(text))
-    else {
+    let Some(secrets) = history.secrets.as_ref().filter(|it| it.conceal(text) != *text) else {
         return serde_json::from_str(text);
     };
     let mut value = serde_json::from_str(text)?;
@@ -128,7 +125,7 @@ pub fn complete(incident: &Incident, history: &mut History, access: &mut dyn Acc
         let reasons = incident.placements.iter_mut().filter_map(|it| it.why.as_mut());
         reasons
             .chain(&mut incident.to_do)
-            .for_each(|text| *text = report::conceal(secrets, text).into_owned());
+            .for_each(|text| *text = secrets.conceal(text).into_owned());
     }
     incident
 }

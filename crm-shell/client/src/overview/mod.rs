@@ -485,9 +485,9 @@ pub fn leftovers(cib: &Element, now: i64) -> Vec<Leftover> {
     all.filter_map(|c| {
         let id = c.id().filter(|id| id.starts_with("cli-"))?;
         let parts = || c.descendants();
-        let ends = parts().filter(|e| e.name() == "date_expression").find_map(|e| {
-            Some(Moment::parse(e.attr("end")?, Moment { epoch: now, offset: 0 })?.epoch)
-        });
+        let ends = parts()
+            .filter(|e| e.name() == "date_expression")
+            .find_map(|e| Some(Moment::parse(e.attr("end")?, Moment::local(now))?.epoch));
         let named = || {
             let of_name = |e: &&Element| e.attr("attribute") == Some("#uname");
             parts().find(of_name).and_then(|e| e.attr("value"))

@@ -5,13 +5,13 @@ use std::ops::Deref;
 
 use crm_core::cib::{Element, upgrade};
 use crm_core::model::status;
+use crm_core::rules::Moment;
 use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input, Recorded};
 use crm_core::transition::AgentRef;
 use crm_language::configuration::Configuration;
 
 use super::Error;
-use crate::clock::moment;
 
 /// A `cib` document with another configuration, in a form the scheduler reads.
 ///
@@ -72,7 +72,7 @@ pub(super) fn upgraded(cib: &Element) -> Result<Element, Error> {
 /// # Errors
 /// See [`document`].
 pub fn as_it_is(base: &Element) -> Result<Cluster, Error> {
-    Ok(scheduler::status(&Input::new(&upgraded(base)?, moment())))
+    Ok(scheduler::status(&Input::new(&upgraded(base)?, Moment::now())))
 }
 
 /// The agent of every primitive of a document.

@@ -26,6 +26,8 @@ pub struct Effect {
     pub disturbs: bool,
     /// It depends on what an agent will do.
     pub likely: bool,
+    /// It happens only when a maintenance ends, or an unmanaged resource is managed again.
+    pub deferred: bool,
     /// Why, from the nearest reason to the event.
     #[schemars(with = "Vec<super::shapes::Reason>")]
     pub because: Vec<Reason>,
@@ -61,6 +63,7 @@ fn of_one(Transition { plan, stalled, is_likely, .. }: &Transition) -> Vec<Effec
             blocked: stalled.contains(&line.node),
             disturbs: true,
             likely: *is_likely,
+            deferred: false,
             because: because(Some(line.action)),
         },
         Line::Resource(line) => Effect {
@@ -71,6 +74,7 @@ fn of_one(Transition { plan, stalled, is_likely, .. }: &Transition) -> Vec<Effec
             // What is only started or promoted was not in use.
             disturbs: !matches!(line.verb, "Start" | "Promote"),
             likely: *is_likely,
+            deferred: false,
             because: because(line.action),
         },
     };
@@ -106,6 +110,7 @@ pub fn write(effects: &[&Effect], out: &mut String) {
         let line = format!("  {action:verbs$}  {subject:subjects$}  {place}");
         out.push_str(line.trim_end());
         out.push_str(match (effect.blocked, effect.likely) {
+            _ if effect.deferred => "  (when the maintenance ends)\n",
             (true, _) => "  cannot be done now\n",
             (false, true) => "  (likely)\n",
             (false, false) => "\n",

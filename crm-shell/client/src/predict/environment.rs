@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use crm_api::proto::FileQuery;
 use crm_assess::Settings;
 use crm_core::cib::Element;
+use crm_core::rules::Moment;
 use crm_messaging::config::ClusterConf;
 
 use crate::access::Access;
-use crate::clock::moment;
 use crate::problems::Daemon;
 use crate::problems::settings::settings;
 
@@ -31,7 +31,7 @@ fn served_conf(access: &mut dyn Access, node: &str) -> Option<ClusterConf> {
 
 /// The settings that can be read without the daemon.
 pub fn local_settings(cib: &Element) -> Settings {
-    Settings { now: moment(), conf: local_conf(cib), ..Settings::default() }
+    Settings { now: Moment::now(), conf: local_conf(cib), ..Settings::default() }
 }
 
 /// As [`settings`], and asks the daemon for a cluster.conf that cannot be read.

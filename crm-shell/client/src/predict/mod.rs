@@ -1,6 +1,7 @@
 //! What the cluster would do. A [`Predictor`] fetches what [`crm_assess`] needs, and shows a user the permitted part of
 //! its answer.
 
+mod commit;
 mod document;
 mod effect;
 pub mod environment;
@@ -17,7 +18,6 @@ use crm_core::scheduler::{self, Input};
 
 use crate::access::{Access, AccessError};
 use crate::acl_filter::Filter;
-pub(crate) use crate::clock::moment;
 pub use crate::clock::now;
 use crate::problems::{Daemon, as_planned};
 pub use crm_assess::{Fault, Place, Question};
@@ -120,12 +120,7 @@ impl<'a> Predictor<'a> {
     /// # Errors
     /// The schema is unknown, or the CIB is inconsistent.
     pub fn change(&self, changed: &Element, later: &[Element]) -> Result<Outlook, Error> {
-        let mut last = self.ask(&self.completed(changed), &Question::default())?;
-        let mut outlook = Outlook::default();
-        outlook.append(&last, &self.filter);
-        if !outlook.effects.is_empty() {
-            outlook.separate(&self.ask(self.base(), &Question::default())?.transitions);
-        }
+        let (mut outlook, mut last) = self.first_reaction(&self.completed(changed))?;
         for changed in later {
             let whole = self.completed(changed);
             let configuration = whole.child("configuration").unwrap_or(&whole);
@@ -133,6 +128,16 @@ impl<'a> Predictor<'a> {
             outlook.append(&last, &self.filter);
         }
         Ok(outlook.finish(self.placement()?, &last, &self.filter))
+    }
+
+    fn first_reaction(&self, whole: &Element) -> Result<(Outlook, Prediction), Error> {
+        let (mut outlook, prediction) =
+            (Outlook::default(), self.ask(whole, &Question::default())?);
+        outlook.append(&prediction, &self.filter);
+        if !outlook.effects.is_empty() {
+            outlook.separate(&self.ask(self.base(), &Question::default())?.transitions);
+        }
+        Ok((outlook, prediction))
     }
 
     /// What the cluster would do if nodes or resources failed, or nodes returned.

@@ -95,7 +95,7 @@ impl Outlook {
     pub fn of_input(input: &Element, time: i64) -> Result<Outlook, Error> {
         let input = upgraded(input)?;
         let (before, prediction) =
-            crm_assess::replay(&input, &Recorded::of(&input), Moment { epoch: time, offset: 0 })?;
+            crm_assess::replay(&input, &Recorded::of(&input), Moment::local(time))?;
         let mut outlook = Outlook::default();
         outlook.append(&prediction, &Filter::Open);
         Ok(outlook.finish(before, &prediction, &Filter::Open))

@@ -43,7 +43,8 @@ impl Daemon {
         self.reply.as_ref().ok()
     }
 
-    pub(super) fn troubles(&self) -> Vec<Trouble> {
+    /// What the members report about themselves and the cluster.
+    pub fn troubles(&self) -> Vec<Trouble> {
         self.state().map(StateReply::typed_troubles).unwrap_or_default()
     }
 

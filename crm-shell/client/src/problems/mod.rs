@@ -169,7 +169,7 @@ impl Assessment {
         }
         let manages_nothing = daemon.is_some_and(Daemon::manages_nothing);
         let planned = daemon.map_or_else(|| cib.clone(), |daemon| as_planned(&cib, daemon));
-        let moment = Moment { epoch: now, offset: 0 };
+        let moment = Moment::local(now);
         let input = Input { record: true, show_scores: false, ..Input::new(&planned, moment) };
         let cluster = Arc::new(scheduler::status(&input));
         // Like the daemon's plan, this one does not count on remote nodes that have yet to answer.

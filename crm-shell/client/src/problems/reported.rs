@@ -69,6 +69,7 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             (Code::DiskFailed, node, help)
         }
         T::DiskFull { node } => (Code::DiskFailed, node, MAKE_ROOM.into()),
+        T::SecretNotStored { node, .. } => (Code::DiskFailed, node, "check /var/lib/crm/secrets there with 'df' and 'dmesg'. Its agents get the new value meanwhile, and the write is repeated".into()),
         T::DiskLow { node, .. } => (Code::DiskLow, node, MAKE_ROOM.into()),
         T::Provisional { .. } => (
             Code::ConfigurationProvisional,

@@ -7,10 +7,10 @@ use crm_api::proto::StateReply;
 use crm_api::trouble::Trouble;
 use crm_assess::{FailedTest, Obstacle, Settings};
 use crm_core::cib::Element;
+use crm_core::rules::Moment;
 use crm_messaging::config::ClusterConf;
 
 use super::Daemon;
-use crate::clock::moment;
 use crate::service::Observed;
 use crate::service::readiness::Readiness;
 
@@ -52,8 +52,11 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
     let is_own = |conf: &ClusterConf| {
         members().all(|member| conf.nodes.iter().any(|it| it.name == member.name))
     };
+    // A shell may have a time zone of its own.
+    let mut now = Moment::now();
+    now.offset = state.and_then(|it| it.utc_offset_s).unwrap_or(now.offset);
     Settings {
-        now: moment(),
+        now,
         conf: daemon
             .and_then(|it| ClusterConf::parse("cluster.conf", &it.conf).ok())
             .filter(is_own),

@@ -19,12 +19,8 @@ use crate::access::{Access, AccessError, Result};
 /// How often a commit is repeated because another one came first.
 const ATTEMPTS: usize = 20;
 
-fn now() -> Moment {
-    Moment { epoch: jiff::Timestamp::now().as_second(), offset: 0 }
-}
-
 fn status(cib: &Element) -> Cluster {
-    scheduler::status(&Input::new(cib, now()))
+    scheduler::status(&Input::new(cib, Moment::now()))
 }
 
 /// The primitives in a resource, once for each instance. Those of a bundle include its containers.

@@ -6,8 +6,6 @@ use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Role, RscIx, Variant, View as _};
 use crm_core::scheduler::{self, Input};
 
-use crate::predict::now;
-
 /// An instance of a resource on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Running {
@@ -23,7 +21,7 @@ pub struct Places(Cluster);
 impl Places {
     /// Reads the status section.
     pub fn of(cib: &Element) -> Places {
-        Places(scheduler::status(&Input::new(cib, Moment { epoch: now(), offset: 0 })))
+        Places(scheduler::status(&Input::new(cib, Moment::now())))
     }
 
     /// Where a primitive, group, clone or bundle runs; the union over its members. What is in a clone

@@ -1,5 +1,6 @@
 //! The checks of `crm configure`, for commands that change one value.
 
+use crm_core::rules::Moment;
 use crm_language::agents::Agents;
 use crm_language::check::{self, Context, Finding};
 use crm_language::configuration::Configuration;
@@ -16,7 +17,7 @@ pub fn new_findings(
         let mut context = Context { configuration, agents: &mut *agents };
         let mut all = check::schema(configuration);
         if all.is_empty() {
-            all = check::cluster(configuration, super::now());
+            all = check::cluster(configuration, Moment::now());
         }
         if let Some(object) = configuration.find(id) {
             all.extend(check::semantic(&mut context, &object));

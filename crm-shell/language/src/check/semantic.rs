@@ -141,6 +141,13 @@ fn no_agent(
         Some(p) => format!("{class}:{p}:{kind}"),
         None => format!("{class}:{kind}"),
     };
+    if class == "stonith" && context.agents.has_unlisted_fence_agent(kind) {
+        let text =
+            format!("{id}: the parameters are not checked, because {kind} is not named fence_*");
+        return Finding::warning(text)
+            .about(kind)
+            .help("the cluster runs that program as root; make sure that it is a fence agent");
+    }
     let all = context.agents.list(class, None);
     let with_provider = |near: &str| {
         let providers =

@@ -13,7 +13,6 @@ mod values;
 mod tests;
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_core::cib::remote::names_connection;
 use crm_core::cib::{Child, Element, UpgradeError, upgrade_fully};
@@ -251,8 +250,7 @@ impl Configuration {
 
     /// The cluster properties that would be in force after a commit now.
     pub fn properties(&self) -> Properties<'_> {
-        let seconds = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let now = Moment { epoch: i64::try_from(seconds).unwrap_or(i64::MAX), offset: 0 };
+        let now = Moment::now();
         Properties::at(&self.root, now, self.release)
     }
 

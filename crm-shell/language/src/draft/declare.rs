@@ -1,62 +1,18 @@
 //! Making a draft match a set of files. Doing so again changes nothing, and holds and records stay as they are.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use crm_core::cib::Element;
 use crm_core::model::ownership::{self, keep_holds_and_records};
 use crm_core::model::properties::names_of;
 
 use super::load::{Loaded, distinct_names, keep_order};
+use super::references::{self, Marks, Unreadable};
+use super::renames::Others;
 use super::{Editing, Result};
 use crate::configuration::Configuration;
 use crate::message::Message;
-use crate::{Kind, MASK, is_member};
-
-/// A value that a file only refers to, as `${env:NAME}` or `${file:PATH}`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Secret<'a> {
-    /// An environment variable.
-    Variable(&'a str),
-    /// A file, relative to the one that refers to it.
-    File(&'a str),
-}
-
-/// A value with its references replaced; `None` if it has none.
-fn substitute(
-    value: &str,
-    read: impl Fn(Secret<'_>) -> std::result::Result<String, String>,
-) -> Option<std::result::Result<String, String>> {
-    let mut parts = value.split("${");
-    let (mut filled, mut has_reference) = (parts.next()?.to_string(), false);
-    for part in parts {
-        let is_kind = |kind: &str| ["env", "file"].iter().any(|it| it.eq_ignore_ascii_case(kind));
-        let Some((kind, rest)) = part.split_once(':').filter(|(kind, _)| is_kind(kind)) else {
-            filled.extend(["${", part]);
-            continue;
-        };
-        let (secret, after) = match (kind, rest.split_once('}')) {
-            ("env", Some((name, after))) => (read(Secret::Variable(name)), after),
-            ("file", Some((path, after))) => (read(Secret::File(path)), after),
-            _ => return Some(Err("a secret is written ${env:NAME} or ${file:PATH}".into())),
-        };
-        match secret {
-            Ok(secret) => filled.extend([&secret, after]),
-            Err(why) => return Some(Err(why)),
-        }
-        has_reference = true;
-    }
-    has_reference.then_some(Ok(filled))
-}
-
-impl fmt::Display for Secret<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Secret::Variable(name) => write!(f, "${{env:{name}}}"),
-            Secret::File(path) => write!(f, "${{file:{path}}}"),
-        }
-    }
-}
+use crate::{Kind, is_member};
 
 /// What the configuration is to be.
 pub struct Declaration {
@@ -64,8 +20,8 @@ pub struct Declaration {
     pub files: Vec<(String, String)>,
     /// Objects and properties that the files lack are deleted.
     pub prunes: bool,
-    /// Reads a secret to which the named file refers, or tells why it cannot.
-    pub read_secret: fn(&str, Secret<'_>) -> std::result::Result<String, String>,
+    /// Whether former members and twins may stay, because the caller deletes what it no longer wants.
+    pub allows_leftovers: bool,
     /// A secret that cannot be read is taken to be unchanged. The draft must then not be committed.
     pub is_preview: bool,
 }
@@ -75,6 +31,8 @@ pub struct Declaration {
 pub struct Declared {
     /// The holds that stay in force.
     pub holds: Vec<String>,
+    /// Those of them for which the files have another value, each with the command that ends it.
+    pub overruled: Vec<(String, String)>,
     /// The names of the parameters that have got their value from a secret.
     pub secrets: BTreeSet<String>,
     /// The IDs of the objects that the files define.
@@ -88,6 +46,9 @@ impl Editing<'_> {
     /// A file is empty or invalid, or a secret cannot be read. The draft is unchanged then.
     pub fn declare(&mut self, declaration: &Declaration) -> Result<Declared> {
         let (mut loaded, mut declared) = (Vec::new(), Declared::default());
+        let unreadable =
+            if declaration.is_preview { Unreadable::NotCompared } else { Unreadable::Refused };
+        let mut marks = Marks::new();
         for (name, text) in &declaration.files {
             let mut own = self.parse_file(name, text.clone(), false)?;
             if own.is_empty() {
@@ -95,11 +56,29 @@ impl Editing<'_> {
                 return Err(message.help("check what has written it, or leave it out").into());
             }
             for item in &mut own {
-                self.fill_in_secrets(declaration, name, item, &mut declared.secrets)?;
+                marks.append(&mut item.fill_in(self, unreadable)?);
             }
             loaded.append(&mut own);
         }
         self.replace_old_properties(&mut loaded);
+        declared.secrets = marks.keys().map(|[_, name, _]| name.clone()).collect();
+        let original = self.draft.now.clone();
+        self.enter_declared(loaded, marks, declaration, &mut declared)
+            .inspect_err(|_| self.draft.now = original)?;
+        Ok(declared)
+    }
+
+    fn enter_declared(
+        &mut self,
+        loaded: Vec<Loaded>,
+        mut new_marks: Marks,
+        declaration: &Declaration,
+        declared: &mut Declared,
+    ) -> Result<()> {
+        self.follow_renames(
+            &loaded,
+            if declaration.prunes { Others::Deleted } else { Others::MayBeRenamed },
+        );
         let before = self.draft.now.clone();
         let mut names = distinct_names(&loaded)?;
         let embedded =
@@ -108,65 +87,28 @@ impl Editing<'_> {
         let loaded = whole_sets(&before, loaded, declaration.prunes, &mut self.messages);
         let locations = loaded.iter().filter(|it| it.statement.kind == Kind::Location);
         let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
-        self.atomically(|this| {
-            // The difference shows what these deletions entail.
-            for id in obsolete(&before, &loaded, &names, declaration.prunes) {
-                if this.draft.now.find(&id).is_some_and(|it| it.kind != Kind::Node) {
-                    this.draft.now.delete(&[id])?;
-                }
+        // The difference shows what these deletions entail.
+        for id in obsolete(&before, &loaded, &names, declaration.prunes) {
+            if self.draft.now.find(&id).is_some_and(|it| it.kind != Kind::Node) {
+                self.draft.now.delete(&[id])?;
             }
-            this.put(loaded, false)?;
-            this.delete_stale_parts(&locations)
-        })?;
+        }
+        self.put(loaded, false)?;
+        self.delete_stale_parts(&locations)?;
+        if !declaration.allows_leftovers {
+            self.refuse_leftovers(&before, &names)?;
+        }
+        let mut marks = references::marks(before.root());
+        marks.append(&mut new_marks);
+        self.mark(marks, true);
+        declared.overruled = ownership::contradicted_holds(before.root(), self.draft.now.root());
         self.draft.now.edit(|now| keep_holds_and_records(before.root(), now));
         // Also those of objects that the files do not mention.
         let mut without = self.draft.now.root().clone();
         ownership::remove(&mut without, &[ownership::Kind::Hold]);
         declared.holds = keep_holds_and_records(before.root(), &mut without);
         declared.objects = names;
-        Ok(declared)
-    }
-
-    fn fill_in_secrets(
-        &mut self,
-        declaration: &Declaration,
-        file: &str,
-        item: &mut Loaded,
-        names: &mut BTreeSet<String>,
-    ) -> Result<()> {
-        let (id, place) = (item.id(), item.place());
-        let mut pairs = Vec::new();
-        collect_pairs(&mut item.statement.element, &mut pairs);
-        item.statement.embedded.iter_mut().for_each(|member| collect_pairs(member, &mut pairs));
-        for pair in pairs {
-            let read = |secret: Secret<'_>| (declaration.read_secret)(file, secret);
-            let Some(filled) = pair.attr("value").and_then(|it| substitute(it, read)) else {
-                continue;
-            };
-            let name = pair.attr("name").unwrap_or_default().to_string();
-            let value = match filled {
-                Ok(value) => value,
-                Err(why) if declaration.is_preview => {
-                    let text = format!("{id}: {name} is not compared: {why}");
-                    self.messages.push(Message::warning(text).at(place.clone()));
-                    let current = self.draft.start.value(&id, "instance_attributes", &name);
-                    current.map_or_else(|| MASK.replace('*', "?"), String::from)
-                }
-                Err(why) => {
-                    return Err(Message::error(format!("{id}: {name}: {why}")).at(place).into());
-                }
-            };
-            pair.set_attr("value", value);
-            names.insert(name);
-        }
         Ok(())
-    }
-}
-
-fn collect_pairs<'a>(element: &'a mut Element, pairs: &mut Vec<&'a mut Element>) {
-    match element.name() == "nvpair" {
-        true => pairs.push(element),
-        false => element.children_mut().for_each(|child| collect_pairs(child, pairs)),
     }
 }
 

@@ -5,13 +5,14 @@ use std::rc::Rc;
 
 use crm_core::cib::Element;
 
+use super::references::{Origin, Unreadable};
 use super::{Editing, Result, consequences, refused};
 use crate::agents::default_provider;
 use crate::check::About;
 use crate::configuration::Configuration;
 use crate::message::{Message, Place, Source};
 use crate::notation::convert;
-use crate::{Kind, MASK, Notes, SchemaVersion, Statement, Word, World, legacy, parse, secrets};
+use crate::{Kind, MASK, Notes, SchemaVersion, Statement, Word, World, parse, secrets};
 
 /// What the grammar needs to know about a draft.
 struct DraftWorld<'a> {
@@ -106,26 +107,19 @@ impl Editing<'_> {
         words: &[Word],
         source: &Rc<Source>,
     ) -> Result<String> {
-        // Older schemas refuse such a property themselves.
-        if statement.kind == Kind::Property
-            && self.draft.now.schema() >= SchemaVersion(4, 0)
-            && !self.force
-            && let Some((name, today)) = legacy::replaced_properties(&statement.element).next()
-        {
-            let word = words.iter().find(|word| word.text.split('=').next() == Some(name));
-            let place = word.map(|word| Place { source: source.clone(), span: word.span.clone() });
-            return Err(Message::error(format!("there is no property {name} any more: {today}"))
-                .at(place)
-                .into());
-        }
         // At the prompt and on the command line, an unknown member is a typing error.
         self.refuse_missing(&statement, source, source.name.is_none())?;
+        let origin = Origin { file: source.name.as_deref(), place: None };
+        let marks = self.fill_in(&mut statement, &origin, Unreadable::Tolerated)?;
         // As with other errors of a definition, the object stays in the draft, and a forced commit keeps it.
         let unmasked = self.unmask(&mut statement, words, source);
         let place =
             statement.id.as_ref().map(|id| Place { source: source.clone(), span: id.span.clone() });
         let added = self.draft.now.add(statement).map_err(|e| refused(&e, place))?;
         self.draft.remember(&added.id, words, source);
+        if !marks.is_empty() || words.iter().any(|word| word.text.contains(MASK)) {
+            self.mark(marks, false);
+        }
         for missing in &added.missing {
             let text = format!("{} refers to missing object {missing}; it is left out", added.id);
             let about = About::Word(missing.clone());

@@ -28,7 +28,8 @@ impl Editing<'_> {
     /// # Errors
     /// The text is invalid, or defines another object that exists.
     pub fn add_text(&mut self, name: &str, text: String) -> Result<()> {
-        let loaded = self.parse_text(name, text)?;
+        let mut loaded = self.parse_text(name, text)?;
+        self.replace_old_properties(&mut loaded);
         if let Some(id) = self.first_existing(&loaded, &[]) {
             let message = Message::error(format!("{id} is there already"));
             return Err(

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use crm_core::cib::{self, Child, Element, needs_upgrade, upgrade};
-use crm_core::model::ownership::keep_records;
+use crm_core::model::ownership::{keep_holds_and_records, keep_records};
 
+use super::references::{Marks, Origin, Unreadable};
+use super::renames::Others;
 use super::{Editing, Rejected, Result, consequences, kept_records, refused};
 use crate::configuration::{self, Added, Configuration, references};
 use crate::message::{Message, Place, Source};
@@ -26,6 +28,8 @@ pub enum Method {
 /// A statement and the words that it was parsed from.
 pub(super) struct Loaded {
     pub(super) statement: Statement,
+    /// Its references to secrets have been replaced.
+    is_filled_in: bool,
     words: Vec<Word>,
     source: Rc<Source>,
 }
@@ -33,12 +37,22 @@ pub(super) struct Loaded {
 impl Loaded {
     /// A statement that stands in no text.
     pub(super) fn unplaced(statement: Statement) -> Loaded {
-        Loaded { statement, words: Vec::new(), source: Rc::default() }
+        Loaded { statement, is_filled_in: false, words: Vec::new(), source: Rc::default() }
     }
 
     pub(super) fn place(&self) -> Option<Place> {
         let word = self.words.first()?;
         Some(Place { source: self.source.clone(), span: word.span.clone() })
+    }
+
+    pub(super) fn fill_in(
+        &mut self,
+        editing: &mut Editing<'_>,
+        unreadable: Unreadable,
+    ) -> Result<Marks> {
+        let origin = Origin { file: self.source.name.as_deref(), place: self.place() };
+        self.is_filled_in = true;
+        editing.fill_in(&mut self.statement, &origin, unreadable)
     }
 
     pub(super) fn id(&self) -> String {
@@ -131,6 +145,13 @@ impl Editing<'_> {
 
     fn enter(&mut self, method: Method, mut loaded: Vec<Loaded>) -> Result<()> {
         let names = distinct_names(&loaded)?;
+        let marks = self.fill_in_all(&mut loaded)?;
+        if self.is_live {
+            self.follow_renames(
+                &loaded,
+                if method == Method::Update { Others::OnlyAsMembers } else { Others::Deleted },
+            );
+        }
         let before = self.draft.now.clone();
         if self.is_live && method != Method::Update && loaded.is_empty() && !self.force {
             let message = Message::error(
@@ -149,7 +170,13 @@ impl Editing<'_> {
             Method::Push => self.prune(&before, &names)?,
             Method::Update | Method::Replace => self.delete_stale_parts(&locations)?,
         }
+        self.mark(marks, false);
         if self.is_live {
+            let ended = keep_holds_and_records(before.root(), &mut self.draft.now.root().clone())
+                .join(", ");
+            self.messages.extend((!ended.is_empty()).then(|| {
+                Message::info(format!("this ends {ended}; 'crm apply' would keep such holds"))
+            }));
             let kept = self.draft.now.edit(|now| keep_records(before.root(), now));
             self.messages.extend(kept_records(&kept));
         }
@@ -221,7 +248,7 @@ impl Editing<'_> {
                         self.normalize(&mut statement);
                         for statement in self.convert(statement) {
                             let (words, source) = (words.clone(), source.clone());
-                            loaded.push(Loaded { statement, words, source });
+                            loaded.push(Loaded { statement, is_filled_in: false, words, source });
                         }
                     }
                     Err(rejected) => {
@@ -261,7 +288,7 @@ impl Editing<'_> {
         for o in configuration.objects().iter().filter(|o| o.parent.is_none()) {
             let statement = Statement::of_element(o.kind, o.element, Reference::unplaced(o.id));
             for statement in self.convert(statement) {
-                loaded.push(Loaded { statement, words: Vec::new(), source: source.clone() });
+                loaded.push(Loaded { source: source.clone(), ..Loaded::unplaced(statement) });
             }
         }
         Ok(loaded)
@@ -279,9 +306,11 @@ impl Editing<'_> {
         change: &mut dyn FnMut(&mut Configuration, Statement) -> configuration::Result<Added>,
     ) -> Result<()> {
         loaded.sort_by_key(|l| l.statement.kind.rank());
+        let marks = self.fill_in_all(&mut loaded)?;
+        self.release_moved_members(&loaded);
         for item in loaded {
             let (place, id) = (item.place(), item.id());
-            let Loaded { mut statement, words, source } = item;
+            let Loaded { mut statement, words, source, .. } = item;
             self.refuse_missing(&statement, &source, true)?;
             self.unmask(&mut statement, &words, &source)?;
             let now = &mut self.draft.now;
@@ -295,7 +324,16 @@ impl Editing<'_> {
             self.draft.remember(&added.id, &words, &source);
             self.messages.extend(consequences(&added.consequences));
         }
+        self.mark(marks, false);
         Ok(())
+    }
+
+    fn fill_in_all(&mut self, loaded: &mut [Loaded]) -> Result<Marks> {
+        let mut marks = Marks::new();
+        for item in loaded.iter_mut().filter(|it| !it.is_filled_in) {
+            marks.append(&mut item.fill_in(self, Unreadable::Tolerated)?);
+        }
+        Ok(marks)
     }
 }
 

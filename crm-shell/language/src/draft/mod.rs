@@ -6,6 +6,8 @@ mod declare;
 mod define;
 mod edit;
 mod load;
+mod references;
+mod renames;
 #[cfg(test)]
 mod tests;
 mod verify;
@@ -13,8 +15,10 @@ mod verify;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-pub use declare::{Declaration, Declared, Secret};
+use crm_core::model::change::{Rename, rename};
+pub use declare::{Declaration, Declared};
 pub use load::Method;
+pub use references::{Secret, SecretReader, visit_values};
 pub use verify::{Checks, Verdict};
 
 use crate::Word;
@@ -31,6 +35,8 @@ pub struct Draft {
     pub now: Configuration,
     /// Access control lists hide a part of the configuration.
     pub is_partial: bool,
+    /// By default no secret can be read, as a server must not read its own for a client.
+    pub read_secret: SecretReader,
     definitions: Definitions,
     /// The findings that have been reported; each is reported once.
     reported: BTreeSet<String>,
@@ -40,7 +46,9 @@ impl Draft {
     /// A draft without changes.
     pub fn new(start: Configuration) -> Draft {
         let (definitions, reported) = Default::default();
-        Draft { now: start.clone(), start, is_partial: false, definitions, reported }
+        let read_secret: SecretReader =
+            |_, secret| Err(format!("the server does not read {secret}; send the value itself"));
+        Draft { now: start.clone(), start, is_partial: false, read_secret, definitions, reported }
     }
 
     /// Lets the next check report all its findings again.
@@ -48,15 +56,26 @@ impl Draft {
         self.reported.clear();
     }
 
-    /// Renames an object, and updates the references to it.
+    /// Renames an object, and updates all references to it. A resource keeps its holds.
     ///
     /// # Errors
-    /// The object does not exist or is a running resource, or the new ID is invalid or taken.
-    pub fn rename(&mut self, old: &str, new: &str, is_running: bool) -> Result<()> {
-        if is_running && self.now.find_resource(old).is_some() {
-            return Err(format!("cannot rename {old}: it is running; stop it first").into());
+    /// The object does not exist, or the new ID is invalid or taken.
+    pub fn rename(&mut self, old: &str, new: &str) -> Result<()> {
+        let mut renamed = self.now.clone();
+        renamed.rename(old, new)?;
+        match self.now.find_resource(old) {
+            Some(_) => self.now.edit(|root| {
+                rename::apply(
+                    root,
+                    &[Rename { old: old.into(), new: new.into(), keeps_running: false }],
+                )
+            }),
+            None => {
+                renamed.follow_rename(old, new);
+                self.now = renamed;
+            }
         }
-        Ok(self.now.rename(old, new)?)
+        Ok(())
     }
 
     /// Records where an object was defined. Findings about its earlier definition may be reported again.

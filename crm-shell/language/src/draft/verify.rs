@@ -1,5 +1,6 @@
 //! Checking a draft.
 
+use crm_core::model::change;
 use crm_core::rules::Moment;
 
 use super::Editing;
@@ -111,6 +112,18 @@ impl Editing<'_> {
             }
         }
         findings.extend(check::unique(&mut context, start).into_iter().map(|f| (String::new(), f)));
+        let twins = self.is_live.then(|| change::twins(start.root(), configuration.root()));
+        for (old, new) in twins.into_iter().flatten() {
+            let finding = Finding::warning(format!(
+                "{new} has the agent and parameters of {old}, so the service may run on two nodes"
+            ));
+            findings.push((
+                new.into(),
+                finding.help(format!(
+                    "if {new} replaces {old}, use 'crm configure rename' or 'crm apply' instead"
+                )),
+            ));
+        }
         findings
     }
 

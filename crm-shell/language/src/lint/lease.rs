@@ -16,7 +16,7 @@ pub(super) fn check(configuration: &Configuration) -> Option<Finding> {
         return None;
     }
     let document = configuration.document();
-    let input = scheduler::Input::new(&document, Moment::default());
+    let input = scheduler::Input::new(&document, Moment::now());
     let order = StopOrder::of(&scheduler::check(&input));
     let (steps, needed) = order.longest();
     let lease = lease::duration(&properties);

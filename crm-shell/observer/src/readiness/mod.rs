@@ -47,7 +47,8 @@ pub fn check(
     });
     let storage =
         Storage::new(&String::from_utf8_lossy(&std::fs::read("/proc/self/mountinfo")?), managed);
-    let catalog = Catalog { paths: AgentPaths::default(), built_in };
+    let catalog =
+        Catalog { paths: AgentPaths { any_fence_name: true, ..AgentPaths::default() }, built_in };
     // A user who asks may have repaired something that is not among the inputs of a check, such as a plug-in.
     let mut previous = order.checks.clone();
     previous.retain(|it| !order.is_urgent || matches!(it.outcome, Outcome::Present(_)));

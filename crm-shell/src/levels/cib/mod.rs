@@ -5,10 +5,8 @@ use std::path::{Path, PathBuf};
 use crm_client::Client;
 use crm_client::access::{FileAccess, origin, shadow};
 use crm_core::cib::{self, Child, Element};
-use crm_core::model::ownership::keep_records;
 use crm_core::model::status;
 use crm_language::configuration::Configuration;
-use crm_language::draft::kept_records;
 use crm_language::message::Message;
 
 use crate::command::{Action, Argument, Call, Command};
@@ -16,6 +14,7 @@ use crate::editor;
 use crate::failure::{Failure, Outcome};
 use crate::level::Level;
 use crate::levels::configure::print_changes;
+use crate::request::{terms, with_client};
 use crate::session::Session;
 
 const COPY_OF: &str = "copy of revision ";
@@ -220,57 +219,40 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
         .map_err(|e| Failure::from(format!("could not open {}: {e}", file.display())))?;
     let shadow =
         cib::parse(&text).map_err(|e| Failure::from(format!("{}: {e}", file.display())))?;
-    let mut live = origin();
-    let before = live.cib()?;
-    let mut base = before.clone();
-    crm_client::access::take_versions(&mut base, &shadow);
-    let configuration = shadow.child("configuration").cloned();
-    let mut configuration =
-        configuration.ok_or_else(|| Failure::from("the copy has no configuration"))?;
-    if live.is_live() {
-        let current = Configuration::new(&base);
-        match revision_of(&shadow).map(|revision| Client::new(live.as_mut()).earlier(revision)) {
-            Some(Some(copied)) => {
-                configuration = merged(session, &copied, &current, &configuration)?
-            }
-            Some(None) => session.warn(format!(
-                "{name} is older than the history, so it replaces all commits since it was made"
-            )),
-            None => {}
-        }
-        let kept = keep_records(current.root(), &mut configuration);
-        kept_records(&kept).into_iter().for_each(|note| session.printer.say(&note));
-    }
-    live.commit(&base, &configuration, &format!("cib commit {name}"))?;
-    if let Some(text) = live.unselected_rules(&before, &shadow) {
-        session.warn(text);
-    }
+    let in_use = std::mem::replace(&mut session.access, origin());
+    let committed = commit_copy(session, &shadow, &name);
+    session.access = in_use;
+    let before = committed?;
     if revision_of(&shadow).is_some() {
         // The next commit of the copy starts from here.
         session.editor = None;
         write(&file, &copy_of_origin()?)?;
     }
-    Ok(())
+    let in_use = std::mem::replace(&mut session.access, origin());
+    let outcome = with_client(session, |client| client.await_change(&before));
+    session.access = in_use;
+    Ok(outcome?)
 }
 
-/// The changes of a copy on top of the commits since it was made. If they conflict, the copy prevails only by force.
-fn merged(
-    session: &Session,
-    copied: &Configuration,
-    current: &Configuration,
-    copy: &Element,
-) -> Result<Element, Failure> {
-    let (merged, conflicts) = cib::impose(copied.root(), current.root(), copy);
-    if conflicts.is_empty() || session.options.force {
-        return Ok(merged);
+/// Returns the CIB that it has replaced.
+fn commit_copy(session: &mut Session, copy: &Element, name: &str) -> Result<Element, Failure> {
+    let (before, mut terms) = (session.access.cib()?, terms(session));
+    terms.note.command = format!("crm cib commit {name}");
+    if session.access.is_live() {
+        with_client(session, |client| {
+            let changeset = client.changeset_of_copy(copy, revision_of(copy))?;
+            client.commit(changeset.as_commit(), &terms)
+        })?;
+    } else {
+        let mut base = before.clone();
+        crm_client::access::take_versions(&mut base, copy);
+        let configuration = copy.child("configuration").ok_or("the copy has no configuration")?;
+        session.access.commit(&base, configuration, &terms.note.command)?;
     }
-    let text = format!(
-        "not committed: {} has also changed in the cluster since the copy was made",
-        conflicts.join(", ")
-    );
-    Err(Message::error(text)
-        .help("'cib diff' compares the two; -F commits the copy's version")
-        .into())
+    if let Some(text) = session.access.unselected_rules(&before, copy) {
+        session.warn(text);
+    }
+    Ok(before)
 }
 
 /// The cluster's CIB, with a comment that names its revision.

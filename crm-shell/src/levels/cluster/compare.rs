@@ -2,7 +2,7 @@
 //! `corosync reload`. The daemons show each other what is asked for; there is no remote shell.
 
 use crm_api::proto::{FileCopy, FileQuery, NodeReload, ReloadRequest};
-use crm_language::matches_glob;
+use crm_core::redact::{MASK, is_hidden};
 use crm_language::message::Message;
 use serde_json::{Value, json};
 
@@ -10,9 +10,6 @@ use crate::command::Call;
 use crate::conf_file::on_corosync;
 use crate::failure::{Failure, Outcome};
 use crate::session::Session;
-
-/// What is shown in the place of a secret.
-const MASK: &str = "******";
 
 /// `cluster diff <file> [--checksum] [<node> ...]`.
 pub fn cluster_diff(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -138,7 +135,8 @@ fn veiled(line: &str, hidden: &[String]) -> String {
                 // A sign of the diff may stand before the first name.
                 let word = line[from..at].trim_start_matches('-');
                 let rest = line[at..].trim_matches(|c: char| c == ';' || c.is_whitespace());
-                if !rest.is_empty() && hidden.iter().any(|p| matches_glob(p, word)) {
+                // In cluster.conf, a token is a timeout.
+                if !rest.is_empty() && word != "token" && is_hidden(hidden, word) {
                     return format!("{} {MASK}", &line[..at]);
                 }
                 start = None;

@@ -13,7 +13,6 @@ use crm_language::message::Message;
 use serde_json::json;
 
 use crate::session::{Call, Failure, Outcome, Session};
-use crm_client::predict::now;
 
 /// How long the check waits for probes.
 const PROBE_LIMIT: Duration = Duration::from_secs(15);
@@ -124,7 +123,7 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
 
 /// What an upgrade to the newest schema would lose.
 fn upgrade(session: &mut Session) -> Outcome {
-    let upgraded = upgrade_fully(&session.access.cib()?, Moment { epoch: now(), offset: 0 });
+    let upgraded = upgrade_fully(&session.access.cib()?, Moment::now());
     let findings = upgraded.map_or_else(|error| vec![error.to_string()], |new| new.lost);
     let healthy = findings.is_empty();
     if session.printer.json {

@@ -128,13 +128,13 @@ pub const COMMANDS: &[Command] = &[
     .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps.\nOn a node of a cluster with this name and the given settings, init succeeds and changes nothing."),
     Command::new(
         "token",
-        "token [--remote]",
+        "token [--remote [name=<node>]]",
         "make a one-time token with which another machine can join",
-        (0, Some(1)),
+        (0, Some(2)),
         &[Argument::OneOf(&["--remote"])],
         Action::Run(crate::setup::join::token),
     )
-    .help("With --remote the token admits only a remote node, so it cannot be exchanged for the cluster key."),
+    .help("With --remote the token admits only a remote node, so it cannot be exchanged for the cluster key.\nA name that has access roles needs a token that was made for it."),
     Command::new(
         "join",
         "join [--remote] <member>[:<port>] [--token <token>] [name=<name>] [address=<ip>[,<ip>]] [port=<port>]",

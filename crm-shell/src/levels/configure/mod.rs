@@ -5,7 +5,6 @@ pub mod load;
 pub mod revisions;
 pub mod rsctest;
 
-use crm_client::predict::now;
 use crm_client::resources::places::Places;
 use crm_core::cib::Element;
 use crm_core::cib::schema::Schema;
@@ -222,7 +221,9 @@ fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
                 let text = format!("resource {id} is running, it cannot be deleted");
                 return Err(Message::error(text)
                     .at(call.place(at))
-                    .help(format!("stop it first ('resource stop {id}'), or use 'delete --force'"))
+                    .help(format!(
+                        "'delete --force' stops and deletes it; or run 'resource stop {id}' first"
+                    ))
                     .into());
             }
             Ok(_) => known.push(id.clone()),
@@ -299,8 +300,14 @@ fn timeouts_of(session: &mut Session, id: &str) -> Outcome {
 
 fn rename(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (old, new) = (&call.arguments[0].text, &call.arguments[1].text);
-    let is_running = status_now(session)?.is_running(old);
-    Ok(open(session)?.rename(old, new, is_running)?)
+    let is_live = session.access.is_live();
+    let cib = if is_live { session.access.cib()? } else { Element::clone(&open(session)?.base) };
+    crate::request::with_client(session, |client| client.check_rename(&cib, old))?;
+    match is_live {
+        true => Ok(open(session)?.rename(old, new)?),
+        // In a file, the result is exactly that of crmsh.
+        false => Ok(open(session)?.now.rename(old, new)?),
+    }
 }
 
 fn modgroup(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -610,7 +617,7 @@ fn upgrade(session: &mut Session, call: &Call<'_>) -> Outcome {
         session.note("the schema is the newest one already");
         return Ok(());
     }
-    let moment = Moment { epoch: now(), offset: 0 };
+    let moment = Moment::now();
     let lost = editor.now.upgrade(moment).map_err(|error| Message::error(error.to_string()))?;
     lost.into_iter().for_each(|text| session.warn(text));
     Ok(())

@@ -158,7 +158,7 @@ fn revert(
     }
     session.editor = None;
     let cib = Element::clone(&open(session)?.base);
-    let Reversion { configuration, settles, summary } =
+    let Reversion { configuration, settles, since_ms, summary } =
         with_client(session, |client| compute(client, &cib))?;
     let editor = open(session)?;
     editor.now = configuration;
@@ -167,7 +167,7 @@ fn revert(
         session.note(Reversion::UNCHANGED);
         return Ok(());
     }
-    editor.note = Note { reason, settles, ..Note::default() };
+    editor.note = Note { reason, settles, reverts_since_ms: since_ms, ..Note::default() };
     if dry {
         let outcome = preview(session);
         session.editor = None;

@@ -322,8 +322,8 @@ fn pull(session: &mut Session, call: &Call<'_>) -> Outcome {
 /// `log`: from the file that cluster.conf names, else from the journal.
 fn log(session: &mut Session, _call: &Call<'_>) -> Outcome {
     let text = report::log_of(&read_config()?)?;
-    match report::secrets(&crate::levels::configure::hidden(session))? {
-        Some(secrets) => session.page(&report::conceal(&secrets, &text)),
+    match crm_core::redact::Concealer::new(&crate::levels::configure::hidden(session)) {
+        Some(secrets) => session.page(&secrets.conceal(&text)),
         None => session.page(&text),
     }
     Ok(())

@@ -385,7 +385,7 @@ fn two(session: &mut Session, call: &Call<'_>) -> Result<(Element, Element), Fai
     let old = past(session, |h, a| h.document(a, call.get(0)))?;
     let new = past(session, |h, a| h.document(a, call.get(1)))?;
     let hidden = session.options.hidden();
-    Ok((report::masked(&old, &hidden), report::masked(&new, &hidden)))
+    Ok((crm_core::redact::masked(&old, &hidden), crm_core::redact::masked(&new, &hidden)))
 }
 
 fn diff(session: &mut Session, call: &Call<'_>) -> Outcome {

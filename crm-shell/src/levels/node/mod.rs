@@ -59,7 +59,7 @@ pub const COMMANDS: &[Command] = &[
         (0, None),
         NODE,
         Action::Run(online),
-    ),
+    ).old(&["unstandby"]),
     Command::new(
         "maintenance",
         "maintenance [<node>]",

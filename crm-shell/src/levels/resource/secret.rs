@@ -6,7 +6,9 @@
 use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
 
 use crm_api::proto::SecretUpdate;
+use crm_api::trouble::Trouble;
 use crm_client::paths;
+use crm_client::problems::Daemon;
 use crm_language::MASK;
 use crm_language::message::Message;
 use crm_lrm::secrets::{self, REFERENCE};
@@ -31,6 +33,9 @@ pub fn secret(session: &mut Session, call: &Call<'_>) -> Outcome {
     // Recorded by position, so that neither an abbreviated command nor the form of the value can expose it.
     let mask = if words.len() > 3 { format!(" {MASK}") } else { String::new() };
     session.line = format!("resource secret {id} {action} {name}{mask}");
+    if matches!(action, "sync" | "check" | "show" | "unstash") {
+        require_current_files(session)?;
+    }
     match (action, words.get(3)) {
         ("set", value) => {
             check_value(session, id, SET, name, REFERENCE)?;
@@ -96,6 +101,21 @@ pub fn secret(session: &mut Session, call: &Call<'_>) -> Outcome {
             Ok(())
         }
         _ => Err(call.usage()),
+    }
+}
+
+/// A file that this node could not replace has an old value.
+fn require_current_files(session: &mut Session) -> Outcome {
+    let Ok(state) = session.access.state(None) else { return Ok(()) };
+    let troubles = Daemon::ask(session.access.as_mut()).map(|it| it.troubles()).unwrap_or_default();
+    match troubles
+        .iter()
+        .find(|it| matches!(it, Trouble::SecretNotStored { node, .. } if *node == state.local_node))
+    {
+        Some(trouble) => Err(Message::error(trouble.to_string())
+            .help("repair that disk, or use another node")
+            .into()),
+        None => Ok(()),
     }
 }
 

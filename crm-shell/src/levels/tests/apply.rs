@@ -133,15 +133,24 @@ fn an_export_has_only_configuration_and_applies_without_a_change() {
     shell.batch(
         "resource stop web\nnode standby n2\nconfigure property mysql_replication: db-primary=n2",
     );
-    let said = shell.batch("apply --export").1;
-    let (file, _) = said.split_once("INFO").unwrap();
+    let file = &shell.batch("apply --export").1;
     assert!(
         ["Stopped", "standby", "db-primary", "s3cret"].iter().all(|it| !file.contains(it)),
         "{file}"
     );
-    let (status, said) = shell.apply("--dry-run --prune", file);
-    assert!(status == 0 && said.contains("DB_REPLICATION_PASSWD is not set"), "{said}");
-    shell.is_unchanged_by(&file.replace("${env:DB_REPLICATION_PASSWD}", "${file:password}"));
+    assert!(file.contains("${file:password}"), "{file}");
+    shell.is_unchanged_by(file);
+}
+
+#[test]
+fn the_members_of_a_dissolved_group_inherit_its_holds() {
+    let mut shell = Shell::new();
+    let members = "property stonith-enabled=false\nprimitive a Dummy\nprimitive b Dummy\n";
+    assert_eq!(shell.apply("", &format!("{members}group g a b")).0, 0);
+    assert_eq!(shell.batch("resource stop g").0, 0);
+    let (status, said) = shell.apply("--prune", members);
+    assert!(status == 0 && said.contains("target-role=Stopped of b"), "{said}");
+    assert_eq!(shell.stored().matches("value=\"Stopped\"").count(), 2);
 }
 
 #[test]

@@ -216,6 +216,10 @@ fn predict(connection: &mut Connection, cib: &Element, action: &Action) -> Resul
 }
 
 pub fn apply(call: &Call, request: ActionRequest) -> Result<Written> {
+    carry_out(call, request).map_err(Error::with_positions)
+}
+
+fn carry_out(call: &Call, request: ActionRequest) -> Result<Written> {
     let expected = request.revision.as_deref().ok_or_else(|| {
         Error::invalid("an action needs the revision that it is based on; the overview and the preview have it")
     })?;

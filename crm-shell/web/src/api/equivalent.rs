@@ -25,13 +25,7 @@ fn with_variables(
 ) -> String {
     let mut element = object.element.clone();
     secrets::mask_unchanged(object.kind, &mut element, &draft.start, hidden, &mut |name| {
-        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
-        let owner = object.element.attr("uname").unwrap_or(object.id);
-        let mut variable: String = format!("{owner}_{name}").chars().map(plain).collect();
-        while !variables.insert(variable.clone()) {
-            variable.push('_');
-        }
-        Secret::Variable(&variable).to_string()
+        Secret::new_variable(object.element.attr("uname").unwrap_or(object.id), name, variables)
     });
     let style = Style { unicode: true, ..draft.now.style() };
     draft.now.show(&Object { element: &element, ..object.clone() }, &style)

@@ -3,7 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_api::proto::{Event, EventQuery};
-use crm_client::history::{History, Source, report};
+use crm_client::history::{History, Source};
 use crm_client::overview::standby::{self, Standby};
 use crm_client::predict::Outlook;
 use crm_client::revisions::{self, Entry, Step};
@@ -198,13 +198,13 @@ pub(super) struct Masks(History);
 impl Masks {
     pub(super) fn new(connection: &Connection) -> Result<Masks> {
         let mut history = History::default();
-        history.secrets = report::secrets(&connection.settings.hidden)?;
+        history.secrets = crm_core::redact::Concealer::new(&connection.settings.hidden);
         Ok(Masks(history))
     }
 
     pub(super) fn apply(&self, text: &mut String) {
         if let Some(secrets) = &self.0.secrets {
-            *text = report::conceal(secrets, text).into_owned();
+            *text = secrets.conceal(text).into_owned();
         }
     }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crm_client::history::report::masked;
 use crm_core::acl::Policy;
 use crm_core::cib::Element;
+use crm_core::redact::masked;
 use crm_language::configuration::{Configuration, Object};
 use crm_language::{Style, diff, is_member};
 use schemars::JsonSchema;

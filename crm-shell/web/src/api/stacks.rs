@@ -100,11 +100,7 @@ fn primitives(configuration: &Configuration, types: &[&str]) -> Vec<String> {
 /// The volumes of a node, with the names of their peers.
 fn named(mut volumes: Vec<drbd::Volume>, node: &str, cib: &Element) -> Vec<drbd::Volume> {
     if !volumes.is_empty() {
-        drbd::name_peers(
-            &mut volumes,
-            node,
-            &scheduler::status(&Input::new(cib, Moment::default())),
-        );
+        drbd::name_peers(&mut volumes, node, &scheduler::status(&Input::new(cib, Moment::now())));
     }
     volumes
 }

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use crm_client::access::Note;
 use crm_client::predict::Effect;
-use crm_client::{
-    Changeset, Commit, Preview, Terms, Watch, Watched, disruption, expected_to_run, revisions,
-};
+use crm_client::{Changeset, Guards, Preview, Terms, Watch, Watched, revisions};
 use crm_language::draft::Declaration;
 use crm_language::message;
 use schemars::JsonSchema;
@@ -135,44 +133,41 @@ impl<'a> Write<'a> {
             subjects,
             watch,
         } = self;
-        let (mut changes, mut effects) = (Vec::new(), Vec::new());
-        let changed = changeset.is_changed();
+        let guards = Guards { no_disruption: options.no_disruption, watch, subjects };
+        let (changed, mut changes, mut outlook) =
+            (changeset.is_changed(), Vec::new(), Default::default());
         if changed {
             check(&mut connection, &mut changeset)?;
-            let Preview { written, changes: all, outlook } =
+            let written;
+            Preview { written, changes, outlook } =
                 connection.with(|client| client.preview_changeset(&changeset))?;
-            if options.no_disruption && outlook.disturbs() {
-                return Err(Error::from(disruption(&outlook)).code(Code::Disruptive));
+            if let Some(refusal) = guards.refusal(&outlook) {
+                return Err(Error::from(refusal).code(Code::Disruptive));
             }
-            let Changeset { cib, draft } = &changeset;
-            if !options.dry_run {
-                let note = Note {
-                    command: format!("crm web: {what}"),
-                    reason: options.reason,
-                    ..Note::default()
-                };
-                let terms = Terms { expected: options.revision, note };
-                let commit =
-                    Commit { base: cib, start: &draft.start, wanted: &draft.now, replaces: false };
-                let expected = expected_to_run(&all, &outlook);
-                let outcome = connection
-                    .with(|client| client.commit_watched(commit, terms, watch, &expected))?;
-                if outcome == Watched::RolledBack {
-                    let error = Error::invalid(
-                        "the commit was rolled back, because its services did not come up",
-                    );
-                    return Err(with_messages(&mut connection, error.code(Code::RolledBack)));
-                }
-            } else if let Some(why) = objects::denial(&call.identity.user, cib, &written) {
+            if options.dry_run
+                && let Some(why) = objects::denial(&call.identity.user, &changeset.cib, &written)
+            {
                 return Err(Error::forbidden(why));
             }
-            (changes, effects) = (objects::changes(all), outlook.effects);
-        } else if options.wait && !options.dry_run {
-            // An earlier attempt may have made the change.
-            connection.with(|client| {
-                client.await_services(&changeset.cib, &subjects, crm_client::WAIT)
-            })?;
         }
+        if !options.dry_run {
+            let note = Note {
+                command: format!("crm web: {what}"),
+                reason: options.reason,
+                ..Note::default()
+            };
+            let terms = Terms { expected: options.revision, note };
+            if connection.with(|client| {
+                client.execute(changeset.as_commit(), (&changes, &outlook), &guards, terms)
+            })? == Watched::RolledBack
+            {
+                let error = Error::invalid(
+                    "the commit was rolled back, because its services did not come up",
+                );
+                return Err(with_messages(&mut connection, error.code(Code::RolledBack)));
+            }
+        }
+        let (changes, effects) = (objects::changes(changes), outlook.effects);
         let written = match changed && !options.dry_run {
             true => written(connection),
             false => Written { revision: Some(revision), messages: connection.messages },
@@ -191,11 +186,9 @@ pub fn apply(call: &Call, options: Options, request: ApplyRequest) -> Result<App
         write.watch = Watch::RollBack(time.ok_or_else(wrong)?);
     }
     let declaration = Declaration {
+        allows_leftovers: false,
         files: vec![("the text".into(), request.text)],
         prunes: request.prune,
-        read_secret: |_, secret| {
-            Err(format!("the server does not read {secret}; send the value itself"))
-        },
         is_preview: false,
     };
     let declared =

@@ -146,6 +146,7 @@ fn the_sentences_of_release_0_2_are_read_and_are_still_sent() {
         "SchedulerFailed",
         "DiskFull",
         "DiskLow",
+        "SecretNotStored",
         "Provisional",
         "Twin",
         "LimitedChanges",

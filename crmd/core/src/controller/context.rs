@@ -31,6 +31,8 @@ use crate::replication::Mark;
 #[derive(Debug)]
 pub struct Context {
     pub now: Now,
+    /// Seconds east of UTC.
+    pub utc_offset_s: i32,
     pub roster: Roster,
     pub membership: Membership,
     pub cib: Cib,
@@ -45,7 +47,14 @@ impl Context {
         let roster = Roster::new(settings);
         let cib = Cib::new(&roster, replica);
         let authority = Authority::new(roster.settings(), cib.replica().cib());
-        Context { now: Now::default(), roster, membership: Membership::default(), cib, authority }
+        Context {
+            now: Now::default(),
+            utc_offset_s: roster.settings().utc_offset_s,
+            roster,
+            membership: Membership::default(),
+            cib,
+            authority,
+        }
     }
 
     /// Write access to the status section.
@@ -74,7 +83,7 @@ impl Context {
     /// The wall clock, for date rules.
     pub fn moment(&self) -> Moment {
         let epoch = i64::try_from(self.now.wall_ms / 1000).unwrap_or(i64::MAX);
-        Moment { epoch, offset: self.settings().utc_offset_s }
+        Moment { epoch, offset: self.utc_offset_s }
     }
 
     pub fn settings(&self) -> &Settings {

@@ -96,6 +96,15 @@ pub struct Watchdog {
 /// Something that has happened outside the controller.
 #[derive(Debug)]
 pub enum Input {
+    /// The write of a secret has ended.
+    SecretStored {
+        /// What was written.
+        secret: Box<Secret>,
+        /// Why it has failed. It is then repeated.
+        error: Option<String>,
+    },
+    /// The offset of the local time has changed to so many seconds east of UTC.
+    UtcOffset(i32),
     /// The ring has a new membership.
     View(View),
     /// The ring delivered a message.
@@ -325,7 +334,7 @@ pub struct Service {
     pub agent: Option<Agent>,
     /// The agent's parameters, none of the cluster's.
     pub parameters: BTreeMap<String, String>,
-    /// The meta attributes that describe its clone, as the agent gets them.
+    /// The meta attributes that describe its clone and its name before a rename, as the agent gets them.
     pub meta: BTreeMap<String, String>,
     /// It is promoted, or may be.
     pub promoted: bool,

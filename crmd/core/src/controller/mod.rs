@@ -18,6 +18,7 @@ mod roster;
 
 // Components that work on that state.
 mod attributes;
+mod changes;
 mod commits;
 mod continuation;
 mod coordinator;
@@ -31,6 +32,7 @@ mod node_troubles;
 mod observations;
 mod operations;
 mod reconfiguration;
+mod related;
 mod remotes;
 mod requests;
 mod saved_status;
@@ -218,6 +220,11 @@ impl Controller {
         self.out.take_effects()
     }
 
+    /// The offset with which date rules are evaluated; see [`Input::UtcOffset`].
+    pub fn utc_offset_s(&self) -> i32 {
+        self.context.utc_offset_s
+    }
+
     /// When [`Input::Tick`] is needed, unless another input comes first.
     pub fn wake_at(&self) -> Option<Duration> {
         let cx = &self.context;
@@ -237,6 +244,7 @@ impl Controller {
             self.saved_status.wake_at(),
             self.suspicions.wake_at(),
             self.tickets.wake_at(),
+            self.secrets.wake_at(),
         ];
         timers.into_iter().flatten().min()
     }

@@ -62,6 +62,8 @@ impl Controller {
             ring: None,
             needed_for_quorum: None,
             suspicions: self.suspicions.report(cx),
+            utc_offset_s: Some(cx.utc_offset_s),
+            orderly_changes: cx.all_support(super::membership::Capability::Release04),
             load_limits: self
                 .coordination
                 .load_limits(cx, false)

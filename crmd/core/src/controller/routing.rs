@@ -15,8 +15,8 @@ use super::membership::Capability;
 use super::remotes::{self, Remotes};
 use super::requests::{self, Answered};
 use super::{
-    Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, facts,
-    fencing, housekeeping, leases, operations, wire,
+    Controller, Effect, Input, LastRun, Listing, Refusal, Reply, Request, RequestId, changes,
+    facts, fencing, housekeeping, leases, operations, wire,
 };
 
 /// Requests of local clients that may be in progress.
@@ -83,6 +83,13 @@ impl Controller {
             }
             Input::Stop => self.lifecycle.stop(cx, &self.execution, out),
             Input::Restart { within } => self.lifecycle.restart(cx, &self.execution, within, out),
+            Input::SecretStored { secret, error } => {
+                self.secrets.on_stored(cx, &secret, error.as_deref(), out)
+            }
+            Input::UtcOffset(offset) => {
+                self.context.utc_offset_s = offset;
+                out.replan("the local time has changed");
+            }
             Input::Tick => {}
         }
         self.dispatch();
@@ -138,6 +145,7 @@ impl Controller {
             c.suspicions.query_devices(&c.context, &delayed, is_fencing, &mut c.out);
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
+        self.step(|c| c.secrets.answer_clients(&c.context, &mut c.out));
         self.step(|c| c.commits.advance(&c.context, &c.lifecycle, &mut c.out));
         self.step(|c| {
             let readers_wait = c.commits.readers_wait_until(&c.context);
@@ -237,11 +245,12 @@ impl Controller {
             Event::OwnReceipt(receipt) => {
                 self.leases.on_receipt(cx, cx.local(), &receipt);
                 self.tickets.on_receipt(cx, cx.local(), &receipt);
+                self.secrets.on_receipt(cx, cx.local(), &receipt);
             }
             Event::HelloDue => self.send_hello(),
             Event::BranchesComplete { holders, branches } => {
                 let merged = reunion::merge(cx, &holders, &branches, out);
-                self.context.membership.send_state(&merged, &self.secrets, out);
+                self.context.membership.send_state(&merged, &self.secrets.to_wire(), out);
             }
             Event::DiskRecovered => self.secrets.store_all(out),
             Event::Readmitted(node) => self.on_readmitted(node),
@@ -426,6 +435,7 @@ impl Controller {
             Body::Receipt(receipt) => {
                 self.leases.on_receipt(cx, from, &receipt);
                 self.tickets.on_receipt(cx, from, &receipt);
+                self.secrets.on_receipt(cx, from, &receipt);
             }
             Body::Away(away) => {
                 self.lifecycle.on_announcement(&mut cx.status(), from, away.seconds, out)
@@ -454,6 +464,7 @@ impl Controller {
         }
         self.dispatch();
         self.step(|c| facts::follow(&mut c.context.status(), &mut c.out));
+        self.step(|c| changes::follow(&mut c.context.status(), &mut c.out));
     }
 
     fn on_commit(&mut self, from: NodeId, mut commit: Commit) {
@@ -461,6 +472,10 @@ impl Controller {
         let (cib, env) = self.context.cib_mut();
         let outcome = cib.apply_commit(env, from, &mut commit, &mut self.out);
         if let Ok(version) = outcome {
+            let renames =
+                changes::on_commit(&mut self.context.status(), &before, &commit, &mut self.out);
+            self.secrets.follow_renames(&renames, commit.time_ms, &mut self.out);
+            self.execution.follow_renames(&self.context, &mut self.out);
             self.housekeeping.on_commit(&self.context, version, commit.trial_s);
             self.fencing.on_commit(&self.context, &self.watchdogs, &mut self.out);
         }

@@ -13,7 +13,7 @@ use crm_messaging::proto::peer::{HandOver, Hello};
 
 use super::membership::{self, Agreement, Exchange, Held, Introduction, Next};
 use super::roster::removed;
-use super::{Controller, Listing, cib, coordinator, facts, lifecycle, remotes};
+use super::{Controller, Listing, changes, cib, coordinator, facts, lifecycle, remotes};
 use crate::replication::Word;
 
 impl Controller {
@@ -164,6 +164,7 @@ impl Controller {
         let cx = &mut self.context;
         cx.cib.compare(&hellos);
         facts::on_releases_known(&mut cx.status());
+        changes::on_releases_known(&mut cx.status());
         self.coordination.forget_loads();
         self.reconfiguration.on_hellos(&hellos);
         self.fencing.on_hellos(cx, &hellos);
@@ -180,7 +181,7 @@ impl Controller {
             return cx.membership.exclude_self(resolution.coordinator);
         }
         let (membership, env) = cx.membership_mut();
-        membership.begin_exchange(env, hellos, resolution, &self.secrets, &mut self.out);
+        membership.begin_exchange(env, hellos, resolution, &self.secrets.to_wire(), &mut self.out);
     }
 
     /// Adopts the winning replica, and merges in what only the other members know.
@@ -244,6 +245,7 @@ impl Controller {
         self.step(|c| {
             facts::nodes::on_view(&mut c.context.status(), &left, &mut c.out);
             facts::follow(&mut c.context.status(), &mut c.out);
+            changes::follow(&mut c.context.status(), &mut c.out);
             facts::migrations::on_view(&mut c.context.status(), &mut c.out);
         });
         self.step(|c| c.remotes.on_sync(&mut c.context.status(), &mut c.out));

@@ -4,6 +4,7 @@
 //! After every step the invariants are checked; at the end of a run everything is healed, and the
 //! cluster must come to rest with every resource running once.
 
+mod changes;
 mod chaos;
 mod coincidences;
 mod cold_starts;

@@ -23,6 +23,7 @@ mod self_fencing;
 mod situations;
 mod supervisors;
 mod surroundings;
+pub mod things;
 mod trouble;
 mod wires;
 mod witness;
@@ -86,6 +87,7 @@ enum Later {
     FenceStep(fence_agents::FenceAgent),
     PowerStatus(Box<crate::controller::PowerQuery>, Option<bmcs::Session>),
     Found(Box<Finding>),
+    SecretStored(Box<Secret>),
     Confirmed(u64, String),
     FenceEnded(u64, String, FenceVerdict),
     /// The sender of a message on the sbd disk has waited long enough.
@@ -125,8 +127,6 @@ struct Node {
     /// Executors run one operation at a time per resource.
     busy: BTreeMap<String, Ms>,
     records: promotions::Records,
-    /// The daemon reads it once, when it starts.
-    utc_offset_s: i32,
 }
 
 impl Node {
@@ -301,6 +301,7 @@ pub struct World {
     pub hanging_stop: Option<&'static str>,
     /// How often an operator has confirmed that a node is off.
     confirmations: u64,
+    pub things: things::Things,
     pub safety: safety::Safety,
     quorum_policy: quorum_policy::QuorumPolicy,
     pub remotes: remotes::Remotes,
@@ -400,6 +401,7 @@ impl World {
             unplugged: BTreeSet::new(),
             hanging_stop: None,
             confirmations: 0,
+            things: Default::default(),
             safety: Default::default(),
             quorum_policy: Default::default(),
             remotes: Default::default(),
@@ -472,6 +474,12 @@ impl World {
             self.wall = 1_500_000_000_000 + self.draw("clocks", 600_000_000_000);
         }
         let now = self.clock();
+        let offset = self.surroundings.utc_offset_s(now.wall_ms);
+        let is_outdated =
+            self.nodes.get(&node).is_some_and(|n| n.controller.utc_offset_s() != offset);
+        if is_outdated && !self.clocks_jump && !matches!(input, Input::UtcOffset(_)) {
+            self.feed(node, Input::UtcOffset(offset));
+        }
         let chance = if self.bug.is_some() { self.draw("planted bugs", 30) } else { 0 };
         let heard = match self.bug {
             Some(bug) => bug.hear(node, chance, input),
@@ -640,7 +648,11 @@ impl World {
             }
             Effect::Save { name, text } => self.save(node, name, text),
             Effect::KeepSecret(secret) => {
-                self.secrets.entry(node).or_default().insert(secret.parameter.clone(), secret);
+                self.secrets
+                    .entry(node)
+                    .or_default()
+                    .insert(secret.parameter.clone(), secret.clone());
+                self.schedule_at(node, 0, Later::SecretStored(Box::new(secret)));
             }
             Effect::DeclareDead(other) => {
                 let together =
@@ -668,7 +680,7 @@ impl World {
             Later::Ended(op, call) => self.ended(node, op, call),
             Later::Recur(op, call) => self.recur(node, op, call),
             Later::Plan(generation, cib, now_s) => {
-                let offset = self.nodes[&node].utc_offset_s;
+                let offset = self.nodes[&node].controller.utc_offset_s();
                 let now = Moment { epoch: i64::try_from(now_s).unwrap(), offset };
                 let graph = self.meter.time(|| schedule(&SchedulerInput::new(&cib, now)).graph);
                 if self.log {
@@ -685,6 +697,9 @@ impl World {
             }
             Later::FenceStep(agent) => self.continue_fence_agent(node, agent),
             Later::PowerStatus(query, session) => self.answer_query(node, *query, session),
+            Later::SecretStored(secret) => {
+                self.feed(node, Input::SecretStored { secret, error: None })
+            }
             Later::Found(finding) => self.feed(node, Input::Found(finding)),
             Later::Confirmed(job, device) => {
                 let verdict = match self.denies {

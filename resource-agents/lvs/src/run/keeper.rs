@@ -80,7 +80,7 @@ impl<B: Balancer> Keeper<B> {
         let failed = |error| format!("{}: {error}", self.note.display());
         let former: BTreeSet<_> = self.ours.difference(&ids).copied().collect();
         let all = former.iter().chain(&ids);
-        crate::replace_file(&self.note, &note(all)).map_err(failed)?;
+        crm_text::atomic::replace_state(&self.note, &note(all)).map_err(failed)?;
         let problems = self.perform(&difference(&self.present, &Table::new(), &former));
         if let Some(problem) = problems.into_iter().next() {
             return Err(problem);
@@ -90,7 +90,7 @@ impl<B: Balancer> Keeper<B> {
             let _ = std::fs::remove_file(&self.note);
             return Ok(());
         }
-        crate::replace_file(&self.note, &note(self.ours.iter()))
+        crm_text::atomic::replace_state(&self.note, &note(self.ours.iter()))
             .map_err(|error| format!("{}: {error}", self.note.display()))
     }
 

@@ -82,7 +82,7 @@ pub fn collect(
         Ok(state) => state.local_node.clone(),
         Err(_) => host().unwrap_or_else(|| "node".into()),
     };
-    let root = Writer::new(directory, hidden.clone())?;
+    let root = Writer::new(directory, hidden.clone(), cib.as_ref().ok());
     let writer = root.of_node(&node)?;
     let mut it = Collector { access, wanted, units: BTreeSet::new(), remarks: Vec::new() };
     match &state {
@@ -144,16 +144,19 @@ fn summary(node: &str, hidden: &[String], remarks: &[String]) -> String {
     text
 }
 
-/// The patterns of `obscure_pattern`, the well-known names, and the names of parameters that are stored as secrets:
+/// The patterns of `obscure_pattern`, the well-known names, and the names of parameters that are stored or declared as secrets:
 /// older transition inputs may have their values. An empty `obscure_pattern` turns masking off.
 fn names_to_mask(configured: &[String], cib: Option<&Element>) -> Vec<String> {
     if configured.is_empty() {
         return Vec::new();
     }
     let pairs = cib.into_iter().flat_map(Element::descendants);
-    let stored = pairs.filter(|pair| pair.attr("value") == Some(crm_lrm::secrets::REFERENCE));
+    let stored = pairs.filter(|pair| {
+        pair.attr("value") == Some(crm_lrm::secrets::REFERENCE)
+            || crm_core::redact::declared::is_marked(pair)
+    });
     let stored = stored.filter_map(|pair| pair.attr("name")).map(str::to_string);
-    let all = configured.iter().cloned().chain(crm_core::redact::secret_patterns()).chain(stored);
+    let all = configured.iter().cloned().chain([crm_core::redact::RULE.into()]).chain(stored);
     all.map(|name| name.to_lowercase()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 

@@ -6,23 +6,25 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use crm_api::proto::Event;
 use crm_core::cib::Element;
-use regex::Regex;
+use crm_core::redact::{Concealer, masked};
 
 use crate::error::{Error, Result};
-use crate::history::report::{INPUTS, conceal, conceal_event, masked, secrets};
+use crate::history::report::{INPUTS, conceal_event};
 
 /// Writes into one directory.
 #[derive(Clone, Debug)]
 pub(super) struct Writer {
     place: PathBuf,
     hidden: Vec<String>,
-    secrets: Option<Regex>,
+    secrets: Option<Concealer>,
 }
 
 impl Writer {
     /// For the report's own directory. `hidden` has the patterns for the names of secrets.
-    pub(super) fn new(place: &Path, hidden: Vec<String>) -> Result<Writer> {
-        Ok(Writer { place: place.into(), secrets: secrets(&hidden)?, hidden })
+    pub(super) fn new(place: &Path, hidden: Vec<String>, cib: Option<&Element>) -> Writer {
+        let secrets =
+            Concealer::new(&hidden).map(|it| cib.into_iter().fold(it, Concealer::knowing));
+        Writer { place: place.into(), secrets, hidden }
     }
 
     /// Creates the directory of a node.
@@ -66,7 +68,7 @@ impl Writer {
     }
 
     fn conceal<'a>(&self, text: &'a str) -> std::borrow::Cow<'a, str> {
-        self.secrets.as_ref().map_or(text.into(), |secrets| conceal(secrets, text))
+        self.secrets.as_ref().map_or(text.into(), |secrets| secrets.conceal(text))
     }
 
     /// Writes a document with its secrets masked. Masking its text instead could break its syntax.
@@ -77,9 +79,11 @@ impl Writer {
         Ok(shown)
     }
 
-    /// Masks secrets inside other values, such as `options="--password=x"`.
+    /// Masks secrets in other attributes, such as the reason of a failure.
     fn conceal_attributes(&self, element: &mut Element) {
-        let assignments = element.attrs().filter(|(_, value)| value.contains('='));
+        let assignments = element
+            .attrs()
+            .filter(|(name, value)| value.contains('=') || ["value", "exit-reason"].contains(name));
         let concealed: Vec<(String, String)> =
             assignments.map(|(name, value)| (name.into(), self.conceal(value).into())).collect();
         concealed.iter().for_each(|(name, value)| element.set_attr(name, value));

@@ -154,7 +154,7 @@ fn show(options: &Options, access: &mut dyn Access, request: &str, sink: &mut dy
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let now = i64::try_from(now).unwrap_or(i64::MAX);
     // Whatever the document says of its own time: what is shown is how things stand now.
-    let given = Input::new(&cib, Moment { epoch: now, offset: 0 });
+    let given = Input::new(&cib, Moment::local(now));
     let mut cluster = scheduler::status(&given);
     let (counts, mut locations) = (counts(&cluster), Vec::new());
     if options.sections.has(Section::Bans) || options.sections.has(Section::Tickets) {

@@ -150,7 +150,7 @@ impl Commands {
         let (mut warnings, mut unused) = (Vec::new(), Vec::new());
         for objection in self.objections {
             for &name in given.iter().filter(|name| objection.applies(name, command, &given)) {
-                if objection.is_refusal {
+                if objection.is_refusal && !unused.contains(&name) {
                     return Err(objection.text.into());
                 }
                 if !unused.contains(&name) {
@@ -168,6 +168,8 @@ impl Commands {
                 chosen => format!("--{chosen} cannot be used with --{name}"),
             });
         }
+        parsed.overridden =
+            parsed.options.iter().filter(|(name, _)| is_overridden(name)).cloned().collect();
         parsed.options.retain(|(name, _)| given.contains(name));
         parsed.command = chosen;
         Ok(warnings)
@@ -189,6 +191,19 @@ impl Commands {
             let default = self.all.iter().find(|command| command.is_default)?;
             Some((default.chosen_by.split_whitespace().next().unwrap_or_default(), default))
         })
+    }
+}
+
+impl Parsed {
+    /// Selects a command that a later one on the line has overridden. Returns false if it was not given.
+    pub fn fall_back_to(&mut self, command: &'static str) -> bool {
+        let Some(option) = self.overridden.iter().rfind(|(name, _)| *name == command) else {
+            return false;
+        };
+        self.options.retain(|(name, _)| *name != self.command);
+        self.options.push(option.clone());
+        self.command = command;
+        true
     }
 }
 

@@ -131,7 +131,7 @@ pub struct Clock {
 /// # Errors
 /// The time that the user set cannot be read.
 pub fn clock(cib: &Element, set: Option<&str>, wall: i64) -> Result<Clock, Refusal> {
-    let wall = Moment { epoch: wall, offset: 0 };
+    let wall = Moment::local(wall);
     if let Some(text) = set {
         let now = Moment::parse(text, wall)
             .ok_or_else(|| (format!("'{text}' is not an ISO 8601 time"), Exit::USAGE))?;
@@ -142,7 +142,7 @@ pub fn clock(cib: &Element, set: Option<&str>, wall: i64) -> Result<Clock, Refus
         Some(epoch) => {
             let date = date_text(epoch);
             let line = Some(format!("Using the original execution date of: {date}"));
-            Ok(Clock { now: Moment { epoch, offset: 0 }, line })
+            Ok(Clock { now: Moment::local(epoch), line })
         }
         None => Ok(Clock { now: wall, line: None }),
     }

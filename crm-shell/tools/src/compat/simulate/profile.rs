@@ -15,7 +15,7 @@ use crate::render::report::Part;
 
 /// Times every `*.xml` file, `--repeat` runs each.
 pub fn profile(directory: &str, options: &Options, output: &mut Output<'_>) -> Exit {
-    let wall = Moment { epoch: wall_clock(), offset: 0 };
+    let wall = Moment::local(wall_clock());
     let text = options.time.as_deref();
     let Some(now) = text.map_or(Some(wall), |text| Moment::parse(text, wall)) else {
         output.error(&format!("{NAME}: '{}' is not an ISO 8601 time", text.unwrap_or_default()));

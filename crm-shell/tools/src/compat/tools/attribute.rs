@@ -95,7 +95,18 @@ pub(super) const CRM_ATTRIBUTE: Tool = Tool {
         check_wait(run)?;
         let target = Target::of(run)?;
         let default = run.options.last("default").map(str::to_string);
-        target.work(run, default.as_deref())
+        match target.work(run, default.as_deref()) {
+            // With `-v 1 -G`, release 0.2 has set the value, and release 0.3 queries it as Pacemaker does.
+            Err(failure)
+                if failure.exit == Exit::NO_SUCH
+                    && run.access.is_live()
+                    && run.options.fall_back_to("update") =>
+            {
+                run.out.log("crm_attribute: warning: there is no value to query, so --update applies; give only one command");
+                target.work(run, None)
+            }
+            outcome => outcome,
+        }
     },
 };
 
@@ -197,11 +208,10 @@ pub(super) fn crm_master(arguments: &[String], carried: &[BuiltIn]) -> ExitCode 
 
 /// The attribute of a promotion score.
 fn promotion_name(given: Option<&str>) -> Option<String> {
-    let from_agent = || std::env::var("OCF_RESOURCE_INSTANCE").ok().filter(|r| !r.is_empty());
-    Some(format!(
-        "master-{}",
-        given.filter(|id| !id.is_empty()).map(str::to_string).or_else(from_agent)?
-    ))
+    let variable = |name| std::env::var(name).ok().filter(|it| !it.is_empty());
+    let own = variable("OCF_RESOURCE_INSTANCE");
+    let other = given.filter(|id| !id.is_empty() && Some(*id) != own.as_deref()).map(String::from);
+    Some(format!("master-{}", other.or_else(|| variable(crm_core::scalar::RENAMED_TO)).or(own)?))
 }
 
 /// Until when a node attribute holds.

@@ -26,7 +26,7 @@ mod ticket;
 mod verify;
 
 use std::process::ExitCode;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use admin::{crm_node, crmadmin};
 use attrd::attrd_updater;
@@ -494,8 +494,7 @@ fn cluster(cib: &Element) -> Cluster {
 }
 
 fn now() -> Moment {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    Moment { epoch: i64::try_from(now).unwrap_or(i64::MAX), offset: 0 }
+    Moment::now()
 }
 
 /// A usage error with a text of its own.

@@ -198,14 +198,21 @@ fn with_copy(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Done 
                 }
             }
             access::take_versions(&mut changed, &copy);
-            run.access.replace(&base, &changed, &format!("crm_shadow --commit {name}")).map_err(
-                |error| {
-                    let Failure { text, exit, .. } = run.refused(error);
-                    let text =
-                        format!("Could not commit shadow instance '{name}' to the CIB: {text}");
-                    Failure::new(exit, text)
-                },
-            )?;
+            let note = access::Note {
+                command: format!("crm_shadow --commit {name}"),
+                ..Default::default()
+            };
+            let mut versions = base.clone();
+            access::take_versions(&mut versions, &copy);
+            match changed.child("configuration").filter(|_| run.access.is_live()) {
+                Some(configuration) => run.access.commit_noted(&versions, configuration, &note),
+                None => run.access.replace(&base, &changed, &note.command),
+            }
+            .map_err(|error| {
+                let Failure { text, exit, .. } = run.refused(error);
+                let text = format!("Could not commit shadow instance '{name}' to the CIB: {text}");
+                Failure::new(exit, text)
+            })?;
             if let Some(text) = run.access.unselected_rules(&base, &changed) {
                 run.out.error(&format!("WARNING: {text}"));
             }

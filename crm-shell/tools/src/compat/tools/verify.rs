@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crm_client::files::read_document;
 use crm_core::cib::schema::validate;
@@ -126,8 +125,7 @@ fn verify(run: &mut Run<'_>) -> Done {
     if is_unchecked(&cib) {
         run.out.error(not_validated(release));
     }
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-    let now = Moment { epoch: i64::try_from(now).unwrap_or(i64::MAX), offset: 0 };
+    let now = Moment::now();
     let input = Input::new(&cib, now);
     let cluster = Arc::new(scheduler::status(&input));
     let said = if configured_only {

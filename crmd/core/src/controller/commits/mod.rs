@@ -189,11 +189,13 @@ impl Commits {
         });
         let note = Commit {
             author: request.author.clone(),
-            command: request.command.clone(),
+            command: crm_core::redact::declared::conceal(&request.command, &new),
             reason: request.reason.clone(),
             trial_s: request.trial_s,
             awaited: request.awaited.clone(),
             settles,
+            orderly: request.orderly,
+            reverts_since_ms: request.reverts_since_ms,
             ..Commit::default()
         };
         let even_if_empty = request.always;

@@ -2,6 +2,7 @@
 
 pub(super) mod migrations;
 pub(super) mod orders;
+mod renames;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -101,6 +102,10 @@ impl Execution {
     }
 
     fn run_agent(&mut self, cx: &Context, mut order: Order, out: &mut Outbox) {
+        if !self.inherited.is_empty() && is_probe(&order) {
+            self.follow_renames(cx, out);
+        }
+        renames::address(self.running.get(&order.resource), &mut order);
         let probes_inherited = is_probe(&order) && self.inherited.contains(&order.resource);
         if let Some(known) = self.running.get(&order.resource)
             && (probes_inherited || needs_running_service(&order, known))

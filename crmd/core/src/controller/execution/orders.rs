@@ -7,7 +7,7 @@ use crm_core::scheduler::digest::recorded;
 use crm_core::scheduler::model::Table;
 use crm_lrm::Metadata;
 use crm_lrm::operation::{
-    AgentName, ExecutionStatus, ExitCode, Implementation, Operation, OperationResult,
+    AgentName, ExecutionStatus, ExitCode, Implementation, Operation, OperationResult, STARTED_AS,
 };
 use crm_messaging::proto::peer::{Order, Result as OpResult};
 
@@ -92,7 +92,7 @@ pub fn aim_at(order: &mut Order, known: &Service) {
 pub fn service_of(order: &Order) -> Service {
     let own = order.params.iter().filter(|(name, _)| !is_meta(name));
     let parameters = own.map(|(name, value)| (name.clone(), value.clone())).collect();
-    let meta = order.params.iter().filter(|(name, _)| describes_clone(name));
+    let meta = order.params.iter().filter(|(name, _)| describes_clone(name) || *name == STARTED_AS);
     let meta = meta.map(|(name, value)| (name.clone(), value.clone())).collect();
     Service { agent: order.agent.clone(), parameters, meta, ..Service::default() }
 }

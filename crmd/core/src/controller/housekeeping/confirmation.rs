@@ -76,7 +76,8 @@ pub(super) fn settle(cx: &Context, version: Version) -> (Element, Commit) {
     };
     let settles =
         Link { admin_epoch: version.admin_epoch, epoch: version.epoch, ..Link::default() };
-    (new, Commit { settles: Some(settles), ..by_cluster(command) })
+    let reverts_since_ms = commit.filter(|_| new != *cx.document()).map_or(0, |it| it.time_ms);
+    (new, Commit { settles: Some(settles), orderly: true, reverts_since_ms, ..by_cluster(command) })
 }
 
 /// Reverts a commit, and keeps later ones. Objects that both have changed return to their state before the reverted

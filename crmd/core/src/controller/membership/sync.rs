@@ -14,7 +14,6 @@ use super::{Agreement, Capability, Env, Held, Membership, Phase};
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::replica::Replica;
-use crate::controller::secrets::Secrets;
 use crate::controller::wire::ring_from_wire;
 
 /// Messages that are held during a synchronization. With more, something is wrong with the other members.
@@ -196,7 +195,7 @@ impl Membership {
         env: Env<'_>,
         hellos: BTreeMap<NodeId, Hello>,
         resolution: Resolution,
-        secrets: &Secrets,
+        secrets: &[Secret],
         out: &mut Outbox,
     ) {
         let (local, replica) = (env.roster.local(), env.cib.replica());
@@ -213,7 +212,7 @@ impl Membership {
                 self.sending(),
                 own.map(NodeState::xml),
                 branch,
-                secrets.to_wire(),
+                secrets.to_vec(),
                 out,
             );
         }
@@ -231,8 +230,8 @@ impl Membership {
     }
 
     /// On the first holder: sends the replica that the members adopt.
-    pub fn send_state(&mut self, replica: &Replica, secrets: &Secrets, out: &mut Outbox) {
-        self.transfer.send_state(self.sending(), replica, secrets.to_wire(), out);
+    pub fn send_state(&mut self, replica: &Replica, secrets: &[Secret], out: &mut Outbox) {
+        self.transfer.send_state(self.sending(), replica, secrets.to_vec(), out);
     }
 
     fn sending(&self) -> Sending {

@@ -29,7 +29,7 @@ use super::facts::migrations;
 use super::membership::Capability;
 use super::outbox::Outbox;
 use super::roster::removed;
-use super::{alerts, recorder};
+use super::{alerts, changes, recorder};
 
 /// The node attribute that turns off the probes on a remote or guest node.
 const DISCOVERY: &str = "resource-discovery-enabled";
@@ -49,6 +49,12 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
         // That daemon would exit before the agent has finished.
         let reason = "the daemon of a node is restarting";
         return out.changed(Change::OrderRefused { key: order.key, reason });
+    }
+    if changes::is_for_old_name(cx, &node, &order.resource) {
+        return out.changed(Change::OrderRefused {
+            key: order.key,
+            reason: "a resource has been renamed",
+        });
     }
     let is_cut_off = !order.remote.is_empty() && cx.holder_of_node(&order.remote) != Some(executor);
     if is_cut_off && remote_state::phase(cx.document(), &order.remote) != Phase::Lost {

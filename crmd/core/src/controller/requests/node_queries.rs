@@ -329,7 +329,7 @@ fn audited_action(inquiry: &Inquiry) -> Option<String> {
     }
     match inquiry.what.as_ref()? {
         inquiry::What::Command(wanted) => {
-            Some(format!("run: {}", crate::audit::shell_command(&wanted.command)))
+            Some(format!("run: {}", crm_core::redact::shell_command(&wanted.command)))
         }
         inquiry::What::Given(given) => Some(format!("write {}", given.path)),
         inquiry::What::File(_) | inquiry::What::Reload(_) => None,

@@ -1,26 +1,45 @@
 //! Resource parameters that are kept out of the configuration, and are the same on every node.
 //!
 //! A change is an ordered message. Members that synchronize send all their secrets, and the later of two values wins.
+//! Each member confirms a change when its write has ended, and the client is answered when enough have.
 //! The controller never shows a value.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crm_api::proto::SecretUpdate;
+use crm_core::model::change::Rename;
 use crm_lrm::secrets::{COUNT_MAX, DELETED_MAX, Hidden, Secret};
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::peer::Secret as SecretMessage;
 use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{Receipt, Secret as SecretMessage};
 
+use super::commits::COMMIT_TIMEOUT;
 use super::context::Context;
 use super::membership::Capability;
 use super::outbox::Outbox;
+use super::receipts::{self, Receipts};
 use super::{Effect, Refusal, Reply, RequestId};
 
 /// The secrets, and the local clients whose changes are in flight.
 #[derive(Debug, Default)]
 pub struct Secrets {
     vault: Vault,
-    clients: BTreeMap<u64, RequestId>,
+    clients: BTreeMap<u64, Client>,
+    /// The changes whose write is awaited, by resource and parameter.
+    unconfirmed: BTreeMap<(String, String), Vec<Unconfirmed>>,
+}
+
+/// The stamp that the disk must have, the sender of the change, and its request.
+type Unconfirmed = (u64, NodeId, u64);
+
+#[derive(Debug)]
+struct Client {
+    id: RequestId,
+    message: SecretMessage,
+    until: Duration,
+    /// Set when the change has been delivered.
+    receipts: Option<Receipts>,
 }
 
 impl Secrets {
@@ -83,8 +102,9 @@ impl Secrets {
             return out.refuse(client, Refusal::NotNow, why);
         }
         let request = out.next_request();
-        self.clients.insert(request, client);
-        out.send(Body::Secret(message(secret, request)));
+        let (message, until) = (message(secret, request), cx.now.mono + COMMIT_TIMEOUT);
+        out.send(Body::Secret(message.clone()));
+        self.clients.insert(request, Client { id: client, message, until, receipts: None });
     }
 
     /// A change has been delivered.
@@ -95,11 +115,91 @@ impl Secrets {
         change: &SecretMessage,
         out: &mut Outbox,
     ) {
-        self.merge([change], out);
-        if from == cx.local()
-            && let Some(client) = self.clients.remove(&change.request)
+        if let Some(client) = self.clients.get_mut(&change.request).filter(|_| from == cx.local()) {
+            client.receipts = Some(Receipts::new(cx.ring()));
+        }
+        self.vault.take(&from_message(change));
+        let key = (change.resource.clone(), change.parameter.clone());
+        let Some(newest) = self.vault.0.get(&key) else { return };
+        // Also for a repeated message, whose sender waits for a new receipt.
+        out.push(Effect::KeepSecret(newest.clone()));
+        match cx.cib.disk_error() {
+            // As with a commit, a failed disk of another member must not block the change.
+            Some(_) if from != cx.local() => confirm(cx, from, change.request, out),
+            _ => self.unconfirmed.entry(key).or_default().push((
+                newest.stamp_ms,
+                from,
+                change.request,
+            )),
+        }
+    }
+
+    /// A write has ended. A member whose write has failed confirms from memory, and reports a problem.
+    pub fn on_stored(
+        &mut self,
+        cx: &Context,
+        secret: &Secret,
+        error: Option<&str>,
+        out: &mut Outbox,
+    ) {
+        let waiting = self
+            .unconfirmed
+            .entry((secret.resource.clone(), secret.parameter.clone()))
+            .or_default();
+        for (_, from, request) in waiting.extract_if(.., |(stamp, ..)| *stamp <= secret.stamp_ms) {
+            match error
+                .filter(|_| from == cx.local())
+                .and_then(|error| Some((error, self.clients.remove(&request)?)))
+            {
+                Some((error, client)) => {
+                    let text = format!(
+                        "the secret is in use, but this node cannot store it: {error}. Repeat the command on another node"
+                    );
+                    out.refuse(client.id, Refusal::Unknown, text);
+                }
+                None => confirm(cx, from, request, out),
+            }
+        }
+        self.unconfirmed.retain(|_, waiting| !waiting.is_empty());
+    }
+
+    pub fn on_receipt(&mut self, cx: &Context, from: NodeId, receipt: &Receipt) {
+        if let Some(Client { receipts: Some(receipts), .. }) =
+            self.clients.get_mut(&receipt.request)
         {
-            out.reply(client, Reply::Done);
+            receipts.add(cx, from, receipt);
+        }
+    }
+
+    pub fn wake_at(&self) -> Option<Duration> {
+        self.clients.values().map(|client| client.until).min()
+    }
+
+    /// Answers the clients whose changes are safe, and repeats changes that a new view has left unconfirmed.
+    pub fn answer_clients(&mut self, cx: &Context, out: &mut Outbox) {
+        self.clients.retain(|_, client| {
+            if client.receipts.take_if(|receipts| receipts.ring() != cx.ring()).is_some() {
+                out.send(Body::Secret(client.message.clone()));
+            }
+            // Older releases send no receipt.
+            let is_safe = |it: &Receipts| if cx.all_support(Capability::Release04) { it.are_sufficient(cx) } else { it.has(cx.local()) };
+            match () {
+                () if client.receipts.as_ref().is_some_and(is_safe) => out.reply(client.id, Reply::Done),
+                () if cx.now.mono < client.until => return true,
+                () => out.refuse(client.id, Refusal::Unknown, "too few disks have confirmed the secret; check 'crm status', and repeat the command"),
+            }
+            false
+        });
+    }
+
+    /// Copies the secrets of renamed resources. The old ones stay, because a stop may still need them.
+    pub fn follow_renames(&mut self, renames: &[Rename], time_ms: u64, out: &mut Outbox) {
+        for Rename { old, new, .. } in renames {
+            let own = self.vault.0.values().filter(|it| it.resource == *old && it.value.is_some());
+            let copies = Vec::from_iter(own.map(|it| {
+                message(Secret { resource: new.clone(), stamp_ms: time_ms, ..it.clone() }, 0)
+            }));
+            self.merge(&copies, out);
         }
     }
 
@@ -149,6 +249,12 @@ impl Vault {
         {
             self.0.remove(&key);
         }
+    }
+}
+
+fn confirm(cx: &Context, to: NodeId, request: u64, out: &mut Outbox) {
+    if to == cx.local() || cx.all_support(Capability::Release04) {
+        receipts::confirm(cx, to, request, out);
     }
 }
 

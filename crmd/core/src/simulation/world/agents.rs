@@ -49,7 +49,7 @@ impl World {
             };
             let delay = match op.action.as_str() {
                 "migrate_to" => self.begin_migration(node, &op),
-                _ => delay,
+                _ => delay + self.things.begin(node, &op),
             };
             if op.action == "start" && self.lost_result == Some(&op.resource) {
                 return;
@@ -109,6 +109,9 @@ impl World {
     }
 
     pub(super) fn ended(&mut self, node: NodeId, op: Box<Operation>, call: u64) {
+        if let Some(rc) = self.things.finish(node, &op) {
+            return self.report(node, op, call, rc);
+        }
         let place = (node, op.resource.clone());
         let rc = match op.action.as_str() {
             "start" => {
@@ -190,13 +193,14 @@ impl World {
     pub(super) fn recur(&mut self, node: NodeId, op: Box<Operation>, call: u64) {
         let lies = self.lying_monitor == Some(&op.resource) && self.draw("lying monitors", 2) == 0;
         let rc = if self.sees(node, &op) && !lies { 0 } else { 7 };
+        let rc = self.things.finish(node, &op).unwrap_or(rc);
         let Some(n) = self.nodes.get_mut(&node) else { return };
         let key = (op.resource.clone(), op.action.clone(), op.interval);
         let Some((current, last)) = n.recurring.get_mut(&key) else { return };
         if *current != call {
             return;
         }
-        let news = *last != Some(rc) || rc != 0;
+        let news = *last != Some(rc) || !matches!(rc, 0 | 8);
         *last = Some(rc);
         let interval = u64::try_from(op.interval.as_millis()).unwrap();
         self.schedule_at(node, interval, Later::Recur(op.clone(), call));

@@ -69,7 +69,6 @@ impl World {
             calls: 0,
             busy: BTreeMap::new(),
             records: Default::default(),
-            utc_offset_s,
         };
         if self.is_large {
             tamper(&mut entry.controller).treat_cluster_as_large();
@@ -99,6 +98,7 @@ impl World {
         self.disk_loses_power(node);
         self.model().into_iter().for_each(|model| model.power_off(node));
         self.active.retain(|(n, _)| *n != node);
+        self.things.running.retain(|(_, n), _| *n != node);
         self.kept.remove(&node);
         self.remove_saved(node);
         self.frozen.remove(&node);

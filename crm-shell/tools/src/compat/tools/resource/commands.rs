@@ -1,6 +1,6 @@
 //! Which options go with each command of `crm_resource`.
 
-use crate::compat::options::commands::{Commands, command, refusal};
+use crate::compat::options::commands::{Commands, command, refusal, warning};
 
 const PAIR: &str = "parameter-value meta utilization element set-name nvpair recursive";
 const FAILURE: &str = "operation interval";
@@ -90,6 +90,7 @@ pub(super) const COMMANDS: Commands = Commands::last_given(&[
     ]),
 ])
 .with(&[
+    warning("expired", "it requires --clear").beside("cleanup refresh"),
     refusal("expired", "--expired requires --clear or -U"),
     refusal(AGENT, "--resource cannot be used with --class, --agent, and --provider")
         .beside("resource"),

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use crm_core::model::status::history::base;
 use crm_core::transition::{Action, ActionKind};
 
-use super::related::Related;
 use super::{Selection, Situation, Verdict};
 use crate::controller::coordinator::remote::{is_on_connection, node_among};
+use crate::controller::related::Related;
 
 /// What a plan cannot be sure of.
 #[derive(Debug, Default)]

@@ -5,7 +5,9 @@ use crm_core::model::status::{StatusMut, planning};
 
 use super::Code::{Daemon, Shared};
 use super::Stage::{self, Input, Omit, Order, Revise, State};
-use super::{Rule, absent, busy, maintenance, migrations, probes, quorum, remote, unseen};
+use super::{
+    Rule, absent, busy, maintenance, migrations, probes, quorum, remote, removals, unseen,
+};
 use crate::controller::roster::removed;
 
 const fn rule(name: &'static str, summary: &'static str, stage: Stage) -> Rule {
@@ -27,6 +29,21 @@ pub(super) static RULES: &[Rule] = &[
         "abandoned-restarts",
         "restart requests that the cluster has abandoned have no effect",
         State(|_, input| planning::remove_abandoned_restarts(input)),
+    ),
+    rule(
+        "removed-resources",
+        "a resource that has left the configuration keeps its definition until it has stopped",
+        Input(Shared(removals::define)),
+    ),
+    rule(
+        "successors",
+        "what a commit has added or changed waits for what it has removed",
+        Input(Daemon(removals::mark_successors)),
+    ),
+    rule(
+        "declared-secrets",
+        "an executor learns which parameters were declared as secrets",
+        Input(Daemon(|_, input| crm_core::redact::declared::tell_executors(input))),
     ),
     rule(
         "held-resources",
@@ -160,6 +177,21 @@ pub(super) static RULES: &[Rule] = &[
         "probe-before-restarting",
         "a restart begins only after the probes that its start waits for",
         Order(Shared(|_, graph| probes::before_restarting(graph))),
+    ),
+    rule(
+        "unprobed-successors",
+        "a resource is probed only after those that the same commit has removed have stopped",
+        Order(Shared(removals::waive_probes)),
+    ),
+    rule(
+        "order-of-removal",
+        "removed resources stop in the order that they had",
+        Order(Shared(removals::order_stops)),
+    ),
+    rule(
+        "removal-first",
+        "a resource starts only after those that the same commit has removed have stopped",
+        Omit(Shared(removals::omit_followers)),
     ),
     rule(
         "related-operation",

@@ -11,8 +11,8 @@ mod maintenance;
 mod migrations;
 mod probes;
 mod quorum;
-mod related;
 mod remote;
+mod removals;
 mod situation;
 #[cfg(test)]
 mod tests;

@@ -91,7 +91,9 @@ pub(super) fn omit_stops(cx: &Live<'_>, selection: &mut Selection) -> Verdict {
     let Some(unprobed) = cx.unprobed.filter(|_| cx.has_quorum()) else { return Verdict::Complete };
     let is_planned = selection.graph.included().any(|(_, action)| {
         let node = || action.node.as_ref().and_then(|node| cx.host_named(&node.name));
-        action.is_probe() && node().is_some_and(|node| unprobed.contains(&node))
+        action.is_probe()
+            && action.kind == ActionKind::RscOp
+            && node().is_some_and(|node| unprobed.contains(&node))
     });
     let is_running =
         pending(cx).any(|(node, _, op)| unprobed.contains(&node) && op.name() == "monitor");

@@ -6,7 +6,6 @@ use crm_core::cib::Element;
 use crm_core::model::properties::{name, override_value};
 use crm_core::model::status::history::{self, ResourceHistory};
 use crm_core::model::status::{self, NodeState, Standing, StatusMut, remote_state};
-use crm_core::rules::Moment;
 use crm_core::scheduler::model::{QuorumPolicy, Requires};
 use crm_core::scheduler::{self, Input};
 use crm_core::transition::{Action, ActionKind, Graph};
@@ -77,7 +76,7 @@ pub(super) fn hide_unreachable_resources(situation: &Situation<'_>, view: &mut E
     let remote = remote_state::all(cib).map(|state| state.name());
     unreachable.extend(remote.filter(|name| !is_connected(name)));
 
-    let cluster = scheduler::status(&Input::new(view, Moment::default()));
+    let cluster = scheduler::status(&Input::new(view, situation.now));
     let unrestricted = cluster.resources.iter().filter(|it| it.requires == Requires::Nothing);
     let unrestricted: BTreeSet<String> = unrestricted.map(|it| it.xml_id.to_string()).collect();
     StatusMut::new(view).change_nodes(

@@ -1,6 +1,6 @@
 //! Shell commands as the audit trail records them: complete, except for secret values.
 
-use crm_core::redact::{MASK, is_secret_name};
+use crate::scalar::secret::{self, MASK, mentions_secret};
 
 /// How many levels of `sh -c '...'` are read as commands.
 const MAX_DEPTH: usize = 4;
@@ -14,11 +14,11 @@ struct Word<'a> {
 
 /// The command with each secret value that it names replaced by a mask.
 pub fn shell_command(command: &str) -> String {
-    masked(command, 0)
+    masked(&secret::conceal(command, |_| false), 0)
 }
 
 fn masked(command: &str, depth: usize) -> String {
-    if !is_secret_name(command) {
+    if !mentions_secret(command) {
         return command.to_string();
     }
     let has_chpasswd = command.contains("chpasswd");
@@ -34,7 +34,7 @@ fn masked(command: &str, depth: usize) -> String {
                 && matches!(stage[0].text, "echo" | "printf");
             for (at, word) in stage.iter().enumerate() {
                 let is_value =
-                    (has_chpasswd && word.text.contains(':') && !is_secret_name(word.text))
+                    (has_chpasswd && word.text.contains(':') && !mentions_secret(word.text))
                         || (feeds_secret && at > 0)
                         || (names_secret && is_argument_value(stage, at));
                 out.push_str(word.gap);
@@ -52,7 +52,7 @@ fn masked(command: &str, depth: usize) -> String {
 
 /// A secret name that stands alone: no path, assignment or phrase.
 fn is_name(word: &str) -> bool {
-    is_secret_name(word) && !word.contains(['/', '=', ' '])
+    mentions_secret(word) && !word.contains(['/', '=', ' '])
 }
 
 /// Whether a word is the value for a secret name that stands alone in its pipeline.
@@ -70,7 +70,7 @@ fn is_argument_value(stage: &[Word<'_>], at: usize) -> bool {
 }
 
 fn masked_word(word: &str, is_script: bool, depth: usize) -> String {
-    if !is_secret_name(word) {
+    if !mentions_secret(word) {
         return word.to_string();
     }
     if is_script && depth < MAX_DEPTH {
@@ -83,7 +83,7 @@ fn masked_word(word: &str, is_script: bool, depth: usize) -> String {
     let mut end = 0;
     for part in word.split_inclusive('=') {
         end += part.len();
-        if part.ends_with('=') && is_secret_name(part) {
+        if part.ends_with('=') && mentions_secret(part) {
             // A substitution is a command, not a value.
             let value = &word[end..];
             let is_command = value == "$" || value.starts_with("\"$(");

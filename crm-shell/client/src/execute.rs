@@ -1,0 +1,226 @@
+//! The client's part of a change: its guards, the wait for its outcome, and its rollback. The cluster itself carries out
+//! removals and renames; see [`crm_core::model::change`].
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crm_api::proto::CleanupRequest;
+use crm_core::cib::Element;
+use crm_core::model::status::{self, failures};
+use crm_language::Kind;
+use crm_language::diff::{Change, Fate};
+use crm_language::message::Message;
+
+use crate::action::Action;
+use crate::client::{Client, WAIT};
+use crate::commit::{Commit, Terms};
+use crate::error::{Reason, Result};
+use crate::outcome::in_force;
+use crate::predict::{Effect, Outlook};
+use crate::revisions::number;
+
+/// The part of the time for a rollback that is left for the confirmation.
+const CONFIRMATION: Duration = Duration::from_secs(15);
+
+/// What follows a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Watch {
+    /// Nothing.
+    No,
+    /// Waiting until the cluster is idle and the expected resources are up.
+    Wait,
+    /// The same for at most this time; the commit is reverted if that fails.
+    RollBack(Duration),
+}
+
+/// What has become of a commit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Watched {
+    /// It stays.
+    InForce,
+    /// It was reverted. The reason is among the messages.
+    RolledBack,
+}
+
+/// The resources that are predicted to run, and the new ones, which may have nowhere to run.
+fn expected_to_run(changes: &[Change], outlook: &Outlook) -> BTreeSet<String> {
+    let placed = outlook.placement.iter().filter(|it| !it.after.is_empty()).map(|it| &it.resource);
+    placed.chain(resources(changes, Fate::Added)).cloned().collect()
+}
+
+fn resources(changes: &[Change], fate: Fate) -> impl Iterator<Item = &String> {
+    let kinds = [Kind::Primitive, Kind::Clone];
+    let is_meant =
+        move |it: &&Change| it.change == fate && kinds.iter().any(|kind| kind.keyword() == it.kind);
+    changes.iter().filter(is_meant).map(|it| &it.id)
+}
+
+/// What a change must not do, and what it has to achieve.
+#[derive(Clone, Debug)]
+pub struct Guards {
+    /// Nothing that runs may be stopped, restarted or moved, not even when a maintenance ends.
+    pub no_disruption: bool,
+    /// What follows the commit.
+    pub watch: Watch,
+    /// The objects that the request is about, changed or not. A wait fails if one of them is down.
+    pub subjects: BTreeSet<String>,
+}
+
+impl Guards {
+    /// Why a change with this outlook must not be committed, if so.
+    pub fn refusal(&self, outlook: &Outlook) -> Option<Message> {
+        let list = |is_meant: fn(&Effect) -> bool| {
+            let all = outlook.effects.iter().filter(|it| is_meant(it));
+            Vec::from_iter(all.map(|it| format!("{} {}", it.action, it.subject))).join(", ")
+        };
+        let (disruptive, deferred) = (list(|it| it.disturbs), list(|it| it.deferred));
+        let rolls_back = matches!(self.watch, Watch::RollBack(_));
+        let (why, help) = match () {
+            () if (self.no_disruption || rolls_back) && !outlook.reliable => (
+                "its effects cannot be predicted".to_string(),
+                "apply it as a user who may read the whole CIB, or without the guard",
+            ),
+            () if self.no_disruption && !disruptive.is_empty() => {
+                let when = if deferred.is_empty() {
+                    ""
+                } else {
+                    ", at the latest when the maintenance ends"
+                };
+                (
+                    format!("it would {disruptive}{when}"),
+                    "apply it without --no-disruption when an interruption is acceptable",
+                )
+            }
+            () if rolls_back && !deferred.is_empty() => (
+                format!(
+                    "it would {deferred} only when the maintenance ends, so a failure could not be rolled back"
+                ),
+                "end the maintenance first, or apply it without --rollback-on-failure",
+            ),
+            () => return None,
+        };
+        Some(Message::error(format!("not applied: {why}")).help(help))
+    }
+}
+
+impl Client<'_> {
+    /// Commits a configuration that has passed the checks and [`Guards::refusal`], and watches its outcome. Without
+    /// `changes` it still waits, because an earlier attempt may have made them and failed.
+    ///
+    /// # Errors
+    /// Those of [`commit`](Self::commit) and [`await_services`](Self::await_services). A rollback is refused while
+    /// another commit awaits its confirmation.
+    pub fn execute(
+        &mut self,
+        commit: Commit<'_>,
+        (changes, outlook): (&[Change], &Outlook),
+        guards: &Guards,
+        terms: Terms,
+    ) -> Result<Watched> {
+        let expected = if changes.is_empty() {
+            guards.subjects.clone()
+        } else {
+            expected_to_run(changes, outlook)
+        };
+        match guards.watch {
+            Watch::No => return self.commit(commit, &terms).map(|()| Watched::InForce),
+            Watch::RollBack(time) if !changes.is_empty() => {
+                if self.try_out(commit, terms, time, &expected, outlook)? == Watched::RolledBack {
+                    return Ok(Watched::RolledBack);
+                }
+            }
+            Watch::Wait | Watch::RollBack(_) => {
+                self.commit(commit, &terms)?;
+                in_force(self.miss(commit.base, &expected, WAIT)?)?;
+            }
+        }
+        // What was down before is no reason for a rollback, but the request has not succeeded.
+        in_force(self.failed_among(&guards.subjects)?)?;
+        let edited = resources(changes, Fate::Changed).filter(|id| !expected.contains(*id));
+        let edited = BTreeSet::from_iter(edited.cloned());
+        if !edited.is_empty() {
+            in_force(self.await_outcome(commit.base, &edited, WAIT)?)?;
+        }
+        Ok(Watched::InForce)
+    }
+
+    fn miss(
+        &mut self,
+        before: &Element,
+        expected: &BTreeSet<String>,
+        time: Duration,
+    ) -> Result<Option<Reason>> {
+        self.await_outcome(before, expected, time)?
+            .map_or_else(|| self.grave_setback(before), |it| Ok(Some(it)))
+    }
+
+    fn try_out(
+        &mut self,
+        commit: Commit<'_>,
+        mut terms: Terms,
+        time: Duration,
+        expected: &BTreeSet<String>,
+        outlook: &Outlook,
+    ) -> Result<Watched> {
+        self.require_no_trial()?;
+        let settling = Terms { expected: None, note: terms.note.clone() };
+        terms.note.trial = Some(time.saturating_add(CONFIRMATION));
+        terms.note.awaited = expected.iter().cloned().collect();
+        self.commit(commit, &terms)?;
+        let why = match self.miss(commit.base, expected, time) {
+            Ok(None) => return self.apply(&Action::Confirm, settling).map(|_| Watched::InForce),
+            Ok(Some(reason)) => reason.text,
+            Err(error) => error.to_message().text,
+        };
+        self.report(Message::error(format!("the change is being rolled back: {why}")));
+        // If this fails too, the daemon reverts the commit when its time is up.
+        let trial = self.access.state(None)?.trials.first().and_then(|trial| trial.version);
+        if trial.is_some() {
+            self.apply(&Action::Undo(trial), settling)?;
+        }
+        let ran = outlook.placement.iter().filter(|it| !it.before.is_empty());
+        match self.await_return(commit.base, &ran.map(|it| it.resource.clone()).collect())? {
+            None => self.note("everything that ran before the change runs again"),
+            Some(Reason { text, help, .. }) => self.report(Message {
+                help,
+                ..Message::error(format!("the services are NOT back after the rollback: {text}"))
+            }),
+        }
+        Ok(Watched::RolledBack)
+    }
+
+    fn require_no_trial(&mut self) -> Result<()> {
+        let trials =
+            if self.access.is_live() { self.access.state(None)?.trials } else { Vec::new() };
+        let Some(trial) = trials.first() else { return Ok(()) };
+        Err(match trial.is_watched {
+            true => Reason::new(format!(
+                "not applied: another run is still watching revision {}",
+                number(trial.version)
+            ))
+            .help("that ends by itself; repeat the command afterwards"),
+            false => Reason::new("not applied: an earlier commit awaits its confirmation")
+                .help("run 'crm configure confirm' or 'crm configure undo' first"),
+        }
+        .into())
+    }
+
+    /// The revert has cleared the failures until then. An operation that was still running may fail after it.
+    fn await_return(&mut self, before: &Element, ran: &BTreeSet<String>) -> Result<Option<Reason>> {
+        self.wait(WAIT)?;
+        let cib = self.cib()?;
+        for (node, state) in status::node_states(&cib).filter_map(|it| Some((it.name()?, it))) {
+            let known = status::node_named(before, node)
+                .map(|it| failures::since(it, 0))
+                .unwrap_or_default();
+            for &resource in failures::since(state, 0).difference(&known) {
+                self.access.cleanup(&CleanupRequest {
+                    resource: resource.into(),
+                    node: node.into(),
+                    ..CleanupRequest::default()
+                })?;
+            }
+        }
+        self.await_outcome(before, ran, WAIT)
+    }
+}

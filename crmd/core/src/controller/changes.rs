@@ -1,0 +1,106 @@
+//! Carries out what a commit means for running resources: removals, renames, and the end of the failures that a reverted
+//! commit has caused. Every member does this when it applies the commit, so it needs neither the client nor a particular
+//! coordinator. docs/design/changes.md has the design.
+
+use std::collections::BTreeSet;
+
+use crm_core::cib::{Element, changed_objects};
+use crm_core::model::change::{self, Rename};
+use crm_core::model::status::history::{self, ResourceHistory, base};
+use crm_core::model::status::{self, changes, failures};
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::{Commit, Forget};
+
+use super::cib::calls::Host;
+use super::context::{Context, StatusWriter};
+use super::membership::Capability;
+use super::operations;
+use super::outbox::Outbox;
+use super::related::Related;
+
+/// How far the clock of a node may be behind that of the one that has made a commit.
+const CLOCK_TOLERANCE_MS: u64 = 500;
+
+/// A commit has been applied to the document `before`. Returns what it has renamed.
+pub fn on_commit(
+    cx: &mut StatusWriter<'_>,
+    before: &Element,
+    commit: &Commit,
+    out: &mut Outbox,
+) -> Vec<Rename> {
+    let mut renames = Vec::new();
+    if let Some(old) =
+        before.child("configuration").filter(|_| cx.all_support(Capability::Release04))
+    {
+        cx.update(|status| {
+            status.forget_outdated_changes();
+            if commit.orderly {
+                renames = change::carry_out(status, old);
+            }
+        });
+        if commit.reverts_since_ms > 0 {
+            clear_failures(cx, old, commit, out);
+        }
+    }
+    renames
+}
+
+/// The revert of an older commit spares the resources that it does not concern: they may have failed for any reason since.
+fn clear_failures(cx: &mut StatusWriter<'_>, old: &Element, commit: &Commit, out: &mut Outbox) {
+    let cib = &cx.document().clone();
+    let Some(new) = cib.child("configuration") else { return };
+    let changed: BTreeSet<String> =
+        changed_objects(old, new).iter().filter_map(|it| it.get(1..)).map(String::from).collect();
+    let constraints =
+        [old, new].into_iter().filter_map(|it| it.child("constraints")).flat_map(Element::children);
+    let parts = constraints
+        .filter(|it| it.id().is_some_and(|id| changed.contains(id)))
+        .flat_map(Element::descendants);
+    let constrained = parts
+        .flat_map(|it| ["id", "rsc", "then"].map(|name| it.attr(name)))
+        .flatten()
+        .map(String::from);
+    let related = Related::new(cib, &constrained.chain(changed.iter().cloned()).collect());
+    let concerns_all =
+        commit.settles.is_some() || old.child("op_defaults") != new.child("op_defaults");
+    let configured = change::resources(new);
+    for state in status::node_states(cib) {
+        for resource in failures::since(
+            state,
+            commit.reverts_since_ms.saturating_sub(CLOCK_TOLERANCE_MS) / 1000,
+        ) {
+            let is_concerned = configured.contains_key(base(resource))
+                && (concerns_all || related.has(base(resource)));
+            if let Some(node) = state.name().filter(|_| {
+                is_concerned && !state.resource(resource).is_some_and(ResourceHistory::is_busy)
+            }) {
+                let forget =
+                    Forget { resource: resource.into(), node: node.into(), ..Forget::default() };
+                operations::on_cleanup(cx, NodeId(0), &forget, Vec::new(), out);
+            }
+        }
+    }
+}
+
+/// Ends the removals that are complete, after an ordered message or a view.
+pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
+    if changes::removals(cx.document()).any(changes::Recorded::is_complete) {
+        cx.change(|status| status.end_removals());
+        out.replan("the removed resources have stopped");
+    } else if changes::removals(cx.document()).any(changes::Recorded::has_advanced) {
+        cx.change(|status| status.end_removals());
+    }
+}
+
+/// The members have announced their releases. An older one would let the section go stale, and show it to its clients.
+pub fn on_releases_known(cx: &mut StatusWriter<'_>) {
+    if changes::are_recorded(cx.document()) && !cx.all_support(Capability::Release04) {
+        cx.change(|status| status.forget_changes());
+    }
+}
+
+/// Whether an order was planned before its resource was renamed.
+pub fn is_for_old_name(cx: &Context, node: &Host, resource: &str) -> bool {
+    changes::renames(cx.document()).any(|(old, _)| old == base(resource))
+        && history::resource(cx.document(), node, resource).is_none()
+}

@@ -24,10 +24,14 @@ class Command:
 def commands(page: str, title: str, replacements: dict[str, str]) -> list[Command]:
     """Returns the commands of a section, after replacing regular expressions such as the example's addresses."""
     section = (REPOSITORY / "docs/guide" / page).read_text().partition(f"\n## {title}\n")[2].partition("\n## ")[0]
-    session = "".join(re.findall(r"(?s)```console\n(.*?)```", section))
+    if not (found := parse(section, replacements)):
+        raise AssertionError(f"{page} has no commands under '{title}'")
+    return found
+
+
+def parse(text: str, replacements: dict[str, str]) -> list[Command]:
+    session = "".join(re.findall(r"(?s)```console\n(.*?)```", text))
     for old, new in replacements.items():
         session = re.sub(old, new, session)
     found = re.findall(r"(?m)^(\w+)# (.*<<END\n(?s:.*?)^END|(?:.*\\\n)*.*)\n((?:(?!\w+# ).*\n)*)", session)
-    if not found:
-        raise AssertionError(f"{page} has no commands under '{title}'")
     return [Command(*parts) for parts in found]

@@ -31,7 +31,7 @@ class Inbox:
         """A channel is 'mail', or the kind of a webhook's event."""
         if self.process.poll() is not None:
             raise AssertionError(f"the sink that writes {self.file} has exited")
-        return [subject for channel, subject in map(json.loads, self.file.read_text().split("\n")[:-1]) if channel in channels]
+        return [subject for channel, subject, _ in map(json.loads, self.file.read_text().split("\n")[:-1]) if channel in channels]
 
     def failures(self) -> list[str]:
         return self.subjects("incident", "outage")

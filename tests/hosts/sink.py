@@ -13,8 +13,8 @@ from itertools import takewhile
 from socketserver import StreamRequestHandler, ThreadingTCPServer
 
 
-def record(channel: str, subject: str) -> None:
-    print(json.dumps([channel, subject]) + "\n", end="", flush=True)
+def record(channel: str, subject: str, body: str) -> None:
+    print(json.dumps([channel, subject, body]) + "\n", end="", flush=True)
 
 
 class Mail(StreamRequestHandler):
@@ -24,14 +24,14 @@ class Mail(StreamRequestHandler):
             if command.startswith(b"DATA"):
                 self.wfile.write(b"354 continue\r\n")
                 text = b"".join(takewhile(lambda line: line != b".\r\n", self.rfile))
-                record("mail", str(email.message_from_bytes(text)["Subject"]))
+                record("mail", str(email.message_from_bytes(text)["Subject"]), text.decode(errors="replace"))
             self.wfile.write(b"221 bye\r\n" if command.startswith(b"QUIT") else b"250 ok\r\n")
 
 
 class Webhook(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         for event in json.loads(self.rfile.read(int(self.headers["Content-Length"])))["events"]:
-            record(event["kind"], event["subject"])
+            record(event["kind"], event["subject"], json.dumps(event))
         self.send_response_only(HTTPStatus.NO_CONTENT)
         self.end_headers()
 

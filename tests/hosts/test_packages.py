@@ -138,8 +138,8 @@ class Upgrade(LabTest):
         first, _, remote = self.hosts
         services = [main_pid(host, "nginx") for host in self.hosts]
         remoted = main_pid(remote, "crm-remoted")
-        # dpkg asks about an edited conffile if the new package has a different one, and fails without a terminal.
-        first.run("echo '# edited' >> /etc/crm/cluster.conf.example")
+        # Release 0.2 has this conffile. dpkg asks about an edited one that has changed, and fails without a terminal.
+        first.run("[ ! -e /etc/crm/cluster.conf.example ] || echo '# edited' >> /etc/crm/cluster.conf.example")
         for host in self.hosts[:2]:
             daemon = main_pid(host, "crm")
             host.install()

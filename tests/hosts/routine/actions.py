@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from .cluster import SERVICES, Cluster, Engine
+from .cluster import FILES, SERVICES, Cluster, Engine
 
 Action = Callable[[Cluster], None]
 ACTIONS: dict[str, Action] = {}
@@ -117,6 +117,27 @@ def refresh(cluster: Cluster) -> None:
 def load_unchanged(cluster: Cluster) -> None:
     method = cluster.random.choice(["replace", "update", "push"])
     cluster.run(f"crm configure save /root/saved.crm; crm configure load {method} /root/saved.crm")
+
+
+def edit_and_revert(cluster: Cluster, script: str) -> None:
+    """Applies the files as a sed script edits them, and returns to the original by some route."""
+    cluster.run(f"sed -E '{script}' {FILES} > /root/edited.crm; crm apply --prune --wait /root/edited.crm")
+    cluster.settle()
+    cluster.run(cluster.random.choice([f"crm apply --prune --wait {FILES}", "crm -w configure undo"]))
+
+
+@action
+def rename_in_file(cluster: Cluster) -> None:
+    service = cluster.any_service()
+    name = cluster.random.choice([service.group, f"{service.group}-ip", service.unit])
+    edit_and_revert(cluster, rf"/^(primitive|group) /s/ {name}( |$)/ renamed\1/")
+
+
+@action
+def add_and_remove(cluster: Cluster) -> None:
+    """The new member takes longer to stop than the default timeout allows."""
+    slow = "primitive slow ocf:heartbeat:Delay params startdelay=0 mondelay=0 stopdelay=22 op stop timeout=100s"
+    edit_and_revert(cluster, rf"s/^group {cluster.any_service().group}( [a-z-]+)+/{slow}\n& slow/")
 
 
 @action

@@ -211,7 +211,8 @@ impl Editing<'_> {
         let file = origin.file.unwrap_or_default();
         match substitute(written, |secret| (self.draft.read_secret)(file, secret)).transpose() {
             Ok(value) => {
-                if value.as_ref().is_some_and(|it| it.trim() != it) {
+                let is_new = |value: &str| old.iter().all(|it| it.attr("value") != Some(value));
+                if value.as_ref().is_some_and(|it| it.trim() != it && is_new(it)) {
                     warn(format!(
                         "begins or ends with white space, which is kept; check {written}"
                     ));

@@ -109,6 +109,7 @@ impl Editing<'_> {
         let named = ids.iter().flat_map(|id| [now.find(id), now.find_node(id)]).flatten();
         let mut named: BTreeSet<(Kind, String)> = named.map(|it| (it.kind, it.id.into())).collect();
         self.atomically(|this| {
+            this.release_moved_members(&loaded, &gone);
             this.put_with(loaded, &mut |now, statement| {
                 let is_first = subject(now, &statement)
                     .is_some_and(|it| named.remove(&(it.kind, it.id.into())));

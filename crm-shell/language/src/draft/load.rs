@@ -307,7 +307,7 @@ impl Editing<'_> {
     ) -> Result<()> {
         loaded.sort_by_key(|l| l.statement.kind.rank());
         let marks = self.fill_in_all(&mut loaded)?;
-        self.release_moved_members(&loaded);
+        self.release_moved_members(&loaded, &[]);
         for item in loaded {
             let (place, id) = (item.place(), item.id());
             let Loaded { mut statement, words, source, .. } = item;

@@ -63,13 +63,16 @@ impl Editing<'_> {
         );
     }
 
-    /// Takes out of their groups the members that the statements move to others, so that the order of those does not matter.
-    pub(super) fn release_moved_members(&mut self, loaded: &[Loaded]) {
-        let groups = loaded.iter().filter(|it| it.statement.kind == Kind::Group);
-        let groups = BTreeMap::from_iter(groups.map(|it| (it.id(), &it.statement.members)));
-        for member in groups.values().copied().flatten().map(|it| it.id.as_str()) {
+    /// Takes out of their containers the members that the statements move to others, so that the order of those does not
+    /// matter. The containers among `gone` are about to be deleted.
+    pub(super) fn release_moved_members(&mut self, loaded: &[Loaded], gone: &[String]) {
+        let stated = loaded.iter().filter(|it| it.statement.kind.is_container());
+        let mut containers =
+            BTreeMap::from_iter(stated.map(|it| (it.id(), &it.statement.members[..])));
+        containers.extend(gone.iter().map(|id| (id.clone(), &[][..])));
+        for member in containers.values().copied().flatten().map(|it| it.id.as_str()) {
             let Some(found) = self.draft.now.find_resource(member) else { continue };
-            let parent = found.parent.and_then(|it| groups.get_key_value(it.id()?));
+            let parent = found.parent.and_then(|it| containers.get_key_value(it.id()?));
             if let Some((parent, _)) =
                 parent.filter(|(_, kept)| kept.iter().all(|it| it.id != member))
             {

@@ -240,8 +240,9 @@ impl Site {
                     if base.is_promotable { ("promote", ":Promoted") } else { ("start", "") },
                 );
                 text += &format!("order after{number} Mandatory: {id}:{action} {top}:start\n");
+                // The base may run on a node that cannot be promoted.
                 text.extend(
-                    is_colocated
+                    (is_colocated && !service.is_promotable)
                         .then(|| format!("colocation with{number} inf: {top} {id}{role}\n")),
                 );
             }

@@ -165,6 +165,10 @@ impl Editing<'_> {
         }
         let locations = loaded.iter().filter(|l| l.statement.kind == Kind::Location);
         let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
+        if method == Method::Push {
+            let gone = before.objects().into_iter().filter(|it| !names.contains(it.id));
+            self.release_moved_members(&loaded, &Vec::from_iter(gone.map(|it| it.id.to_string())));
+        }
         self.put(loaded, method != Method::Replace)?;
         match method {
             Method::Push => self.prune(&before, &names)?,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
 use crm_core::model::status::simulated::{Missing, StatusEditor};
-use crm_core::model::status::{StatusMut, planning};
+use crm_core::model::status::{StatusMut, changes, planning};
 use crm_core::scheduler::{self, Input, Plan, Recorded, Schedule};
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Presence, simulate};
 
@@ -91,6 +91,9 @@ impl Rules {
                 simulate(executed, cib, &is_known, &[], Missing::default(), self.now.epoch)?;
                 self.record_unfencing(cib, executed)?;
                 forget_outdated_digests(cib, executed);
+                if changes::are_recorded(cib) {
+                    StatusMut::new(cib).end_removals();
+                }
                 erase_histories(cib, executed);
                 recovery.assumed.extend(self.agents.act(cib, &plan, events)?);
                 self.remove_fenced(cib, partition, timeline);

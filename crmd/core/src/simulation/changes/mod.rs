@@ -98,6 +98,10 @@ impl Case {
                 outlook.unwrap().text(true)
             );
         }
+        assert!(
+            outlook.is_none_or(|it| !it.text(true).contains("not become stable")),
+            "the preview does not settle"
+        );
         self.check_order(steps);
     }
 

@@ -13,14 +13,14 @@ fn shell() -> Shell {
 }
 
 #[test]
-fn a_stray_keyword_in_an_operation_is_reported() {
-    for (words, expected, message) in [
-        ("timeout 90s", 0, "write timeout=<value> without spaces"),
-        ("metta target-role=Stopped", 1, "did you mean 'meta'?"),
+fn a_stray_keyword_in_an_operation_gets_a_warning() {
+    for (words, message) in [
+        ("timeout 90s", "write timeout=<value> without spaces"),
+        ("metta target-role=Stopped", "did you mean 'meta'?"),
     ] {
         let (status, said) = shell()
             .batch(&format!("configure primitive a ocf:x:web op monitor interval=9s {words}"));
-        assert!(status == expected && said.contains(message), "{said}");
+        assert!(status == 0 && said.contains(message), "{said}");
     }
 }
 
@@ -31,13 +31,16 @@ fn a_misspelled_score_gets_a_warning() {
 }
 
 #[test]
-fn a_replaced_property_is_converted_in_every_schema() {
-    for schema in ["pacemaker-3.9", "pacemaker-4.0"] {
+fn a_replaced_property_is_converted_unless_the_schema_of_a_file_refuses_it() {
+    for (schema, expected) in [("pacemaker-3.9", 1), ("pacemaker-4.0", 0)] {
         let mut shell = shell();
         assert_eq!(shell.batch(&format!("configure\nschema {schema}\ncommit\nup")).0, 0);
         let (status, said) = shell.batch("configure property default-resource-stickiness=100");
-        assert!(status == 0 && said.contains("'rsc_defaults resource-stickiness=100'"), "{said}");
-        assert!(shell.stored().contains("name=\"resource-stickiness\" value=\"100\""));
+        assert!(
+            status == expected && said.contains("'rsc_defaults resource-stickiness=100'"),
+            "{said}"
+        );
+        assert_eq!(shell.document().contains("name=\"resource-stickiness\""), expected == 0);
     }
 }
 

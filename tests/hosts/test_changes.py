@@ -192,4 +192,4 @@ class Time(LabTest):
         host.run("crm resource locate app | grep node1; cp --remove-destination /tmp/here /etc/localtime; crm cluster restart")
         host.wait_for("[ $(date +%Z) = SUM ] && ! find /run -name 'Dummy-app*' | grep . && crm cluster wait 5")
         self.assertNotRegex(host.run("crm_rule -c -r closed-rule; crm_simulate -LR; crm status"), r"Start +app|will start")
-        self.assertRegex(host.run("TZ=UTC crm configure", "delete closed\ncommit --dry-run\nrefresh\n"), r"Effects:\s+start +app")
+        self.assertRegex(host.run("TZ=UTC crm configure", "delete closed\ncommit --dry-run\nrefresh\n"), r"would cause:\s+start +app")

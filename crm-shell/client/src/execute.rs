@@ -122,15 +122,28 @@ impl Client<'_> {
         } else {
             expected_to_run(changes, outlook)
         };
+        // Unchanged files can still declare a value as a secret. That may wait while the cluster accepts no commits.
+        let is_optional =
+            changes.is_empty() && !guards.subjects.is_empty() && terms.expected.is_none();
+        let store = |this: &mut Self, terms: &Terms| match this.commit(commit, terms) {
+            Err(error) if is_optional => {
+                let why = error.to_message().text;
+                this.report(Message::warning(format!(
+                    "the references to secrets are not recorded yet: {why}"
+                )));
+                Ok(())
+            }
+            result => result,
+        };
         match guards.watch {
-            Watch::No => return self.commit(commit, &terms).map(|()| Watched::InForce),
+            Watch::No => return store(self, &terms).map(|()| Watched::InForce),
             Watch::RollBack(time) if !changes.is_empty() => {
                 if self.try_out(commit, terms, time, &expected, outlook)? == Watched::RolledBack {
                     return Ok(Watched::RolledBack);
                 }
             }
             Watch::Wait | Watch::RollBack(_) => {
-                self.commit(commit, &terms)?;
+                store(self, &terms)?;
                 in_force(self.miss(commit.base, &expected, WAIT)?)?;
             }
         }

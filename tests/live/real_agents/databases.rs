@@ -414,7 +414,7 @@ fn loss_under_writes(pair: &Pair) -> Done {
     pair.sh("node2", save)?;
     pair.cluster.hosts.power("node1", false)?;
     // Each poll applies the file, from the loss until the promotion. The first line is the verdict.
-    let apply = r#"DB_REPLICATION_PASSWD="séc'ret " crm apply --prune /srv/cluster.crm 2>&1 | head -n 1 >> /srv/applied"#;
+    let apply = r#"DB_REPLICATION_PASSWD="séc'ret " crm apply --prune /srv/cluster.crm 2>&1 | grep -v 'not recorded yet' | head -n 1 >> /srv/applied"#;
     pair.until("node2", &format!("{apply}\ntest \"$(sql -e 'select @@read_only + 0')\" = 0"))?;
     pair.until_idle("node2")?;
     let applied = pair.sh("node2", &format!("{apply}; cat /srv/applied"))?;

@@ -1000,6 +1000,9 @@ pub struct Answer {
     /// `troubles` with their types, each an encoded crm.v1.TroubleReport. Empty from releases 0.1 and 0.2.
     #[prost(bytes = "bytes", repeated, tag = "80")]
     pub problems: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// The offset with which the coordinator evaluates date rules, in seconds east of UTC.
+    #[prost(int32, optional, tag = "81")]
+    pub utc_offset_s: ::core::option::Option<i32>,
 }
 /// A fencing that has begun and not ended.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

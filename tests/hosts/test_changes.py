@@ -176,6 +176,25 @@ class Secrets(FilesTest):
         self.one.run("crm -w configure rename d e; crm -w resource move e node1; grep RESKEY_passwd=second /run/d.env")
 
 
+class Zones(LabTest):
+    host_count = 2
+
+    @classmethod
+    def prepare(cls):
+        cls.lab.install()
+        cls.hosts[1].run("echo 'Zone here 6 - EAST' | zic -b fat -d /tmp -; cp --remove-destination /tmp/here /etc/localtime")
+        cls.lab.form_cluster()
+
+    def test_previews_agree_with_the_coordinator(self):
+        first = self.hosts[0]
+        first.run("crm configure property stonith-enabled=false; crm -w configure primitive app Dummy")
+        rule = 'location closed app rule -inf: date gt "{}"\n'.format(first.run("date -u -d '+3 hours' '+%F %T'").strip())
+        previews = [host.run("crm configure", rule + "commit --dry-run\nrefresh\n") for host in self.hosts]
+        first.run("crm configure; crm cluster wait 20", rule)
+        has_stopped = "node" not in first.run("crm resource locate app || true")
+        self.assertEqual(["stop  app" in preview for preview in previews], [has_stopped] * 2, previews)
+
+
 class Time(LabTest):
     host_count = 1
 

@@ -422,7 +422,7 @@ pub struct StateReply {
     /// All members honor `orderly` and `reverts_since_ms` of a commit.
     #[prost(bool, tag = "82")]
     pub orderly_changes: bool,
-    /// The offset with which this daemon evaluates date rules, in seconds east of UTC.
+    /// The offset with which the coordinator, or else this daemon, evaluates date rules, in seconds east of UTC.
     #[prost(int32, optional, tag = "83")]
     pub utc_offset_s: ::core::option::Option<i32>,
 }

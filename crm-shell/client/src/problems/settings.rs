@@ -52,7 +52,7 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
     let is_own = |conf: &ClusterConf| {
         members().all(|member| conf.nodes.iter().any(|it| it.name == member.name))
     };
-    // A shell may have a time zone of its own.
+    // The coordinator decides, and this shell or node may have another time zone.
     let mut now = Moment::now();
     now.offset = state.and_then(|it| it.utc_offset_s).unwrap_or(now.offset);
     Settings {

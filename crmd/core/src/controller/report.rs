@@ -88,6 +88,7 @@ impl Controller {
             problems: reports.iter().map(|report| report.encode_to_vec().into()).collect(),
             troubles: reports.into_iter().map(|report| report.text).collect(),
             fencing: self.fencing.in_progress(),
+            utc_offset_s: Some(self.context.utc_offset_s),
         }
     }
 
@@ -95,6 +96,7 @@ impl Controller {
     pub(super) fn state_with_coordinator(&self, answer: &Answer) -> StateReply {
         let mut state = self.state_reply();
         state.idle = answer.idle;
+        state.utc_offset_s = answer.utc_offset_s.or(state.utc_offset_s);
         state.dc_controller = answer.controller.clone();
         state.fencing = with_node_names(&self.context, &answer.fencing);
         // A report is passed on as it is, so that one of an unknown kind reaches a newer client.

@@ -47,6 +47,7 @@ pub(super) fn record(cx: &mut StatusWriter<'_>, nodes: &[&str], time_s: u64, out
         let mut input = cib.clone();
         status::remove_section(&mut input);
         clock::pin(&cib, &mut input);
+        // Not the local time, because every member must get the same result.
         let epoch = clock::last_commit(&cib).max(i64::try_from(time_s).unwrap_or(0));
         scheduler::status(&Input::new(&input, Moment { epoch, offset: 0 }))
     });

@@ -96,7 +96,7 @@ pub fn apply(element: &mut Element, renames: &[Rename]) {
         return;
     }
     let subject = renames.iter().find(|it| element.attr("rsc") == Some(&it.old));
-    if let Some(id) = subject.and_then(|it| constraint_id(element, it)) {
+    if let Some(id) = subject.and_then(|it| constraint_id(element, &it.old, &it.new)) {
         element.set_attr("id", id);
     }
     let attributes: &[&str] = match element.name() {
@@ -118,7 +118,7 @@ pub fn apply(element: &mut Element, renames: &[Rename]) {
 }
 
 /// `resource clear` and DRBD's handler find their constraints by the ID.
-fn constraint_id(constraint: &Element, Rename { old, new, .. }: &Rename) -> Option<String> {
+pub(crate) fn constraint_id(constraint: &Element, old: &str, new: &str) -> Option<String> {
     let id = constraint.id()?;
     if requests::is_request(constraint) || restart::is_part_of_request(constraint) {
         let (verb, rest) = id.strip_prefix("cli-")?.split_once('-')?;

@@ -112,8 +112,20 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// Gives the meta attribute of a dissolved group or clone to a former member, and describes the result.
+    /// Gives the hold of a dissolved group or clone to a former member, and describes the result.
     fn pass_to(&self, member: &str, configuration: &mut Element) -> Option<String> {
+        if self.holder == Holder::Constraints {
+            let id = rename::constraint_id(self.element, self.resource?, member)?;
+            // The member's own request is more specific.
+            if configuration.find_id_mut(&id).is_some() {
+                return None;
+            }
+            let mut request = self.element.clone().with("rsc", member);
+            assign_ids(&mut request, &id);
+            let own = Entry { element: &request, ..self.clone() };
+            own.restore(configuration);
+            return Some(own.to_string());
+        }
         let tag = self.set.filter(|_| matches!(self.holder, Holder::Resource(_)))?.1.name();
         let set = Element::new(tag).with("id", format!("{member}-{tag}"));
         let element = &self.element.clone().with("id", format!("{member}-{tag}-{}", self.name()));
@@ -161,6 +173,13 @@ fn holder_in<'a>(configuration: &'a mut Element, holder: Holder<'_>) -> Option<&
             configuration.child_mut("nodes")?.find_child_mut(|it| it.attr("uname") == Some(name))
         }
         Holder::Resource(id) => configuration.child_mut("resources")?.find_id_mut(id),
+    }
+}
+
+fn assign_ids(element: &mut Element, id: &str) {
+    element.set_attr("id", id);
+    for (index, child) in element.children_mut().filter(|it| it.id().is_some()).enumerate() {
+        assign_ids(child, &format!("{id}-{}-{index}", child.name()));
     }
 }
 

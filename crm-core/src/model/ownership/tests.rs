@@ -134,3 +134,26 @@ fn a_hold_prevails_and_its_release_only_fills_a_gap() {
     assert_eq!(keep_holds_and_records(&current, &mut wanted), ["location cli-ban-db-on-n1"]);
     assert_eq!(wanted, current);
 }
+
+#[test]
+fn the_members_of_a_dissolved_group_inherit_its_ban() {
+    let members = "<primitive id='a' type='A'/><primitive id='b' type='B'/>";
+    let ban = |id: &str| {
+        format!(
+            "<rsc_location id='cli-ban-{id}-on-n1' rsc='{id}'><rule id='cli-ban-{id}-on-n1-rule-0'/></rsc_location>"
+        )
+    };
+    let with = |resources: &str, bans: String| {
+        let text = format!(
+            "<configuration><resources>{resources}</resources><constraints>{bans}</constraints></configuration>"
+        );
+        parse(&text).unwrap()
+    };
+    let mut wanted = with(members, String::new());
+    let kept = keep_holds_and_records(
+        &with(&format!("<group id='g'>{members}</group>"), ban("g")),
+        &mut wanted,
+    );
+    assert_eq!(kept, ["location cli-ban-a-on-n1", "location cli-ban-b-on-n1"]);
+    assert_eq!(wanted, with(members, ban("b") + &ban("a")));
+}

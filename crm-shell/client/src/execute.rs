@@ -122,7 +122,8 @@ impl Client<'_> {
         } else {
             expected_to_run(changes, outlook)
         };
-        // Unchanged files can still declare a value as a secret. That may wait while the cluster accepts no commits.
+        // Unchanged files can still declare a value as a secret. That can wait, whatever prevents the commit: scripts apply
+        // unchanged files during a failover, without write access, and to read-only CIB files.
         let is_optional =
             changes.is_empty() && !guards.subjects.is_empty() && terms.expected.is_none();
         let store = |this: &mut Self, terms: &Terms| match this.commit(commit, terms) {

@@ -29,6 +29,10 @@ impl Predictor<'_> {
             false => Vec::new(),
         };
         let (mut outlook, last) = self.first_reaction(&changed)?;
+        // The cluster stops what is removed before it starts what is added.
+        let (before, after) = (change::resources(old), change::resources(configuration));
+        let is_removed = |id: &str| before.contains_key(id) && !after.contains_key(id);
+        outlook.effects.sort_by_key(|it| !is_removed(base(&it.subject)));
         if end_holds(&mut configuration.clone(), old, false) {
             let mut states = [self.ask(self.base(), &Question::default())?.cib, last.cib.clone()];
             let deferred = self.after_holds(&mut states, old, &renames, true)?;

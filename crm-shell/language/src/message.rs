@@ -8,6 +8,8 @@ use std::rc::{Rc, Weak};
 
 use crm_core::scalar::secret;
 
+use crate::vocabulary::nearest;
+
 /// How bad it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
@@ -77,7 +79,11 @@ impl Place {
         let marks = "~".repeat(width.saturating_sub(1));
         // One asterisk for each character keeps the marks in place.
         let mut line = format!("{left}{right}");
-        for part in secret::find(&line, secret::is_secret_name).into_iter().rev() {
+        // The error may be that the name of a secret is misspelled.
+        let is_secret = |name: &str| {
+            secret::is_secret_name(name) || nearest(name, ["password", "passwd"]).is_some()
+        };
+        for part in secret::find(&line, is_secret).into_iter().rev() {
             let mask = "*".repeat(line[part.clone()].chars().count());
             if !line[part.clone()].starts_with("${") {
                 line.replace_range(part, &mask);
@@ -196,6 +202,13 @@ mod tests {
             "ERROR: web.crm:2:2: no such thing\n  \tlocatin x\n  \t^~~~~~~"
         );
         assert_eq!(message.to_json()["column"], 2);
+    }
+
+    #[test]
+    fn a_misspelled_password_is_not_quoted() {
+        let source = Rc::new(Source { name: None, text: "path=/a pasword=abc".into() });
+        let shown = Message::error("no").at(Some(Place { source, span: 8..15 })).render(false);
+        assert!(shown.contains("path=/a pasword=***\n"), "{shown}");
     }
 
     #[test]

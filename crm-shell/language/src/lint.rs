@@ -88,8 +88,13 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
 
 /// What a commit reports once, and is then easily forgotten.
 fn misspellings(object: &Object<'_>, out: &mut Vec<Finding>) {
-    let checks =
-        [spelling::scores, spelling::options, spelling::operations, spelling::meta_attributes];
+    let checks = [
+        spelling::scores,
+        spelling::date_ranges,
+        spelling::options,
+        spelling::operations,
+        spelling::meta_attributes,
+    ];
     for found in checks.iter().flat_map(|check| check(object)) {
         let text = found.text.strip_prefix(&format!("{}: ", object.id)).unwrap_or(&found.text);
         let help = found.help.unwrap_or_else(|| "correct it with 'configure edit'".into());
@@ -511,6 +516,10 @@ mod tests {
             has("misspelled", "group g a meta target_role=Stopped")
                 && !has("misspelled", "group g a meta owner=me")
         );
+        let at = |hours: &str| {
+            format!("primitive a Dummy\nlocation l a rule -inf: date spec hours={hours}")
+        };
+        assert!(has("misspelled", &at("22-6")) && !has("misspelled", &at("6-22")));
         assert!(has("obsolete-property", "property default-resource-stickiness=100"));
         assert!(!has("obsolete-property", "property stonith-enabled=false db-primary=n1"));
     }

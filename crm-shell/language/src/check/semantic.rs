@@ -51,6 +51,7 @@ pub fn check(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
         _ => Vec::new(),
     };
     out.extend(spelling::scores(object));
+    out.extend(spelling::date_ranges(object));
     out.extend(spelling::options(object));
     out.extend(
         flaws(object.element).into_iter().map(|flaw| {

@@ -31,6 +31,23 @@ pub fn scores(object: &Object<'_>) -> Vec<Finding> {
     elements.filter_map(|element| finding(element.attr("score-attribute")?)).collect()
 }
 
+/// Ranges such as `hours=22-6`, which do not wrap around.
+pub fn date_ranges(object: &Object<'_>) -> Vec<Finding> {
+    let own = object.element.children().filter(|it| !is_member(it));
+    let specs = own.flat_map(Element::descendants).filter(|it| it.name() == "date_spec");
+    let finding = |(name, range): (&str, &str)| {
+        let (low, high) = range.split_once('-')?;
+        (low.parse::<u32>().ok()? > high.parse().ok()?).then(|| {
+            Finding::warning(format!(
+                "{}: {name}={range} never matches, because a range does not wrap around",
+                object.id
+            ))
+            .help(format!("write 'date spec {name}={low}- or date spec {name}=0-{high}'"))
+        })
+    };
+    specs.flat_map(Element::attrs).filter_map(finding).collect()
+}
+
 /// An unknown name in an operation is passed to the agent, so a misspelled timeout would silently not apply.
 pub fn operations(object: &Object<'_>) -> Vec<Finding> {
     let ops = object.element.children_named("operations").flat_map(|all| all.children_named("op"));

@@ -1,6 +1,6 @@
 //! Making a draft match a set of files. Doing so again changes nothing, and holds and records stay as they are.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
 use crm_core::model::ownership::{self, keep_holds_and_records};
@@ -88,9 +88,12 @@ impl Editing<'_> {
         let locations = loaded.iter().filter(|it| it.statement.kind == Kind::Location);
         let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
         // The difference shows what these deletions entail.
-        for id in obsolete(&before, &loaded, &names, declaration.prunes) {
-            if self.draft.now.find(&id).is_some_and(|it| it.kind != Kind::Node) {
-                self.draft.now.delete(&[id])?;
+        let is_pruned = |id: &str| declaration.prunes && !names.contains(id);
+        for object in
+            before.objects().into_iter().filter(|it| it.kind != Kind::Node && is_pruned(it.id))
+        {
+            if self.draft.now.find(object.id).is_some_and(|it| it.kind != Kind::Node) {
+                self.draft.now.delete(&[object.id.to_string()])?;
             }
         }
         self.put(loaded, false)?;
@@ -159,28 +162,4 @@ fn whole_sets(
 fn is_same_option(one: &Element, other: &Element) -> bool {
     let is_alias = |(a, b): (&str, &str)| a == b || names_of(a).any(|name| name == b);
     one.attr("name").zip(other.attr("name")).is_some_and(is_alias)
-}
-
-/// What has to go before the statements are applied: what is pruned, and declared containers that lose a member to another.
-fn obsolete(
-    current: &Configuration,
-    loaded: &[Loaded],
-    names: &BTreeSet<String>,
-    prunes: bool,
-) -> Vec<String> {
-    let mut container_of = BTreeMap::new();
-    for item in loaded.iter().filter(|it| it.statement.kind.is_container()) {
-        container_of
-            .extend(item.statement.members.iter().map(|member| (member.id.as_str(), item.id())));
-    }
-    let mut gone = Vec::new();
-    for object in current.objects().into_iter().filter(|it| it.kind != Kind::Node) {
-        if prunes && !names.contains(object.id) {
-            gone.push(object.id.to_string());
-        }
-        let parent = object.parent.and_then(Element::id).filter(|id| names.contains(*id));
-        let leaves = |parent: &&str| container_of.get(object.id).is_some_and(|new| new != parent);
-        gone.extend(parent.filter(leaves).map(String::from));
-    }
-    gone
 }

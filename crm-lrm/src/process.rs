@@ -3,6 +3,7 @@
 //! The program never sees a shell. Its group dies with it when its time is over; what it left
 //! behind after an orderly end (the service it has started) lives on.
 
+mod exit;
 mod resident;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+pub(crate) use self::exit::Exit;
 pub(crate) use self::resident::Resident;
 use crate::leftover::Note;
 use crate::output::Captured;
@@ -275,7 +277,7 @@ fn input(bytes: &[u8]) -> io::Result<Stdio> {
 /// group cannot pass to anybody else while signals are sent to it.
 struct Run {
     child: Child,
-    exit: AsyncFd<OwnedFd>,
+    exit: Exit,
     stdout: Pipe,
     stderr: Pipe,
     kill_grace: Duration,
@@ -291,15 +293,10 @@ enum Pipe {
 
 impl Run {
     fn new(mut child: Child, limits: &Limits) -> io::Result<Self> {
-        let parts = (|| {
-            let pid = rustix::process::Pid::from_child(&child);
-            // It is only polled, so it needs no PIDFD_NONBLOCK, which kernels before 5.10 reject.
-            let exit = rustix::process::pidfd_open(pid, rustix::process::PidfdFlags::empty())?;
-            let exit = sys::readable(exit)?;
-            Ok((exit, Pipe::new(child.stdout.take()), Pipe::new(child.stderr.take())))
-        })();
-        match parts {
-            Ok((exit, stdout, stderr)) => {
+        match Exit::of_child(rustix::process::Pid::from_child(&child)) {
+            Ok(exit) => {
+                let (stdout, stderr) =
+                    (Pipe::new(child.stdout.take()), Pipe::new(child.stderr.take()));
                 let kill_grace = limits.kill_grace;
                 Ok(Self { child, exit, stdout, stderr, kill_grace })
             }
@@ -308,7 +305,7 @@ impl Run {
                 signal_group(&child, Signal::SIGKILL);
                 let _ = child.wait();
                 // It has run for a moment, so this must not look like a refusal to start it.
-                Err(io::Error::other::<io::Error>(error))
+                Err(io::Error::other(error))
             }
         }
     }
@@ -323,7 +320,7 @@ impl Run {
         let mut aborted = None;
         let quick = tokio::select! {
             biased;
-            _ = self.exit.readable() => true,
+            () = self.exit.wait() => true,
             order = ordered(&mut abort) => {
                 aborted = Some((Ending::Aborted, order));
                 true
@@ -369,7 +366,7 @@ impl Run {
         loop {
             tokio::select! {
                 biased;
-                _ = self.exit.readable() => return,
+                () = self.exit.wait() => return,
                 () = self.stdout.readable() => self.stdout.read(&mut streams.out),
                 () = self.stderr.readable() => self.stderr.read(&mut streams.err),
             }

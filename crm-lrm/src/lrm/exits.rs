@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use crm_scalar::condition::WATCH_PREFIX;
-use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use rustix::process::Pid;
 use tokio::task::AbortHandle;
 
 use crate::operation::CallId;
+use crate::process::Exit;
 
 /// The process of each recurring monitor, with the task that waits for it.
 #[derive(Debug, Default)]
@@ -28,12 +28,8 @@ impl Exits {
         self.forget(call);
         let Some(pid) = named else { return };
         let task = tokio::spawn(async move {
-            match exit_of(pid).await {
-                Ok(()) => on_exit(),
-                Err(error) => tracing::warn!(
-                    "the exit of process {pid} will only be noticed by the next monitor: {error}"
-                ),
-            }
+            Exit::of(pid).wait().await;
+            on_exit();
         });
         self.0.insert(call, (pid, task.abort_handle()));
     }
@@ -49,13 +45,6 @@ fn named_process(stderr: &[u8]) -> Option<Pid> {
     let text = String::from_utf8_lossy(stderr);
     let number: i32 = text.rsplit_once(WATCH_PREFIX)?.1.lines().next()?.trim().parse().ok()?;
     Pid::from_raw(number.max(0))
-}
-
-async fn exit_of(pid: Pid) -> std::io::Result<()> {
-    match pidfd_open(pid, PidfdFlags::empty()) {
-        Err(Errno::SRCH) => Ok(()),
-        opened => crate::sys::readable(opened?)?.readable().await.map(drop),
-    }
 }
 
 #[cfg(test)]

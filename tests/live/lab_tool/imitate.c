@@ -18,15 +18,12 @@ static int is_denied(const char *name)
     return denied && strcmp(denied, name) == 0;
 }
 
-/* Fails a system call in this process and its descendants: always, or only if its second argument is not 0. */
-static void fail(int call, int error, int only_with_flags)
+/* Fails a system call in this process and its descendants. */
+static void fail(int call, int error)
 {
-    int low_word = __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__ ? 4 : 0;
     struct sock_filter code[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 3),
-        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[1]) + low_word),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, 0, only_with_flags, 0),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | error),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
@@ -39,15 +36,15 @@ __attribute__((constructor)) static void restrict_process(void)
 {
     /* Docker's seccomp profile, without and with CAP_SYS_ADMIN. */
     if (is_denied("unshare"))
-        fail(SYS_unshare, EPERM, 0);
+        fail(SYS_unshare, EPERM);
     if (is_denied("pivot_root"))
-        fail(SYS_pivot_root, EPERM, 0);
+        fail(SYS_pivot_root, EPERM);
     /* Docker's AppArmor profile. */
     if (is_denied("mount"))
-        fail(SYS_mount, EACCES, 0);
-    /* Linux before 5.10. */
-    if (is_denied("pidfd_flags"))
-        fail(SYS_pidfd_open, EINVAL, 1);
+        fail(SYS_mount, EACCES);
+    /* Linux before 5.3. */
+    if (is_denied("pidfd_open"))
+        fail(SYS_pidfd_open, ENOSYS);
 }
 
 /* Ubuntu 24.04 creates a user namespace, but grants no capabilities in it. */

@@ -32,7 +32,7 @@ const TESTS: &[(&str, Test)] = &[
     ("the_kernel_is_read_only_even_for_root", confinement),
     ("mistakes_are_explained_and_leave_nothing_behind", mistakes),
     ("restrictions_are_explained_with_the_command_that_lifts_them", restrictions),
-    ("agents_run_on_a_kernel_without_nonblocking_pidfds", old_kernel),
+    ("agents_run_on_a_kernel_without_pidfds", old_kernel),
 ];
 /// Long enough for a busy machine.
 const TOKEN: &str = "--token 5000";
@@ -337,7 +337,7 @@ fn restrictions(_: &User) -> Outcome {
 
 fn old_kernel(user: &User) -> Outcome {
     let preload = imitation(user)?;
-    let load = format!("DENY=pidfd_flags {preload} crm lab load - --nodes 1 {TOKEN}");
+    let load = format!("DENY=pidfd_open {preload} crm lab load - --nodes 1 {TOKEN}");
     user.expect(0, &format!("echo primitive app ocf:heartbeat:Dummy | {load}"), &[])?;
     user.expect(0, "crm lab exec node1 crm resource status app", &["is running on"])?;
     user.expect(0, "crm lab down", &[])?;

@@ -11,7 +11,7 @@ const OURS: &str = "zz-crm.conf";
 /// Its name up to release 0.2.0.
 const FORMER: &str = "50-crm.conf";
 
-/// Units that were running during a migration still have this one.
+/// Units that were running during a migration still have this one. It orders them before an alias of the daemon.
 const PACEMAKERS: &str = "50-pacemaker.conf";
 
 /// The drop-in directory of one unit.
@@ -34,12 +34,12 @@ impl<'a> DropIn<'a> {
         self.directory.join(OURS)
     }
 
-    /// Orders the unit before `daemons`, and keeps systemd from restarting or isolating it. An unchanged file is left alone, because
+    /// Orders the unit before the `later` ones, and keeps systemd from restarting or isolating it. An unchanged file is left alone, because
     /// systemd would ask for a reload. Returns whether it has changed.
-    pub(super) fn write(&self, daemons: &[&str]) -> io::Result<bool> {
+    pub(super) fn write(&self, later: &[&str]) -> io::Result<bool> {
         let mut text = format!(
             "# Written by crm while this unit belongs to the cluster.\n[Unit]\nIgnoreOnIsolate=yes\nBefore={}\n",
-            daemons.join(" ")
+            later.join(" ")
         );
         if unit_type(self.unit) == "service" {
             text.push_str("\n[Service]\nRestart=no\n");
@@ -50,6 +50,7 @@ impl<'a> DropIn<'a> {
         std::fs::create_dir_all(&self.directory)?;
         std::fs::write(self.path(), text)?;
         self.remove_file(FORMER)?;
+        self.remove_file(PACEMAKERS)?;
         Ok(true)
     }
 

@@ -1,12 +1,15 @@
 //! Recognizes a job that waits for the daemon, which in turn waits for that job. No I/O.
 //!
-//! Managed units are ordered before the daemon's unit, so that at shutdown systemd leaves them to the cluster. The same
-//! order holds back the jobs that the daemon itself requests while its unit is being stopped.
+//! Managed units are ordered before the daemon's unit through [`TARGET`], so that at shutdown systemd leaves them to the cluster. The same
+//! order holds back the jobs that the daemon itself requests during the shutdown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The units in which an executor runs.
 pub(super) const DAEMON_UNITS: [&str; 2] = ["crm.service", "crm-remoted.service"];
+
+/// Orders managed units before the daemon at shutdown, but not when both restart.
+pub(super) const TARGET: &str = "crm-resources.target";
 
 /// A part of systemd's job queue.
 #[derive(Debug, Default)]

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::bus::{Bus, Reply, Signal, SystemdError};
 use super::drop_in::DropIn;
 use super::files::unit_type;
-use super::jobs::DAEMON_UNITS;
+use super::jobs::{DAEMON_UNITS, TARGET};
 use super::state::{Activity, Finding, Service, Status};
 use super::{Record, Systemd};
 use crate::operation::ExitCode;
@@ -142,10 +142,13 @@ impl<'a> Unit<'a> {
 
     pub(super) async fn monitor(&mut self, is_probe: bool, is_managed: bool) -> Reply<Verdict> {
         let mut status = self.bus.status(self.name).await?;
-        while status.finding(is_probe) == Finding::Undecided {
+        // A unit that the previous daemon has run may be restarting at the same time as the daemon.
+        let is_unknown =
+            is_probe && !DropIn::of(&self.systemd.places.units, self.name).path().exists();
+        while status.finding(is_unknown) == Finding::Undecided {
             status = self.next_status(&status).await?;
         }
-        if status.finding(is_probe) == Finding::Running {
+        if status.finding(is_unknown) == Finding::Running {
             let claimed = self.record(|record| {
                 record.path.clone_from(&status.path);
                 record.claimed
@@ -158,7 +161,7 @@ impl<'a> Unit<'a> {
         if let Some(record) = self.systemd.records().get_mut(self.name) {
             record.unstable |= record.started.take().is_some_and(|at| at.elapsed() < SETTLE);
         }
-        if status.finding(is_probe) == Finding::Dying {
+        if status.finding(is_unknown) == Finding::Dying {
             return Ok((ExitCode::ERROR, reason(&status, &self.ending(&status).await?)));
         }
         if let Some(failure) = self.survivors(&status, false).await? {
@@ -250,11 +253,17 @@ impl<'a> Unit<'a> {
     /// Installs the drop-in, and before a start also loads a changed unit file. The unit can run without either, so only
     /// an unavailable systemd is an error.
     async fn claim(&self, status: &Status, is_start: bool) -> Reply<()> {
-        // Both orders together would be a cycle, which systemd breaks at shutdown by never stopping the daemon.
-        let daemons: &[&str] =
-            if self.bus.follows_daemon(status).await? { &[] } else { &DAEMON_UNITS };
+        let later: &[&str] = if self.bus.follows_daemon(status).await? {
+            // Both orders together would be a cycle, which systemd breaks at shutdown by never stopping the daemon.
+            &[]
+        } else if self.bus.status(TARGET).await?.activity == Activity::Active {
+            &[TARGET]
+        } else {
+            // The daemon has a unit file of the administrator's, or of an earlier release.
+            &DAEMON_UNITS
+        };
         let drop_in = DropIn::of(&self.systemd.places.units, self.name);
-        let problem = match drop_in.write(daemons) {
+        let problem = match drop_in.write(later) {
             Err(error) => Some(format!("cannot write {}: {error}", drop_in.path().display())),
             Ok(changed) => match self.load_drop_in(&status.path, changed || is_start).await {
                 Err(error @ SystemdError::Unavailable(_)) => return Err(error),

@@ -2,6 +2,8 @@
 
 from collections.abc import Callable
 
+from updates import RECONFIGURE_NETWORK, REPLACE_LIBRARY, unattended_upgrade
+
 from .cluster import FILES, SERVICES, Cluster, Engine
 
 Action = Callable[[Cluster], None]
@@ -72,6 +74,31 @@ def upgrade(cluster: Cluster) -> None:
         cluster.wait_for_member(host)
         # The daemon must be the new executable, not the deleted one.
         host.run("[ /proc/$(systemctl show -P MainPID crm)/exe -ef /usr/bin/crm ]")
+
+
+@action
+def update_library(cluster: Cluster) -> None:
+    host = cluster.target()
+    host.apt_install("needrestart")
+    cluster.run(REPLACE_LIBRARY, host)
+
+
+@action
+def upgrade_unattended(cluster: Cluster) -> None:
+    cluster.versions.advance()
+    for host in cluster.random.sample(cluster.hosts, len(cluster.hosts)):
+        host.apt_install("needrestart", "unattended-upgrades")
+        cluster.note(host, "unattended-upgrade")
+        host.run(unattended_upgrade(cluster.versions.path_on_hosts))
+        cluster.wait_for_member(host)
+
+
+@action
+def reconfigure_network(cluster: Cluster) -> None:
+    host, command = cluster.target(), cluster.random.choice(RECONFIGURE_NETWORK)
+    cluster.removed_addresses.update(service.address for service in SERVICES if cluster.host_of(service) is host)
+    cluster.run(command, host)
+    host.wait_for("networkctl list eth0 | grep configured")
 
 
 @action

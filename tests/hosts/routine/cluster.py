@@ -35,7 +35,7 @@ SERVICES = (DATABASE, WEB)
 
 # The timeouts exceed those of the units. Stickiness keeps a service where it is when a node returns.
 CONFIGURATION = "rsc_defaults resource-stickiness=1000\n" + "".join(
-    f"primitive {s.group}-ip ocf:heartbeat:IPaddr2 params ip={s.address} cidr_netmask=24"
+    f"primitive {s.group}-ip ocf:crm:IPaddr2 params ip={s.address} cidr_netmask=24 restore=true"
     " op monitor interval=10s timeout=60s op start timeout=60s op stop timeout=60s\n"
     f"primitive {s.unit} systemd:{s.unit} op monitor interval=10s timeout=100s op start timeout=1000s op stop timeout=1000s\n"
     f"group {s.group} {s.group}-ip {s.unit}\n"
@@ -70,6 +70,8 @@ class Cluster:
         self.node_names = {host: host.name for host in self.hosts}
         self.random = random.Random(0)
         self.moves = Counter[str]()
+        # Those that the current action itself takes off their interface. The units behind them must still not restart.
+        self.removed_addresses = set[str]()
         # What the current action has run, for the progress report.
         self.commands: list[str] = []
         self.versions = Versions(lab, (CURRENT if engine is Engine.RING else FOR_COROSYNC).path())
@@ -195,6 +197,7 @@ class Cluster:
         """Runs an action, and raises Fault unless it succeeds and all checks pass."""
         self.random.seed(seed)
         self.moves.clear()
+        self.removed_addresses.clear()
         self.commands.clear()
         before = self.checked
         faults = []
@@ -212,6 +215,7 @@ class Cluster:
         faults += checks.fencing(self.lab.power_log())
         faults += [f"false alarm: {subject}" for subject in self.inbox.failures()]
         faults += checks.ran_twice(units + addresses)
-        faults += checks.restarts(units[len(before[0]) :] + addresses[len(before[1]) :], self.moves)
+        by_cluster = [event for event in addresses[len(before[1]) :] if event.subject not in self.removed_addresses]
+        faults += checks.restarts(units[len(before[0]) :] + by_cluster, self.moves)
         if faults:
             raise Fault("\n".join(dict.fromkeys(faults)))

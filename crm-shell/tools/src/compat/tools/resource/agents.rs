@@ -52,7 +52,12 @@ pub(super) fn list(run: &mut Run<'_>) -> Done {
         Some((class, provider)) => (class, Some(provider)),
         None => (asked.as_str(), None),
     };
-    let found = installed(run).list(class, provider);
+    let mut agents = installed(run);
+    let mut found = agents.list(class, provider);
+    // pcs refuses a short name such as IPaddr2 if several providers list it.
+    if provider == Some("crm") {
+        found.retain(|kind| agents.providers(kind).iter().all(|it| it == "crm"));
+    }
     if found.is_empty() {
         let and = provider.map(|p| format!(" and provider '{p}'")).unwrap_or_default();
         let text = format!(

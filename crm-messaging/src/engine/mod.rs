@@ -22,7 +22,7 @@ mod troubles;
 pub use disk::{has_agreed_to, list_that_counts, reserve_ring_numbers, store_ring_number};
 pub use events::Events;
 pub use handle::Handle;
-pub use settings::{EngineConfig, Nodes, Peer, SettingsError};
+pub use settings::{EngineConfig, Nodes, Peer, SettingsError, resolve};
 pub use station::{Counts, Outside, Station, Wiring};
 pub use stats::{PeerStats, Stats};
 

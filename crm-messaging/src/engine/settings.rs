@@ -179,7 +179,11 @@ impl EngineConfig {
     }
 }
 
-fn resolve(address: &str, port: u16, version: IpVersion) -> Result<SocketAddr, String> {
+/// The address that the ring uses for a host name or an IP address.
+///
+/// # Errors
+/// Why there is none.
+pub fn resolve(address: &str, port: u16, version: IpVersion) -> Result<SocketAddr, String> {
     if let Ok(ip) = address.parse::<IpAddr>() {
         return Ok(SocketAddr::new(ip, port));
     }

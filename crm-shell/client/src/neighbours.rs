@@ -18,6 +18,8 @@ use crate::{files, paths};
 const DAEMONS: [&str; 4] =
     ["pacemaker-based", "pacemaker-controld", "pacemaker-fenced", "pacemaker-schedulerd"];
 
+const KEY: &str = "etc/corosync/authkey";
+
 /// Makes what is missing. Only for a node that has its files in the usual places: whoever runs a daemon
 /// elsewhere has a machine that is not to change. `executable` is our program.
 pub fn provide(executable: &Path) {
@@ -26,10 +28,17 @@ pub fn provide(executable: &Path) {
     }
 }
 
+/// Makes the key available at Corosync's path, from which guides copy it to the other nodes.
+pub fn provide_key() {
+    if paths::authkey() == Path::new("/etc/crm/authkey") {
+        let _ = link(&paths::authkey(), &Path::new("/").join(KEY));
+    }
+}
+
 fn provide_below(root: &Path, executable: &Path) {
     let conf = paths::cluster_conf();
     let _ = link(&conf, &root.join("etc/corosync/corosync.conf"));
-    let _ = link(&paths::authkey(), &root.join("etc/corosync/authkey"));
+    let _ = link(&paths::authkey(), &root.join(KEY));
     // pcs lists what is in it.
     let _ = fs::create_dir_all(root.join("etc/corosync/uidgid.d"));
     for name in DAEMONS {

@@ -2,6 +2,7 @@
 
 use crm_api::proto::{CommitTrial, StateReply};
 use crm_api::trouble::Trouble;
+use crm_messaging::config::ClusterConf;
 
 use super::reported::{WATCH, reported, runs_only_corosync};
 use super::{Code, Problem, Scope};
@@ -118,7 +119,7 @@ impl Daemon {
             let text = "no coordinator (DC) has been elected";
             all.push(Problem::new(Code::NoCoordinator, "", text, WATCH));
         }
-        links(state, &mut all);
+        links(state, &self.conf, &mut all);
         all.extend(super::silences::near_misses(state, &self.conf));
         all.extend(state.trials.iter().map(unconfirmed));
         all
@@ -150,7 +151,7 @@ pub fn realtime_advice(state: &StateReply) -> Option<String> {
 }
 
 /// A redundant link that is down goes unnoticed until the other one fails too.
-fn links(state: &StateReply, all: &mut Vec<Problem>) {
+fn links(state: &StateReply, conf: &str, all: &mut Vec<Problem>) {
     let is_online = |name: &str| state.members.iter().any(|m| m.name == name && m.online);
     let Some(ring) = &state.ring else { return };
     for (link, address) in &ring.missing_addresses {
@@ -169,7 +170,14 @@ fn links(state: &StateReply, all: &mut Vec<Problem>) {
         let down = peer.links.iter().enumerate().filter(|(_, l)| !l.up && l.lost > 0);
         for (number, _) in down.filter(|(number, _)| has_address(*number)) {
             let text = format!("link {number} to {} is down", peer.name);
-            let help = "check the network; 'crm cluster status' shows every link";
+            let conf = ClusterConf::parse("cluster.conf", conf).ok();
+            let port = conf.and_then(|it| {
+                Some(format!(", and that UDP port {} is open", it.totem.ports.get(number)?))
+            });
+            let help = format!(
+                "check the network{}; 'crm cluster status' shows every link",
+                port.unwrap_or_default()
+            );
             all.push(Problem::new(Code::LinkDown, &peer.name, text, help));
         }
     }

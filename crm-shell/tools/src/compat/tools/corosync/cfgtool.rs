@@ -103,20 +103,21 @@ fn work(run: &mut Run<'_>) -> Done {
     Ok(Exit::OK)
 }
 
-/// The links of this node, each with the nodes that it leads to. A node that is a member is connected:
-/// which of several links carries the ring, the daemon's metrics say.
+/// The links of this node, each with the nodes that it leads to.
 fn links(run: &Run<'_>, nodes: &[Node<'_>]) -> String {
     let Some(local) = nodes.iter().find(|n| n.local) else { return String::new() };
     let only = run.options.last("link");
     let mut text = String::new();
     for (link, address) in local.links() {
-        if only.is_some_and(|only| only != address && only != link.to_string()) {
+        if only.is_some_and(|only| {
+            only != address && only != local.addresses[link] && only != link.to_string()
+        }) {
             continue;
         }
         let _ = writeln!(text, "LINK ID {link} udp\n\taddr\t= {address}");
         let linked = nodes.iter().filter(|n| n.addresses.len() > link);
         if run.options.has("brief") {
-            let letter = |n: &Node<'_>| match (n.local, n.online) {
+            let letter = |n: &Node<'_>| match (n.local, n.is_connected(link)) {
                 (true, _) => 'n',
                 (false, true) => '3',
                 (false, false) => '1',
@@ -126,7 +127,7 @@ fn links(run: &Run<'_>, nodes: &[Node<'_>]) -> String {
         }
         text.push_str("\tstatus:\n");
         for node in linked {
-            let word = match (node.local, node.online) {
+            let word = match (node.local, node.is_connected(link)) {
                 (true, _) => "localhost",
                 (false, true) => "connected",
                 (false, false) => "disconnected",
@@ -143,7 +144,8 @@ fn others(nodes: &[Node<'_>]) -> String {
     for node in nodes.iter().filter(|n| !n.local && n.online) {
         let _ = writeln!(text, "nodeid: {} reachable", node.id);
         for ((link, from), (_, to)) in local.links().zip(node.links()) {
-            let _ = writeln!(text, "   LINK: {link} udp ({from}->{to}) enabled connected");
+            let state = if node.is_connected(link) { " connected" } else { "" };
+            let _ = writeln!(text, "   LINK: {link} udp ({from}->{to}) enabled{state}");
         }
         text.push('\n');
     }

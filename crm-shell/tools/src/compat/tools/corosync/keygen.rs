@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use crm_client::{files, paths};
+use crm_client::{files, neighbours, paths};
 use crm_lrm::BuiltIn;
 
 use super::super::super::options::commands::{Commands, command};
@@ -69,6 +69,9 @@ fn work(run: &mut Run<'_>) -> Done {
     let written = target.parent().map_or(Ok(()), std::fs::create_dir_all);
     let written = written.and_then(|()| files::replace(&target, &key, true));
     written.map_err(|e| failure(format!("{}: {e}", target.display())))?;
+    if named.is_none() {
+        neighbours::provide_key();
+    }
     Ok(Exit::OK)
 }
 

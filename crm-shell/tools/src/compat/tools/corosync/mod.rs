@@ -8,11 +8,12 @@ pub(super) mod quorumtool;
 
 use std::process::ExitCode;
 
-use crm_api::proto::StateReply;
+use crm_api::proto::{LinkState, StateReply};
 use crm_client::service::Observed;
 use crm_client::{access, paths};
 use crm_lrm::BuiltIn;
-use crm_messaging::config::ClusterConf;
+use crm_messaging::config::{ClusterConf, IpVersion};
+use crm_messaging::engine::resolve;
 
 use super::super::console::Process;
 use super::{Failure, Run, Surroundings, Tool};
@@ -46,19 +47,31 @@ struct Node<'a> {
     id: u32,
     name: &'a str,
     addresses: &'a [String],
+    link_states: &'a [LinkState],
+    ip_version: IpVersion,
     votes: u32,
     online: bool,
     local: bool,
 }
 
 impl<'a> Node<'a> {
-    /// The links in use: number and address.
-    fn links(&self) -> impl Iterator<Item = (usize, &'a String)> + use<'a> {
-        self.addresses.iter().enumerate().filter(|(_, address)| !address.is_empty())
+    /// The links in use: number and address. A host name stays only if it cannot be resolved.
+    fn links(&self) -> impl Iterator<Item = (usize, String)> + use<'a> {
+        let version = self.ip_version;
+        let resolved = move |host: &String| {
+            resolve(host, 0, version).map_or_else(|_| host.clone(), |it| it.ip().to_string())
+        };
+        let used = self.addresses.iter().enumerate().filter(|(_, address)| !address.is_empty());
+        used.map(move |(link, address)| (link, resolved(address)))
+    }
+
+    fn is_connected(&self, link: usize) -> bool {
+        // A link that has not lost a probe yet is still coming up.
+        self.online && !self.link_states.get(link).is_some_and(|it| !it.up && it.lost > 0)
     }
 
     fn used_addresses(&self) -> Vec<String> {
-        self.links().map(|(_, address)| address.clone()).collect()
+        self.links().map(|(_, address)| address).collect()
     }
 }
 
@@ -80,10 +93,13 @@ impl Ring {
     /// The nodes of the file, by number.
     fn nodes(&self) -> Vec<Node<'_>> {
         let online = |id: u32| self.state.members.iter().any(|m| m.id == id && m.online);
+        let peers = || self.state.ring.iter().flat_map(|it| &it.peers);
         let all = self.conf.nodes.iter().map(|n| Node {
             id: n.id.0,
             name: &n.name,
             addresses: &n.addresses,
+            link_states: peers().find(|it| it.name == n.name).map_or(&[], |it| &it.links),
+            ip_version: self.conf.totem.ip_version,
             votes: n.votes,
             online: online(n.id.0),
             local: n.name == self.state.local_node,

@@ -498,6 +498,14 @@ mod tests {
     }
 
     #[test]
+    fn a_service_with_a_ticket_must_follow_booth() {
+        let site = "primitive a Dummy\nprimitive b ocf:pacemaker:booth-site\nrsc_ticket t shop: a";
+        assert!(rules(site).contains(&"ticket-outlives-booth"));
+        let ordered = rules(&format!("{site}\norder o Mandatory: b a"));
+        assert!(!ordered.contains(&"ticket-outlives-booth") && !ordered.contains(&"order-alone"));
+    }
+
+    #[test]
     fn misspellings_that_the_schema_accepts_are_found() {
         let has = |rule, line: &str| rules(&format!("primitive a Dummy\n{line}")).contains(&rule);
         let location = |score| format!("location l a rule {score}: #uname eq n1");
@@ -516,9 +524,7 @@ mod tests {
             has("misspelled", "group g a meta target_role=Stopped")
                 && !has("misspelled", "group g a meta owner=me")
         );
-        let at = |hours: &str| {
-            format!("primitive a Dummy\nlocation l a rule -inf: date spec hours={hours}")
-        };
+        let at = |hours: &str| format!("location l a rule -inf: date spec hours={hours}");
         assert!(has("misspelled", &at("22-6")) && !has("misspelled", &at("6-22")));
         assert!(has("obsolete-property", "property default-resource-stickiness=100"));
         assert!(!has("obsolete-property", "property stonith-enabled=false db-primary=n1"));

@@ -96,6 +96,8 @@ codes! {
         "Instances of a replicated clone run under the installed agent and under its built-in substitute.";
     VrrpTwoMasters "vrrp-two-masters" Critical Resource
         "A node and a VRRP router outside the cluster are both master of the same addresses.";
+    TicketExpired "ticket-expired" Critical Cluster
+        "A ticket is still granted after its lease has ended, so another site may hold it too.";
     DataOutdated "data-outdated" Critical Resource
         "A DRBD resource is not promoted, because no copy that is up is known to have the newest data.";
     ConditionCritical "condition-critical" Critical Resource

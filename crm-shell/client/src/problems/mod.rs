@@ -24,6 +24,7 @@ mod serving;
 pub(crate) mod settings;
 mod silences;
 mod survey;
+mod tickets;
 pub mod unfinished;
 pub mod units;
 mod vrrp;
@@ -221,6 +222,7 @@ impl Assessment {
         // A file may have been recorded at any time.
         if let Some(daemon) = daemon {
             all.extend(outdated::check(&it));
+            all.extend(tickets::check(&it.cib, now));
             readiness::check(&it, &daemon.observed, &mut all);
             services::outages(&it, now, &mut all);
         }

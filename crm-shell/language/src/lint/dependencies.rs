@@ -22,6 +22,7 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
     for object in &objects {
         out.extend(all.colocation_alone(object));
         out.extend(all.order_alone(object));
+        out.extend(all.ticket_without_booth(object));
     }
     out
 }
@@ -132,6 +133,23 @@ impl<'a> Dependencies<'a> {
         Some(finding("colocation-alone", object.id, text, help))
     }
 
+    fn booths(&self) -> impl Iterator<Item = &'a str> {
+        self.primitives.iter().filter(|it| it.agent() == "booth-site").map(|it| self.whole(it.id))
+    }
+
+    /// Only a running boothd revokes a ticket.
+    fn ticket_without_booth(&self, object: &Object<'a>) -> Option<Finding> {
+        let booth = self.booths().find(|_| object.element.name() == "rsc_ticket")?;
+        let mut dependents = references(object.element).into_iter();
+        let id = dependents.find(|id| !self.booths().any(|booth| self.is_ordered(booth, id)))?;
+        let action =
+            if object.element.attr("loss-policy") == Some("demote") { "promote" } else { "start" };
+        let text =
+            format!("if booth stops, {id} keeps running while another site acquires its ticket");
+        let help = format!("add 'order {id}-after-booth Mandatory: {booth}:start {id}:{action}'");
+        Some(finding("ticket-outlives-booth", object.id, text, help))
+    }
+
     /// Whether any part of `then` waits for any part of `first`.
     fn is_ordered(&self, first: &'a str, then: &'a str) -> bool {
         let parts = |id: &'a str| {
@@ -170,7 +188,9 @@ impl<'a> Dependencies<'a> {
                 a != b && is_single(a) && is_single(b) && !self.colocations.reach(a, (b, false));
             let text = format!("{b} starts after {a}, and nothing keeps them on one node");
             let help = "add a colocation, or put both into a group, if they belong together";
-            (is_apart && !is_decided(a, b)).then(|| finding("order-alone", object.id, text, help))
+            let serves_site = self.booths().any(|booth| booth == self.whole(a));
+            (is_apart && !serves_site && !is_decided(a, b))
+                .then(|| finding("order-alone", object.id, text, help))
         };
         references(object.element).windows(2).filter_map(alone).collect()
     }

@@ -9,10 +9,15 @@ use crmd_core::controller::rules::Device;
 
 use crate::{Name, Nodes};
 
+/// Whether an agent waits for an administrator.
+pub fn is_manual(kind: &str) -> bool {
+    matches!(kind, "meatware" | "fence_manual")
+}
+
 /// Why an agent does not fence its target, if it does not. A reachable target is still a member of the partition.
 pub fn shortcoming(kind: &str, is_reachable: bool) -> Option<&'static str> {
     match kind {
-        "meatware" | "fence_manual" => Some("waits for an administrator"),
+        _ if is_manual(kind) => Some("waits for an administrator"),
         "ssh" | "external/ssh" if !is_reachable => Some("cannot fence an unresponsive node"),
         "fence_kdump" | "external/kdumpcheck" => Some("succeeds only after a kernel panic"),
         "suicide" => Some("cannot fence another node"),

@@ -35,6 +35,7 @@ mod words;
 pub use baseline::Baseline;
 pub use cause::explain;
 pub use crmd_core::controller::rules::{Busy, Rule, Situation};
+pub use devices::is_manual;
 pub use fault::Fault;
 pub use obstacles::{FailedTest, Obstacle};
 pub use prediction::{Place, Prediction, Question, placement, predict, replay};

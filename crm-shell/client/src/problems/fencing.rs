@@ -26,6 +26,20 @@ pub(super) fn check(it: &Assessment, now: Moment, all: &mut Vec<Problem>) {
         all.push(Problem::new(Code::NoFenceDevice, "", text, help));
     } else if several && !options.have_watchdog {
         all.extend(unfenceable(&it.cib, &it.cluster, now));
+        all.iter_mut()
+            .filter(|it| it.code == Code::NodeUnclean)
+            .for_each(|problem| ask_operator(&it.cib, now, problem));
+    }
+}
+
+/// Nothing progresses by itself if all devices of an unclean node wait for a person.
+fn ask_operator(cib: &Element, now: Moment, problem: &mut Problem) {
+    let (devices, node) = (Devices::new(cib, now), problem.subject.clone().unwrap_or_default());
+    let mut able = devices.iter().filter(|device| may_fence(*device, &node)).peekable();
+    if able.peek().is_some() && able.all(|device| crm_assess::is_manual(device.kind())) {
+        let text = format!("{node} must be fenced by hand; recovery waits for your confirmation");
+        let help = format!("power {node} off, then run 'crm node clearstate {node}'");
+        *problem = Problem::new(Code::FencingUnconfirmed, &node, text, help);
     }
 }
 
@@ -124,6 +138,20 @@ fn may_fence(device: Device<'_>, node: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_manual_device_asks_for_a_confirmation() {
+        for (kind, code) in
+            [("meatware", Code::FencingUnconfirmed), ("fence_ipmilan", Code::NodeUnclean)]
+        {
+            let text = format!(
+                "<cib><configuration><resources><primitive id='f' class='stonith' type='{kind}'/></resources></configuration></cib>"
+            );
+            let mut problem = Problem::new(Code::NodeUnclean, "n1", "", "");
+            ask_operator(&crm_core::cib::parse(&text).unwrap(), Moment::default(), &mut problem);
+            assert_eq!(problem.code, code);
+        }
+    }
 
     #[test]
     fn a_change_that_leaves_a_node_without_a_usable_device_is_named() {

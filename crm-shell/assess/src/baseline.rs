@@ -309,6 +309,11 @@ impl Baseline {
             warnings
                 .push("Fencing is disabled: the resources of a hung node can run twice.".into());
         }
+        if self.members.len() > SMALL_CLUSTER {
+            warnings.push(format!(
+                "Network partitions are not simulated for more than {SMALL_CLUSTER} nodes."
+            ));
+        }
         if self.rules.voting.has_witness() && !self.has_witness {
             warnings
                 .push("The witness does not work at present, so its vote is not counted.".into());

@@ -41,6 +41,21 @@ const FILES: &[&str] = &[
     "/etc/sysconfig/sbd",
 ];
 
+/// The configuration of managed services, which may contain passwords in any syntax. Only digests are shown.
+const COMPARED: &[&str] = &[
+    "/etc/apache2",
+    "/etc/haproxy",
+    "/etc/httpd",
+    "/etc/keepalived",
+    "/etc/my.cnf",
+    "/etc/my.cnf.d",
+    "/etc/mysql",
+    "/etc/nginx",
+    "/etc/postgresql",
+    "/etc/redis",
+    "/etc/systemd/system",
+];
+
 /// A file as it is on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shown {
@@ -78,12 +93,37 @@ pub fn may_be_shown(path: &str) -> Result<(), String> {
     if listed {
         return Ok(());
     }
+    if is_compared(path) {
+        return Err(format!(
+            "{0}: its content stays on each node; compare it with 'crm cluster diff {0} --checksum'",
+            path.display()
+        ));
+    }
     Err(format!(
         "{}: nodes show each other only configuration files of the cluster: {}, and files below {}",
         path.display(),
         FILES.join(", "),
         DIRECTORIES.join(", ")
     ))
+}
+
+fn is_compared(path: &Path) -> bool {
+    COMPARED.iter().any(|it| path.starts_with(it)) && !may_hold_a_key(path)
+}
+
+/// As [`read`] without the content, and also for the configuration of common services.
+///
+/// # Errors
+/// Why there is no digest.
+pub fn checksum(path: &str) -> Result<Shown, String> {
+    let file = match std::fs::canonicalize(path) {
+        Ok(real) if is_compared(&real) => read_any(&real),
+        Err(error) if is_compared(Path::new(path)) && !path.contains("..") => {
+            Err(format!("{path}: {error}"))
+        }
+        _ => read(path),
+    };
+    Ok(Shown { content: Vec::new(), ..file? })
 }
 
 /// The key of booth: every node of a site needs it, and none has to show it.

@@ -165,6 +165,7 @@ fn found(reply: Finding) -> Input {
 fn read_file(path: &str, digest_only: bool, config: &Path, reply: &mut Finding) {
     let (path, file) = match path {
         "" => (config.display().to_string(), files::read_own(config)),
+        path if digest_only => (path.into(), files::checksum(path)),
         path => (path.into(), files::read(path)),
     };
     reply.path = path;

@@ -173,9 +173,13 @@ impl Call<'_> {
 
     /// The refusal that shows how the command is used.
     pub fn usage(&self) -> Failure {
+        self.usage_at(0).into()
+    }
+
+    /// The same with a mark under one argument.
+    pub fn usage_at(&self, at: usize) -> Message {
         let found = self.arguments.iter().map(|w| w.text.as_str()).collect::<Vec<_>>().join(" ");
         Message::error(format!("usage: {} (found '{found}')", self.command.usage))
-            .at(self.place(0))
-            .into()
+            .at(self.place(at))
     }
 }

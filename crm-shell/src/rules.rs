@@ -59,6 +59,7 @@ const UNLISTED: &[(Level, &str, &[&str])] = &[
     (Level::Configure, "get_property", &["-t"]),
     (Level::Node, "maintenance", &["--all"]),
     (Level::Node, "ready", &["--all"]),
+    (Level::Cluster, "join", &["-c", "--cluster-node", "-i", "--interface", "--use-ssh-agent"]),
     (Level::Cluster, "restart", &["--all"]),
     (Level::Cib, "new", &["--force"]),
     (Level::Template, "delete", &["--force"]),

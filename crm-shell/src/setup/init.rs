@@ -18,7 +18,7 @@ use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::cluster_fs::{self, ClusterFs};
 use crate::setup::membership::{self, Membership};
-use crate::setup::{join, leftovers};
+use crate::setup::{join, leftovers, options};
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
 pub(crate) const KEY_BYTES: usize = 256;
@@ -48,9 +48,13 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
     let mut mount_point = None;
     let mut words = call.arguments.iter().map(|word| &*word.text).enumerate();
     while let Some((at, word)) = words.next() {
-        // The options of crmsh. Nothing is asked here, and neither ssh nor csync2 is used.
         let (key, value) = match word {
-            "-y" | "--yes" | "-x" | "--skip-csync2-sync" | "--use-ssh-agent" => continue,
+            _ if options::IMPLIED.contains(&word) => continue,
+            "-i" | "--interface" if out.address.is_none() => {
+                out.address = Some(options::interface_address(call, at + 1)?);
+                words.next();
+                continue;
+            }
             "-n" | "--name" => ("name", words.next().unwrap_or_default().1),
             "-t" | "--transport" => ("transport", words.next().unwrap_or_default().1),
             "-g" | "--gfs2-device" => ("gfs2", words.next().unwrap_or_default().1),
@@ -59,8 +63,8 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
             _ => word.split_once('=').unwrap_or_default(),
         };
         match (key, value) {
-            (_, "") => return Err(call.usage()),
-            ("name", _) => out.cluster = value.into(),
+            (_, "") => return Err(options::unexpected(call, at)),
+            ("name" | "--name", _) => out.cluster = value.into(),
             ("node", _) => out.node = Some(value.into()),
             ("address", _) => {
                 let wrong = Message::error(format!("'{value}' is not an IP address"));
@@ -74,7 +78,7 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
                 out.file_system = Some(ClusterFs { fstype, device: value.into(), directory: None });
             }
             ("mount-point", _) => mount_point = Some(value.to_owned()),
-            _ => return Err(call.usage()),
+            _ => return Err(options::unexpected(call, at)),
         }
     }
     match &mut out.file_system {
@@ -112,27 +116,6 @@ fn repeat(session: &mut Session, wanted: &Wanted, own: &Membership) -> Outcome {
         wanted.file_system.iter().try_for_each(|file_system| file_system.require_in(&cib))?;
     }
     own.report_unchanged(session)
-}
-
-/// The first address of this machine that others can reach.
-fn own_address() -> Option<IpAddr> {
-    let all = nix::ifaddrs::getifaddrs().ok()?;
-    let addresses = all.filter_map(|i| {
-        let storage = i.address?;
-        let v4 = storage.as_sockaddr_in().map(|a| IpAddr::V4(a.ip()));
-        v4.or_else(|| storage.as_sockaddr_in6().map(|a| IpAddr::V6(a.ip())))
-    });
-    let mut usable: Vec<IpAddr> =
-        addresses.filter(|a| !a.is_loopback() && !link_local(a)).collect();
-    usable.sort_by_key(IpAddr::is_ipv6);
-    usable.first().copied()
-}
-
-fn link_local(address: &IpAddr) -> bool {
-    match address {
-        IpAddr::V4(a) => a.is_link_local(),
-        IpAddr::V6(a) => a.is_unicast_link_local(),
-    }
 }
 
 pub(crate) fn make(path: &Path, mode: u32, content: &[u8]) -> Outcome {
@@ -236,11 +219,11 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     let (host, own) = membership::this_machine()?;
     let node = wanted.node.unwrap_or(host);
     check_name(&node)?;
-    let address = wanted.address.or_else(own_address).ok_or_else(|| {
+    let address = wanted.address.or_else(|| options::own_address(None)).ok_or_else(|| {
         Failure::from("this machine has no address that others can reach; specify address=IP")
     })?;
     if !address.is_loopback() && !own.contains(&address) {
-        let help = own_address()
+        let help = options::own_address(None)
             .map_or("'ip address' lists its addresses".into(), |own| format!("try address={own}"));
         let text = format!("{address} is not an address of this machine; nothing was changed");
         return Err(Message::error(text).help(help).into());

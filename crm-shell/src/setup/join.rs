@@ -20,6 +20,7 @@ use crate::levels::node;
 use crate::progress::Progress;
 use crate::session::Session;
 use crate::setup::membership::{self, Membership};
+use crate::setup::options;
 use crate::setup::{init, remote};
 use crate::{conf_file, daemon};
 
@@ -108,6 +109,15 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
                 port = Some(enrollment::parse_port(text).map_err(wrong)?);
             }
             None if word.text == "--remote" => is_remote = true,
+            None if options::IMPLIED.contains(&&*word.text) => {}
+            None if matches!(&*word.text, "-c" | "--cluster-node") && member.is_none() => {
+                let host = &words.next().ok_or_else(|| call.usage())?.1.text;
+                member = Some(host.strip_prefix("root@").unwrap_or(host).to_owned());
+            }
+            None if matches!(&*word.text, "-i" | "--interface") => {
+                addresses.push(options::interface_address(call, at + 1)?.to_string());
+                words.next();
+            }
             None if word.text == "--token" => {
                 let (at, text) = words.next().ok_or_else(|| call.usage())?;
                 token = Some(read(&text.text, at)?);
@@ -115,7 +125,7 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
             None if member.is_none() && !word.text.starts_with('-') => {
                 member = Some(word.text.clone());
             }
-            _ => return Err(call.usage()),
+            _ => return Err(options::unexpected(call, at)),
         }
     }
     let Some(member) = member else { return Err(call.usage()) };

@@ -7,4 +7,5 @@ pub mod init;
 pub mod join;
 mod leftovers;
 mod membership;
+mod options;
 pub mod remote;

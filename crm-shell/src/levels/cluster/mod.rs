@@ -125,7 +125,7 @@ pub const COMMANDS: &[Command] = &[
         &[],
         Action::Run(crate::setup::init::init),
     )
-    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -n <cluster> and -t <transport> of crmsh are understood.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps.\nOn a node of a cluster with this name and the given settings, init succeeds and changes nothing."),
+    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -u, -i <interface>, -n <cluster> and -t <transport> of crmsh are understood.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps.\nOn a node of a cluster with this name and the given settings, init succeeds and changes nothing."),
     Command::new(
         "token",
         "token [--remote [name=<node>]]",
@@ -139,11 +139,11 @@ pub const COMMANDS: &[Command] = &[
         "join",
         "join [--remote] <member>[:<port>] [--token <token>] [name=<name>] [address=<ip>[,<ip>]] [port=<port>]",
         "make this machine a node of a running cluster",
-        (1, Some(7)),
+        (1, None),
         &[],
         Action::Run(crate::setup::join::join),
     )
-    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh.\nWith --remote this machine becomes a remote node: it runs resources, but has no vote and never gets the cluster key.\nMembers connect to its TCP port 3121, or to port=. 'cluster remove' revokes its certificate.\nOn a node of the member's cluster, join succeeds and changes nothing; it needs no token then."),
+    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh.\nThe options -y, -c <member> and -i <interface> of crmsh are understood.\nWith --remote this machine becomes a remote node: it runs resources, but has no vote and never gets the cluster key.\nMembers connect to its TCP port 3121, or to port=. 'cluster remove' revokes its certificate.\nOn a node of the member's cluster, join succeeds and changes nothing; it needs no token then."),
     Command::new(
         "delete",
         "delete <node>",

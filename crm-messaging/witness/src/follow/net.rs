@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use crm_messaging::config::{DeviceAlgorithm, DeviceTieBreaker, DeviceTls, NetDevice};
+use crm_messaging::config::{DeviceAlgorithm, DeviceModel, DeviceTieBreaker, DeviceTls, NetDevice};
 use crm_messaging::engine::Handle;
 use crm_messaging::quorum::Partition;
 use tokio::net::TcpStream;
@@ -15,7 +15,7 @@ use crate::checks::Checks;
 use crate::client::{Client, Order, Settings};
 use crate::connection::{Broken, Connection};
 use crate::tls::Identity;
-use crate::wire::{Algorithm, TieBreaker, Tls, Vote};
+use crate::wire::{Algorithm, Kind, Message, Refusal, TieBreaker, Tls, Vote};
 
 /// The shortest interval that corosync-qnetd allows.
 pub(super) const BRISK: Duration = Duration::from_secs(1);
@@ -70,6 +70,58 @@ impl Follower {
                 return;
             }
             sleep(PAUSE).await;
+        }
+    }
+
+    /// Whether the witness, if there is one, can be reached and accepts this node's certificate. The node does not
+    /// register, so a running client and the votes are not affected.
+    ///
+    /// # Errors
+    /// What is wrong, as a predicate of the witness.
+    pub async fn try_server(&self) -> Result<(), String> {
+        let DeviceModel::Net(net) = &self.conf.model else { return Ok(()) };
+        let silent = |_| "does not answer".to_owned();
+        let failed = |error: Broken| format!("the connection failed: {error}");
+        let stream = timeout(net.connect_timeout, connect(net)).await.map_err(silent)??;
+        let mut connection = Connection::new(stream, LARGEST);
+        let id = Partition::name(std::iter::empty());
+        let alone = Partition {
+            id,
+            members: [self.local].into(),
+            configured: [self.local].into(),
+            relies: false,
+            seen: 0,
+        };
+        let mut client = Client::new(self.settings(net), alone, Instant::now());
+        client.connected(Instant::now());
+        loop {
+            match client.next_order() {
+                Some(Order::Send(mut message)) => {
+                    // The server checks the certificate before it asks for the registration.
+                    if message.kind == Kind::Init {
+                        message = Message {
+                            sequence: message.sequence,
+                            ..Message::new(Kind::EchoRequest)
+                        };
+                    }
+                    connection.send(&message.encode()).await.map_err(|it| failed(it.into()))?;
+                }
+                Some(Order::StartTls) => {
+                    connection = self.secure(net, connection).await?;
+                    client.secured(Instant::now());
+                }
+                Some(Order::Close(why)) => return Err(why),
+                Some(Order::Check) | None => {
+                    let answer = timeout(net.connect_timeout, connection.receive())
+                        .await
+                        .map_err(silent)?
+                        .map_err(failed)?;
+                    if answer.error == Some(Refusal::InitRequired) {
+                        return Ok(());
+                    }
+                    client.message(&answer, Instant::now());
+                }
+            }
         }
     }
 

@@ -6,10 +6,10 @@
 mod authority;
 mod blank;
 mod der;
+pub mod nss;
 
 use std::io;
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -29,10 +29,6 @@ pub(crate) use blank::Renamed;
 
 /// The name in the certificates of all such servers.
 pub const SERVER: &str = "Qnetd Server";
-/// Where corosync-qdevice keeps its certificates, in a format that only NSS reads.
-const NSS: &str = "/etc/corosync/qdevice/net/nssdb";
-/// The same in a format that others read, too: its tools leave it there.
-const EXPORTED: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.p12";
 
 /// A key with its certificates, and those of the authorities that are trusted.
 #[derive(Debug)]
@@ -89,53 +85,14 @@ impl Identity {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(wrong(own, error)),
         }
-        let exported = Path::new(EXPORTED);
-        if exported.exists() {
-            return Identity::from_pkcs12(exported);
-        }
-        let own = own.display();
-        Err(IdentityError(if Path::new(NSS).exists() {
-            format!(
-                "{NSS} can only be read by NSS. Export what is in it:\n\
-                 pk12util -d {NSS} -n 'Cluster Cert' -W '' -o {EXPORTED}"
-            )
-        } else {
-            format!(
-                "{own} is missing. Create it with `crm qnetd sign CLUSTER` on the quorum \
-                 device's host, and copy it to every node"
-            )
-        }))
-    }
-
-    /// Reads what NSS has exported. The format is old and broad, and everybody who has certificates
-    /// has the program that reads it.
-    fn from_pkcs12(path: &Path) -> Result<Identity, IdentityError> {
-        let own = "/etc/crm/witness.pem";
-        let by_hand = format!(
-            "convert it by hand:\nopenssl pkcs12 -legacy -nodes -passin pass: -in {} -out {own}",
-            path.display()
-        );
-        let mut why = String::new();
-        // What older releases of NSS export needs the second.
-        for legacy in [&[][..], &["-legacy"]] {
-            let mut openssl = Command::new("openssl");
-            openssl
-                .arg("pkcs12")
-                .args(legacy)
-                .args(["-nodes", "-passin", "pass:", "-in"])
-                .arg(path);
-            match openssl.output() {
-                Ok(output) if output.status.success() => {
-                    return Identity::from_pem(&output.stdout).map_err(|why| wrong(path, why));
-                }
-                Ok(output) => {
-                    let said = String::from_utf8_lossy(&output.stderr);
-                    why = said.lines().next().unwrap_or("no reason").to_owned();
-                }
-                Err(error) => why = format!("openssl: {error}"),
-            }
-        }
-        Err(wrong(path, format!("it cannot be read ({why}); {by_hand}")))
+        let text = nss::export().map_err(IdentityError)?.ok_or_else(|| {
+            IdentityError(format!(
+                "{} is missing. Create it with `crm qnetd sign CLUSTER` on the quorum \
+                 device's host, and copy it to every node",
+                own.display()
+            ))
+        })?;
+        Identity::from_pem(&text).map_err(|why| wrong(Path::new(nss::DATABASE), why))
     }
 
     fn trusted(&self) -> Result<RootCertStore, IdentityError> {

@@ -16,6 +16,7 @@ mod load;
 pub(super) mod pacemaker;
 mod plan;
 pub mod units;
+mod witness;
 
 use std::path::Path;
 
@@ -123,6 +124,10 @@ fn apply(session: &mut Session, step: &Step, facts: &Facts, theirs: &Files) -> O
             Ok(())
         }
         Step::KeepRemoteKey => write(KEPT_AUTHKEY.as_ref(), &read_key(AUTHKEY.as_ref())?, 0o400),
+        Step::ExportCertificate(file) => {
+            let mut exported = facts.witness.iter().flat_map(|it| &it.certificate);
+            exported.try_for_each(|text| init::make(file, 0o600, text))
+        }
         Step::Stop(daemons) => stop(session, daemons),
         Step::Disable(names) => units::disable(session, names),
         Step::WriteClusterConf => {

@@ -1,4 +1,4 @@
-//! Finds the agents of a configuration that are missing, or that leave with Pacemaker's packages.
+//! Finds the agents of a configuration that are missing, cannot be run, or leave with Pacemaker's packages.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +24,8 @@ pub(super) struct Used {
 enum State {
     /// With the reason.
     Missing(String),
+    /// It was asked for its metadata, which has failed for this reason.
+    Broken(String),
     /// Its package is removed with Pacemaker's.
     Vanishes { package: Package, has_substitute: bool },
 }
@@ -65,7 +67,6 @@ pub(super) fn gather(agents: &mut dyn Agents, document: &Element) -> Vec<Used> {
     let removable = LazyCell::new(removable_debs);
     let mut state = |name: &AgentName| {
         let agent = match catalog.resolve(name) {
-            Ok(agent) if agent.built_in => return None,
             Ok(agent) => agent,
             Err(error) => return Some(State::Missing(error.to_string())),
         };
@@ -73,6 +74,12 @@ pub(super) fn gather(agents: &mut dyn Agents, document: &Element) -> Vec<Used> {
             let is_missing = agents.metadata(&name.class, None, &name.kind).is_none();
             return is_missing
                 .then(|| State::Missing(format!("there is no unit {} on this node", name.kind)));
+        }
+        if agents.metadata(&name.class, name.provider.as_deref(), &name.kind).is_none() {
+            return Some(State::Broken(agents.why_silent(name).unwrap_or_default()));
+        }
+        if agent.built_in {
+            return None;
         }
         let package = owner(&agent.program).filter(|package| match package {
             Package::Deb(name) => removable.contains(name),
@@ -128,6 +135,9 @@ impl Used {
             State::Missing(why) => plan
                 .add(Level::Warning, format!("{resources} cannot run here: {why}"))
                 .help("install it, unless those resources run only on other nodes"),
+            State::Broken(why) => plan
+                .add(Level::Warning, format!("{name}, the agent of {resources}, has failed a trial run for its metadata: {why}"))
+                .help("repair it or its interpreter; an agent that only lacks metadata can be imported as it is"),
             State::Vanishes { package: Package::Deb(package) | Package::Rpm(package), has_substitute: true } => {
                 let text = format!("{resources} will use the built-in {name} once the package {package} is removed");
                 plan.add(Level::Difference, text);

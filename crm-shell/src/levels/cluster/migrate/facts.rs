@@ -14,6 +14,7 @@ use crm_messaging::config::ClusterConf;
 use crm_remote::credentials;
 
 use super::pacemaker::{Files, is_in_maintenance};
+use super::witness::Witness;
 use super::{agents, conf, environment, units};
 use crate::conf_file::{self, of_new_cluster, on_corosync};
 use crate::levels::cluster::export;
@@ -58,6 +59,7 @@ pub(super) struct Facts {
     pub(super) conflicts: Vec<Message>,
     pub(super) running: Vec<&'static str>,
     pub(super) agents: Vec<agents::Used>,
+    pub(super) witness: Option<Witness>,
     /// None if the daemon has its files elsewhere, and is thus not this machine's cluster manager.
     pub(super) machine: Option<Machine>,
 }
@@ -141,7 +143,9 @@ impl Facts {
             conflicts.extend(stored_conflict(session, document, &theirs.cib));
             agents = agents::gather(session.agents.as_mut(), document);
         }
+        let is_replaced = !(keeps_corosync || is_imported && daemon_runs);
         Ok(Facts {
+            witness: is_replaced.then(|| Witness::gather(&conf)).flatten(),
             keeps_corosync,
             partition,
             adds_token,

@@ -71,6 +71,7 @@ pub(super) enum Step {
     SetVariables { file: PathBuf, variables: Variables },
     Restore { saved: PathBuf, file: PathBuf },
     KeepRemoteKey,
+    ExportCertificate(PathBuf),
     Stop(&'static [Daemon]),
     Disable(Vec<&'static str>),
     WriteClusterConf,
@@ -87,6 +88,9 @@ impl fmt::Display for Step {
             }
             Step::KeepRemoteKey => {
                 write!(f, "copy {AUTHKEY}, the key of remote nodes, to {KEPT_AUTHKEY}")
+            }
+            Step::ExportCertificate(file) => {
+                write!(f, "export the certificate of corosync-qdevice to {}", file.display())
             }
             Step::Stop(daemons) => {
                 write!(f, "stop and disable {}", list(daemons.iter().map(|it| it.unit)))

@@ -37,6 +37,7 @@ impl Plan {
             Err(_) => {}
         }
         facts.agents.iter().for_each(|agent| agent.examine(is_check, &mut plan));
+        facts.witness.iter().for_each(|witness| witness.examine(&mut plan));
         if let Some(machine) = &facts.machine {
             plan.examine_machine(facts, machine);
         }
@@ -227,6 +228,7 @@ mod tests {
             conflicts: Vec::new(),
             running: running.to_vec(),
             agents: Vec::new(),
+            witness: None,
             machine: Some(Machine {
                 units: None,
                 environment: Ok(environment::Files::default()),

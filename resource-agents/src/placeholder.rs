@@ -24,6 +24,8 @@ pub const ARGUMENT: &str = "placeholder";
 const LONGEST_NAME: usize = 15;
 /// The limit for a start or stop of the process.
 const WAIT: Duration = Duration::from_secs(10);
+/// A stop belongs to the removal of the daemon's package if its executable vanishes within this time.
+const REMOVAL: Duration = Duration::from_secs(30);
 /// The unit of a daemon whose package has been removed.
 const UNIT: &str = "# Written by ocf:crm:check, and removed when it stops.\n[Service]\n";
 
@@ -74,6 +76,8 @@ struct Watch {
     is_established: bool,
     /// Its process at the last look.
     pid: Option<i32>,
+    /// When it last ran while the real daemon was installed.
+    beside_package: Option<Instant>,
     /// Set if systemd has not started it.
     child: Option<Child>,
 }
@@ -149,6 +153,14 @@ impl<'a> Placeholder<'a> {
             watch.is_established = true;
         }
         let before = std::mem::replace(&mut watch.pid, self.pid());
+        let is_installed = Path::new("/usr/sbin").join(self.name).exists();
+        if watch.pid.is_some() {
+            watch.beside_package = is_installed.then(Instant::now);
+        } else if !is_installed
+            && watch.beside_package.take().is_some_and(|it| it.elapsed() < REMOVAL)
+        {
+            watch.is_established = false;
+        }
         Ok(before.is_some() && before == watch.pid)
     }
 

@@ -145,7 +145,7 @@ fn each_address_is_written_once() {
     let text = together(&file, &file).config.render();
     assert!(list.iter().all(|address| text.matches(address).count() == 1), "{text}");
     assert!(text.contains("more_addresses=\"2001:db8::1/64,nic=eth1,preferred_lft=0\""), "{text}");
-    assert!(text.lines().count() < 20 && text.len() < file.len() * 3 / 2, "{text}");
+    assert!(text.lines().count() < 24 && text.len() < file.len() * 3 / 2, "{text}");
 
     // The reference survives `show`, and follows a change of the list.
     let (cluster, copy) = (Cluster::new(), Cluster::new());
@@ -218,7 +218,7 @@ fn a_link_local_address_does_not_identify_an_instance() {
     ] {
         let import = together(&first, &second);
         let ids: Vec<_> = import.config.primitives().map(|it| &*it.id).collect();
-        assert_eq!(ids, ["D-addresses", "D-vrrp", "E-addresses", "E-vrrp"]);
+        assert_eq!(ids, ["D-addresses", "keepalived", "D-vrrp", "E-addresses", "E-vrrp"]);
         assert_eq!(import.account.mistakes, []);
         let router = import.config.primitives().find(|it| it.id == "E-vrrp").unwrap();
         assert_eq!(
@@ -233,7 +233,10 @@ fn a_cluster_of_release_0_2_keeps_a_resource_for_each_address() {
     let file = |addresses| instance("VI_1", 51, "eth0", addresses, "");
     let cluster = Cluster::new();
     cluster.load(include_str!("../support/imported-by-0.2.crm"), &[]);
-    cluster.assert_settled("n1", USUAL, &file("192.0.2.101/24 192.0.2.102/24 192.0.2.103/24"));
+    // The same file only adds the placeholder.
+    let same = cluster.import("n1", &file("192.0.2.101/24 192.0.2.102/24 192.0.2.103/24"));
+    assert_eq!(Vec::from_iter(same.primitives().map(|it| &*it.id)), ["VI_1-vrrp", "keepalived"]);
+    assert!(same.removed.is_empty());
 
     // The changed address restarts behind the others, and the dropped one goes with the last file that has it.
     let changed =
@@ -282,6 +285,6 @@ fn two_thousand_instances_find_their_twins() {
     let (first, second): (String, String) =
         ((0..2000).map(one).collect(), (0..2000).rev().map(one).collect());
     let import = together(&first, &second);
-    assert_eq!((import.config.primitives().count(), import.account.mistakes.len()), (4000, 0));
+    assert_eq!((import.config.primitives().count(), import.account.mistakes.len()), (4001, 0));
     assert!(import.config.primitives().all(|it| it.conditional.is_empty()));
 }

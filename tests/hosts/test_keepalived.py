@@ -213,8 +213,16 @@ class OneHost(LabTest):
         host.run(IMPORT)
         self.assertTrue(holds(host) and not holds(host, "192.0.2.101"))
         shown = host.run("crm configure show")
-        self.assertTrue("primitive own" in shown and "placeholder" not in shown and "192.0.2.101" not in shown, shown)
-        self.assertFalse(host.succeeds("pgrep -x keepalived"))
+        self.assertTrue("primitive own" in shown and "192.0.2.101" not in shown, shown)
+
+        # No script names keepalived now.
+        host.run("systemctl stop keepalived")
+        wait_until("the address has left", lambda: not holds(host))
+        host.run("systemctl start keepalived")
+        wait_until("the address is back", lambda: holds(host))
+        host.run("apt-get -qy remove keepalived")
+        host.wait_for("pgrep -x keepalived")
+        wait_until("the address is back", lambda: holds(host))
 
         host.run(": > /var/log/calls; crm resource param VI_1-vrrp set track_interfaces missing0")
         host.wait_for("grep FAULT /var/log/calls")

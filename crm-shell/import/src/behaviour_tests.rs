@@ -95,18 +95,20 @@ fn a_check_that_stops_or_looks_for_keepalived_gets_a_placeholder() {
     for conf in
         [checked("script \"killall -0 keepalived\""), process + &instance("track_process {\nc\n}")]
     {
-        assert_eq!(values(&import(&conf).unwrap(), "placeholder"), ["keepalived"]);
+        assert!(
+            import(&conf).unwrap().account.differences[0].text.contains("looks for keepalived")
+        );
     }
 }
 
 #[test]
-fn comments_messages_paths_and_untracked_checks_need_no_placeholder() {
+fn comments_messages_paths_and_untracked_checks_are_no_concern() {
     let script = "# systemctl stop keepalived\ncd /etc/keepalived\necho \"down; keepalived (stop)\" >> /var/log/keepalived.log\n\
                   logger -t keepalived stop\n/etc/keepalived/other.sh # killall keepalived";
     let untracked = format!("vrrp_script c {{\nscript \"pidof keepalived\"\n}}\n{}", instance(""));
     for conf in [checked("script /s"), untracked] {
         let import = with_script(script, &conf);
-        assert!(values(&import, "placeholder").is_empty() && concerns(&import).is_empty());
+        assert!(values(&import, "placeholder") == ["keepalived"] && concerns(&import).is_empty());
     }
 }
 
@@ -116,7 +118,7 @@ fn a_script_beside_its_caller_is_found() {
         let files = [("/etc/s", call), ("/etc/a.sh", "pkill keepalived")];
         let host = Host { files: &files, has_systemd: true };
         let import = import_on(&host, &[&checked("script /etc/s")]).unwrap();
-        assert_eq!(values(&import, "placeholder"), ["keepalived"], "{call}");
+        assert_eq!(concerns(&import), [(2, Concern::Behaviour)], "{call}");
     }
 }
 
@@ -316,5 +318,18 @@ fn refusals_say_what_a_file_is() {
     ] {
         let refusal = import(text).unwrap_err();
         assert!(refusal.at.line == line && refusal.reason.contains(words), "{refusal}");
+    }
+}
+
+#[test]
+fn a_file_that_is_read_on_a_third_machine_needs_its_host() {
+    let nodes = vec![("a".into(), [192, 0, 2, 11].into()), ("b".into(), [192, 0, 2, 12].into())];
+    let options = Options { local: "laptop".into(), nodes, ..Options::default() };
+    for (host, expected) in [(None, vec![(1, Concern::Failover)]), (Some("a".into()), vec![])] {
+        let text = crm_text::Text::decode(instance("").into_bytes()).unwrap();
+        let input = Input { name: "keepalived.conf".into(), host, text };
+        let import =
+            translate(&[input], &options, &Host { files: &[], has_systemd: true }).unwrap();
+        assert_eq!(concerns(&import), expected);
     }
 }

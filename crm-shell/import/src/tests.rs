@@ -104,7 +104,7 @@ fn the_hosts_of_keepalived_share_resources_and_keep_their_own_values() {
             "rule #uname eq n2 priority=100",
         ],
     );
-    assert_eq!(both.config.primitives().count(), 4);
+    assert_eq!(both.config.primitives().count(), 5);
     let mistakes: Vec<_> =
         both.account.mistakes.iter().filter(|it| it.at.file == "n1.conf").collect();
     assert_eq!(mistakes.iter().map(|it| it.at.line).collect::<Vec<_>>(), [26, 28]);
@@ -222,7 +222,11 @@ fn a_check_is_tracked_only_below_its_definition() {
         for user in [instance("A", 1, &track), group + &instance("A", 1, "")] {
             assert_has(&import(&[&format!("{definition}{user}")]).unwrap(), &["ocf:crm:check"]);
             let late = import(&[&format!("{user}{definition}")]).unwrap();
-            assert!(!late.config.render().contains("ocf:crm:check"));
+            assert!(
+                late.config
+                    .primitives()
+                    .all(|it| it.agent != "ocf:crm:check" || it.id == "keepalived")
+            );
             assert!(late.account.mistakes.iter().any(|it| it.text.contains("only later")));
         }
     }

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use crate::account::{Account, At};
+use crate::account::{Account, At, Concern};
 use crate::cluster::{is_host_name, is_same_host};
 use crate::config::{Config, Index, Pairs, Statement, listed_addresses};
 use crate::{Import, Input, Machine, Options, Refusal};
@@ -103,6 +103,18 @@ pub fn translate(
     let mut all = options.existing.as_deref().map(existing::read).transpose()?.unwrap_or_default();
     let (before, mut weighted, mut peers) = (all.config.clone(), Vec::new(), Vec::new());
     let names = host_names(inputs, options)?;
+    let is_listed = options.nodes.iter().any(|(node, _)| is_same_host(node, &names[0]));
+    if let [Input { name, host: None, .. }] = inputs
+        && let [(first, _), _, ..] = &options.nodes[..]
+        && !is_listed
+        && !options.applies
+    {
+        let text = format!(
+            "--nodes does not list {}, but the file is taken for its own. Which host is it from? Write {first}={name}, for example",
+            names[0]
+        );
+        import.account.matters(&At::new(name, 1), Concern::Failover, text);
+    }
     let mut interval = 1.0;
     for (input, name) in inputs.iter().zip(&names) {
         let (account, start) = (&mut import.account, At::new(&input.name, 1));

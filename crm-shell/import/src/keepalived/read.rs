@@ -95,8 +95,6 @@ pub struct Host {
     pub virtual_interfaces: Vec<String>,
     /// The argument of `nftables`.
     pub firewall_table: Option<String>,
-    /// The first line whose script needs a process named keepalived.
-    needs_placeholder: Option<At>,
     /// The longest `advert_int` that is written, in seconds.
     pub longest_interval: f64,
     /// `no_accept` or strict mode makes keepalived add firewall rules.

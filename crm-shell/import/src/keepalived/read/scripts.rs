@@ -186,7 +186,6 @@ impl Reader<'_> {
             self.account.matters(&uses.at, Concern::Failover, obstacle);
         }
         let Some(place) = &uses.place else { return };
-        self.host.needs_placeholder.get_or_insert_with(|| uses.at.clone());
         if uses.obstacles.is_empty() {
             let verb = if uses.stops { "stops" } else { "looks for" };
             let text = format!(
@@ -233,7 +232,8 @@ impl Reader<'_> {
         self.account.matters(&at, concern, text);
     }
 
-    /// Once the file is read: judges the tracked checks, and adds the placeholder if any script needs it.
+    /// Once the file is read: judges the tracked checks, and adds the placeholder. Every host with an instance gets one,
+    /// because programs on other machines may stop keepalived too.
     pub(super) fn provide_placeholder(&mut self) {
         let instances = self.host.instances.iter().map(|it| &it.subject);
         let subjects = instances.chain(self.host.groups.iter().map(|it| &it.subject));
@@ -254,7 +254,7 @@ impl Reader<'_> {
             }
             self.depend(&own);
         }
-        let Some(at) = self.host.needs_placeholder.clone() else { return };
+        let Some(at) = self.host.instances.first().map(|it| it.subject.at.clone()) else { return };
         // A keepalived that was stopped ran no scripts, so none restarted a service that was being repaired.
         let is_affected =
             |it: &&mut Check| it.params.get("command").is_some() || it.uses.place.is_some();

@@ -26,7 +26,7 @@ const CRATES: [(&str, Layers); 5] = [
             &[""],
         ],
     ),
-    ("crm-shell/language", &[&["token", "message", "visible"], &[""]]),
+    ("crm-shell/language", &[&["token", "message", "visible", "vocabulary"], &[""]]),
     (
         "crm-shell/client",
         &[

@@ -3,11 +3,14 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool")]
 
 mod plan;
+mod summary;
 
+use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, ExitStatus};
 
 use plan::{Benchmarks, Step, USAGE};
+use summary::{LOG, Summary};
 
 fn main() -> ExitCode {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap_or(Path::new("."));
@@ -76,7 +79,8 @@ fn run(root: &Path, step: &Step) -> Result<(), ExitCode> {
     if let Some((name, value)) = step.variable {
         command.env(name, value);
     }
-    match command.status() {
+    let status = if step.is_summarized { summarize(root, command) } else { command.status() };
+    match status {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => {
             let code = status.code().and_then(|code| u8::try_from(code).ok());
@@ -87,4 +91,37 @@ fn run(root: &Path, step: &Step) -> Result<(), ExitCode> {
             Err(ExitCode::FAILURE)
         }
     }
+}
+
+/// Runs `cargo test`, logs its output, and prints a summary as it goes.
+fn summarize(root: &Path, mut command: Command) -> io::Result<ExitStatus> {
+    std::fs::create_dir_all(root.join("target"))?;
+    let (mut log, (output, pipe)) = (std::fs::File::create(root.join(LOG))?, io::pipe()?);
+    let mut child = command
+        .env("CARGO_TERM_COLOR", "never")
+        .stdout(pipe.try_clone()?)
+        .stderr(pipe.try_clone()?)
+        .spawn()?;
+    // A process that a test has left behind keeps the pipe open, so a line marks the end.
+    const END: &str = "\0";
+    let waiter = std::thread::spawn(move || {
+        let status = child.wait();
+        writeln!(&pipe, "\n{END}").and(status)
+    });
+    let mut summary = Summary::default();
+    for line in BufReader::new(output).split(b'\n') {
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        if line == END {
+            break;
+        }
+        writeln!(log, "{line}")?;
+        summary.read(&line).inspect(|shown| println!("{shown}"));
+    }
+    let status = waiter.join().map_err(|_| io::Error::other("the wait for it has panicked"))??;
+    let verdict = if status.success() { "ok" } else { "FAILED" };
+    println!(
+        "\n{LOG} has the whole output, and what the skipped tests need.\n{verdict}: {}",
+        summary.total
+    );
+    Ok(status)
 }

@@ -6,14 +6,15 @@ use std::fmt;
 pub const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
-  test quick [ARGUMENT...]   the tests that this machine can run; arguments go to cargo test
+  test                       the tests that this machine can run, with a summary
+  test quick [ARGUMENT...]   the same with the whole output; arguments go to cargo test
   test ci [PATTERN...]       what a change must pass; needs root and installs packages (.ci/run)
   test all [PATTERN...]      adds virtual machines, fresh seeds, planted bugs, fuzzing and a soak test
   bench NAME [ARGUMENT...]   a benchmark; without NAME, lists them. It builds and measures the profile dist,
                              as in published packages, or measures the executable that $CRM names
   package deb|rpm|tarball [--for-corosync] [--profile dev|release|dist]
                              builds a package in target/; the default profile is release
-  generate                   updates the protobuf code and the generated reference pages";
+  generate                   updates the protobuf code, the generated reference pages and the license notices";
 
 /// What benchmarks measure unless `CRM` is set, relative to the repository.
 const PUBLISHED: &str = "target/dist/crm";
@@ -33,12 +34,14 @@ pub struct Step {
     pub program: String,
     pub arguments: Vec<String>,
     pub variable: Option<(&'static str, &'static str)>,
+    /// Its output is that of `cargo test`, and is condensed.
+    pub is_summarized: bool,
 }
 
 impl Step {
     fn new(program: &str, fixed: &[&str], more: &[&str]) -> Step {
         let arguments = fixed.iter().chain(more).map(|&word| word.to_owned()).collect();
-        Step { program: program.to_owned(), arguments, variable: None }
+        Step { program: program.to_owned(), arguments, variable: None, is_summarized: false }
     }
 }
 
@@ -59,6 +62,10 @@ pub fn steps(
     has_executable: bool,
 ) -> Result<Vec<Step>, String> {
     match arguments {
+        ["test"] => Ok(vec![Step {
+            is_summarized: true,
+            ..Step::new("cargo", &["test", "--workspace", "--no-fail-fast"], &[])
+        }]),
         ["test", "quick", more @ ..] => {
             Ok(vec![Step::new("cargo", &["test", "--workspace"], more)])
         }
@@ -132,7 +139,11 @@ fn generate() -> Vec<Step> {
     let protobuf = ["run", "--quiet", "--manifest-path", "crm-messaging/proto/Cargo.toml"];
     let pages = Step::new("cargo", &["test", "--workspace", "--test", "cli", "reference::"], &[]);
     let variable = Some(("CRM_UPDATE_REFERENCE", "1"));
-    vec![Step::new("cargo", &protobuf, &[]), Step { variable, ..pages }]
+    vec![
+        Step::new("cargo", &protobuf, &[]),
+        Step { variable, ..pages },
+        Step::new("packaging/notices", &[], &[]),
+    ]
 }
 
 #[cfg(test)]
@@ -174,7 +185,7 @@ mod tests {
     #[test]
     fn a_mistake_is_refused_before_anything_is_built() {
         for (line, advice) in [
-            ("test", "quick, ci or all"),
+            ("test slow", "quick, ci or all"),
             ("bench rign", "gfs2, ring"),
             ("package deb --profile", "dev, release or dist"),
             ("package deb release", "'release'"),

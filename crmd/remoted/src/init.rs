@@ -7,7 +7,7 @@ use std::process::{Command, ExitCode};
 
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::Pid;
+use nix::unistd::{AccessFlags, Pid, access};
 
 /// Runs this command line again, and returns the exit status of that child.
 pub(crate) fn supervise() -> std::io::Result<ExitCode> {
@@ -15,6 +15,10 @@ pub(crate) fn supervise() -> std::io::Result<ExitCode> {
     signals.thread_block()?;
     let mut words = std::env::args_os();
     let mut command = Command::new(std::env::current_exe()?);
+    if std::env::var_os("PCMK_logfile").is_none() && access("/var/log", AccessFlags::W_OK).is_ok() {
+        // A bundle keeps this directory on its host.
+        command.env("PCMK_logfile", "/var/log/crm-remoted.log");
+    }
     let child = command.arg0(words.next().unwrap_or_default()).args(words).spawn()?;
     let daemon = Pid::from_raw(child.id().cast_signed());
     loop {

@@ -347,8 +347,11 @@ fn excess(it: &Assessment, rsc: RscIx) -> Option<Problem> {
 /// A promotable clone whose instances run, with none promoted: for a database that is an outage.
 fn promotion(it: &Assessment, top: RscIx) -> Option<Problem> {
     let cluster = &*it.cluster;
-    cluster[top].clone_data().filter(|clone| clone.promotable && clone.promoted_max > 0)?;
-    let leaves = cluster.leaves(top);
+    let is_promotable = |rsc: &RscIx| {
+        cluster[*rsc].clone_data().is_some_and(|clone| clone.promotable && clone.promoted_max > 0)
+    };
+    // A bundle has the clone inside.
+    let leaves = cluster.leaves(cluster.descendants(top).into_iter().find(is_promotable)?);
     let may_be_promoted = |leaf: &RscIx| {
         is_enabled(it, *leaf) && cluster[*leaf].managed && cluster[*leaf].goal.is_none()
     };

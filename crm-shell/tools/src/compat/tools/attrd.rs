@@ -127,7 +127,7 @@ fn attrd(run: &mut Run<'_>) -> Done {
     }
     let command = Command::of(run);
     if matches!(command, Command::Refresh) {
-        let node = run.node()?;
+        let node = run.attribute_node()?;
         run.access.update_attribute(&AttributeUpdate::refresh(&node))?;
         return Ok(Exit::OK);
     }
@@ -153,7 +153,7 @@ fn attrd(run: &mut Run<'_>) -> Done {
         Command::Both(value) => (Some(value), false),
         Command::Delay => (None, true),
     };
-    let node = run.node()?;
+    let node = run.attribute_node()?;
     for name in names {
         let old = run.access.transient(&name)?.into_iter().find(|a| a.node == node);
         run.access.update_attribute(&AttributeUpdate {
@@ -186,7 +186,7 @@ fn names(run: &mut Run<'_>, command: &Command) -> Result<Vec<String>, Failure> {
         (None, Some(pattern), _) => Regex::new(pattern)
             .map_err(|e| usage(NAME, &format!("'{pattern}' is not a pattern: {e}")))?,
     };
-    let (node, cib) = (run.node()?, run.cib_without_history()?);
+    let (node, cib) = (run.attribute_node()?, run.cib_without_history()?);
     let matching = Target::matching(node.clone(), pattern.clone());
     matching.check_node(&cib)?;
     let written = matching.pairs(&cib).filter_map(|pair| pair.attr("name")).map(str::to_string);
@@ -205,7 +205,7 @@ fn update_from_stdin(run: &mut Run<'_>) -> Done {
     });
     let common = AttributeUpdate {
         delay_ms: delay.transpose()?,
-        node: run.node()?,
+        node: run.attribute_node()?,
         transient: true,
         set: run.options.last("set").unwrap_or_default().to_string(),
         private: run.options.has("private"),
@@ -250,7 +250,7 @@ fn expanded(said: String, old: Option<&str>) -> String {
 /// Shows the value on this node, on the one that is named, or on all that have one. What the
 /// cluster knows has a value everywhere, if only an empty one.
 fn attrd_query(run: &mut Run<'_>, name: &str) -> Done {
-    let only = if run.options.has("all") { None } else { Some(run.node()?) };
+    let only = if run.options.has("all") { None } else { Some(run.attribute_node()?) };
     let mut known = run.access.transient(name)?;
     if known.is_empty() {
         let text = format!("{NAME}: Could not query value of {name}: attribute does not exist");

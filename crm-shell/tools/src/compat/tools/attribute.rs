@@ -194,7 +194,7 @@ pub(super) const CRM_MASTER: Tool = Tool {
         let name = promotion_name(run.options.last("resource"))
             .ok_or_else(|| Failure::new(Exit::ERROR, "error: No resource specified"))?;
         let transient = lifetime(run)? == Some(Lifetime::Reboot);
-        let node = run.node()?;
+        let node = run.attribute_node()?;
         // Transient attributes have no choice of ID.
         let id = run.options.last("id").filter(|_| !transient).map(str::to_string);
         Target { id, ..Target::node(node, name, transient) }.work(run, None)
@@ -410,7 +410,7 @@ impl Target {
         if let Some(section) = section {
             return Ok(section);
         }
-        let mut node = run.node()?;
+        let mut node = run.attribute_node()?;
         // Only a name in capitals is worth reading the CIB for: agents call this often.
         if node != node.to_ascii_lowercase()
             && let Ok(cib) = run.cib_without_history()

@@ -418,6 +418,14 @@ impl Run<'_> {
             Some(_) | None => self.local_node(),
         }
     }
+
+    /// The same for attributes. An agent in a bundle with `container-attribute-target=host` keeps them on its host.
+    fn attribute_node(&mut self) -> Result<String, Failure> {
+        let meta = |name: &str| std::env::var(format!("OCF_RESKEY_CRM_meta_{name}")).ok();
+        let is_on_host = !self.options.has("node")
+            && meta("container_attribute_target").as_deref() == Some("host");
+        meta("physical_host").filter(|_| is_on_host).map_or_else(|| self.node(), Ok)
+    }
 }
 
 impl Run<'_> {

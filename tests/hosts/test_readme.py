@@ -31,6 +31,7 @@ class Readme(LabTest):
         for host in cls.hosts:
             host.write("/usr/sbin/fence_ipmilan", FENCE_IPMILAN, "755")
             host.write("/var/www/html/index.html", host.name)
+            host.write("/usr/sbin/sendmail", "#!/bin/sh\ncat >> /dev/shm/mail\n", "755")
             # As Debian's package leaves it.
             host.run("systemctl enable --now nginx")
         token = ""
@@ -92,6 +93,8 @@ class Readme(LabTest):
     def test_a_fresh_cluster_is_healthy(self) -> None:
         self.server()
         self.hosts[0].run("crm cluster wait; crm cluster health")
+        for host in self.hosts:
+            host.run("grep admin@example.com /dev/shm/mail")
 
     def test_crash_of_either_node(self) -> None:
         for host in self.hosts:

@@ -57,8 +57,14 @@ class Addresses:
             return label in self.file.read_text()
 
         wait_until("the address monitor is up to date", marked)
-        changes = self.CHANGE.findall(self.file.read_text())
-        return [Event(address, f"network namespace {nsid}", not deleted) for nsid, deleted, address in changes if address in self.addresses]
+        events, last = [], dict[tuple[str, str], Event]()
+        for nsid, deleted, address in self.CHANGE.findall(self.file.read_text()):
+            event = Event(address, f"network namespace {nsid}", not deleted)
+            # The kernel also announces an address that is present when it becomes the primary one of its subnet.
+            if address in self.addresses and last.get((nsid, address)) != event:
+                events.append(event)
+            last[nsid, address] = event
+        return events
 
     def close(self) -> None:
         self.monitor.kill()

@@ -161,6 +161,13 @@ def former_primary_wins(pair: Pair) -> None:
     pair.switch_over()
 
 
+def lost_definition(pair: Pair) -> None:
+    active, standby = pair.roles()
+    active.run("mv /etc/drbd.d/r0.res /root")
+    standby.wait_for("! crm cluster health && crm status | grep no-definition")
+    active.run("mv /root/r0.res /etc/drbd.d")
+
+
 def linbit_agent(pair: Pair) -> None:
     """With monitors once an hour, only the events can tell the cluster."""
     edit = "s/ocf:crm:drbd/ocf:linbit:drbd/; /role=/s/interval=\\([23]0\\)s/interval=36\\1s/g"
@@ -172,7 +179,7 @@ def linbit_agent(pair: Pair) -> None:
     says(active, "crm -y repair rebuild r0", f"on {standby} is up to date")
 
 
-SCENES: list[Callable[[Pair], None]] = [hung_secondary, planned_work, new_disk, late_answer, new_node, survivor_wins, former_primary_wins, linbit_agent]
+SCENES: list[Callable[[Pair], None]] = [lost_definition, hung_secondary, planned_work, new_disk, late_answer, new_node, survivor_wins, former_primary_wins, linbit_agent]
 
 
 def main() -> int:

@@ -48,6 +48,18 @@ pub fn unknown(resource: &str, reason: &str) -> Condition {
     )
 }
 
+/// For a primary that `drbdadm` does not know.
+pub fn undefined(resource: &str) -> Condition {
+    let text = format!(
+        "the definition of {resource} is missing or invalid, so its writes may hang when the peer is lost"
+    );
+    warning(
+        "no-definition",
+        text,
+        format!("restore the file from the peer; 'drbdadm dump {resource}' shows what is wrong"),
+    )
+}
+
 fn name(peer: &Peer) -> &str {
     peer.name.as_deref().unwrap_or("the peer")
 }

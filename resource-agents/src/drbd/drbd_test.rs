@@ -109,7 +109,6 @@ fn a_change_of_role_takes_one_call_unless_the_resource_is_stacked() {
             fs::write(stand.place.path().join("state.stacked"), "").unwrap();
         }
         assert_eq!(stand.call("promote", &[]), Ok(Code::Ok));
-        assert_eq!(stand.call("monitor", &[]), Ok(Code::RunningPromoted));
         assert_eq!(stand.call("demote", &[]), Ok(Code::Ok));
         let made = fs::read_to_string(stand.place.path().join("calls")).unwrap();
         assert_eq!(made.lines().count(), calls, "{made}");

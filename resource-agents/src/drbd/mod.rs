@@ -11,6 +11,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crm_drbd::{Connection, Disk, Peer, Status, version};
+use crm_scalar::condition::Condition;
 
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
@@ -514,6 +515,15 @@ impl<'a> Device<'a> {
         Ok(Code::Ok)
     }
 
+    /// A secondary without its definition cannot take over. Once it is stopped, the primary can return alone after a crash.
+    /// A primary still serves, but the kernel cannot run its handlers.
+    fn check_definition(&self, status: &Status) -> Result<Option<Condition>, Failure> {
+        match self.require_definition() {
+            Err(_) if status.primary => Ok(Some(crm_drbd::conditions::undefined(self.resource))),
+            checked => checked.map(|()| None),
+        }
+    }
+
     fn monitor(&self) -> Outcome {
         let status = self.status()?;
         if !status.is_up() {
@@ -522,9 +532,8 @@ impl<'a> Device<'a> {
             }
             return Ok(Code::NotRunning);
         }
-        // A secondary without its definition cannot take over. Once it is stopped, the primary can return alone after a crash.
-        if !status.primary && !self.context.is_probe() {
-            self.require_definition()?;
+        if !self.context.is_probe() {
+            crate::condition::report(self.check_definition(&status)?.as_slice());
         }
         self.tell(&status);
         let (well, ill) = match status.primary {

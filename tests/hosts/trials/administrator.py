@@ -10,7 +10,7 @@ from lab import Host, Result
 # Advice that repairs something. The rest only shows details, or gives a node up for good.
 REPAIR = re.compile(
     r"'(crm (?:resource (?:cleanup|refresh|clear|start|manage)|node (?:clearstate|online|ready|fence)|cluster (?:start|restart))(?: [\w-]+)*"
-    r"|crm configure delete crm-conflict[\w-]*|crm maintenance off|systemctl (?:disable|unmask|stop) [^']+)'"
+    r"|crm configure delete crm-conflict[\w-]*|crm maintenance off|crm repair split-brain \w+|systemctl (?:disable|unmask|stop) [^']+)'"
 )
 TIMED_OUT = 124
 

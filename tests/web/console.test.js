@@ -224,19 +224,23 @@ test("an open preview follows the state of the cluster, and an outdated one is r
   shell("-w", "resource", "clear", "webservice");
 });
 
-test("a name changes only by a rename, which needs a stopped resource", async () => {
+test("a name changes only by a rename, also that of a running resource", async () => {
   await visit(admin, "configuration/edit/primitive/webip");
   assert.equal(await field(admin, "Name").first().isEditable(), false);
   const area = field(admin, "Configuration text");
   await area.fill((await area.inputValue()).replaceAll("webip", "address"));
   await admin.getByText("To change its name, use Rename").waitFor();
+  await admin.getByRole("link", { name: "Cancel" }).click();
+  await admin.getByRole("navigation", { name: "Configuration" }).waitFor();
+  await visit(admin, "configuration/edit/primitive/webip");
   await button(admin, "Rename").click();
   const dialog = admin.getByRole("dialog");
   await field(dialog, "New name").fill("address");
   await button(dialog, "Add to draft").click();
-  await dialog.getByText("it is running; stop it first").waitFor();
-  await button(dialog, "Cancel").click();
-  await admin.getByRole("link", { name: "Cancel" }).click();
+  await admin.getByRole("navigation", { name: "Configuration" }).waitFor();
+  await commit(admin, "rename");
+  assert.match(shell("resource", "locate", "address"), /is running on/);
+  shell("-w", "configure", "rename", "address", "webip");
 });
 
 test("health checks follow the resource", async () => {
@@ -311,8 +315,8 @@ test("fencing is tested, and an agent's output is read, without a shell", async 
   await button(admin, "Close").click();
   await visit(admin, "resources/webip");
   await button(admin, "Agent output").click();
-  await admin.getByRole("dialog").locator("pre").waitFor();
-  assert.match(shell("history", "events"), /web-admin on node3 asks node\d to run: .*crm history agents 'webip'/);
+  await admin.getByRole("dialog").getByText("No output").waitFor();
+  assert.doesNotMatch(shell("history", "events"), /to run: .*history agents/);
   await button(admin, "Close").click();
   assert.equal((await api(admin, "resources/nothing/output", { node: "node1" })).status, 404);
 });

@@ -36,7 +36,7 @@ function rename(revision, { id }) {
   show(
     body,
     h("label", { class: "field" }, "New name", name),
-    h("p", { class: "muted" }, "References to it follow. A resource must be stopped first."),
+    h("p", { class: "muted" }, "References to it follow. The review shows whether it would restart."),
     problem,
   );
   show(footer, button("Cancel", close), button("Add to draft", submit, { class: "primary" }));

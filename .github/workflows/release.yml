@@ -11,24 +11,22 @@ jobs:
   packages:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
-    # The packages need the C library of the system that builds them, or a later one.
     container: rust:1.95-bookworm
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - name: Build
-        run: cargo build --profile dist --locked
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - name: Check that the tag names the version
-        run: test "v$(target/dist/crm --version | cut -d ' ' -f 2)" = "$GITHUB_REF_NAME"
+        run: grep -qx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - name: Build the packages
         run: |
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends dpkg-dev rpm
-          cargo xtask package deb --for-corosync --profile dist
-          cargo xtask package deb --profile dist
-          cargo xtask package tarball --profile dist
-          cargo xtask package rpm --profile dist
+          packaging/release x86_64
           mkdir packages
           cp target/*.deb target/*.tar.gz target/*.rpm packages
           cd packages

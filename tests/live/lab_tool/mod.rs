@@ -196,9 +196,13 @@ fn real_files(user: &User) -> Outcome {
         "crm import left.conf right.conf --output new > /dev/null && crm lab load new {TOKEN}"
     );
     user.expect(0, &load, &["starting the lab 'lab' with the nodes left, right"])?;
-    // The addresses run beside the router.
-    user.expect(0, "crm lab status | grep -E '^right .*running +[^ ]+, [^ ]+$'", &[])?;
-    user.expect(0, "crm lab status | grep -E '^left .*running +V-vrrp$'", &[])?;
+    // The addresses run beside the router and the placeholder for keepalived.
+    user.expect(0, "crm lab status | grep -E '^right .*running +([^ ]+, ){2}[^ ]+$'", &[])?;
+    user.expect(
+        0,
+        "crm lab status | grep -E '^left .*running +((V-vrrp|keepalived)(, |$)){2}$'",
+        &[],
+    )?;
     user.expect(0, "crm lab down", &[])?;
     user.check_clean()
 }

@@ -46,7 +46,7 @@ impl Summary {
                 self.is_failing = true;
                 Some(line.into())
             }
-            [] => None,
+            [] | ["ignored:", ..] => None,
             _ => (self.program.is_none() || self.is_failing).then(|| line.into()),
         }
     }
@@ -74,6 +74,7 @@ mod tests {
             "Running tests/cli/main.rs (target/debug/deps/cli-2e)",
             "test fine ... ok",
             "error: test failed, two",
+            "ignored: a: needs b",
         ];
         let mut summary = Summary::default();
         let shown = Vec::from_iter(output.iter().filter_map(|line| summary.read(line)));

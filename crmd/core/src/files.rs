@@ -108,7 +108,16 @@ pub fn may_be_shown(path: &str) -> Result<(), String> {
 }
 
 fn is_compared(path: &Path) -> bool {
-    COMPARED.iter().any(|it| path.starts_with(it)) && !may_hold_a_key(path)
+    let is_plain = path.components().all(|it| it != Component::ParentDir);
+    is_plain && COMPARED.iter().any(|it| path.starts_with(it)) && !may_hold_a_key(path)
+}
+
+/// Whether the digest of a file with this name may be shown.
+///
+/// # Errors
+/// Why not.
+pub fn may_be_compared(path: &str) -> Result<(), String> {
+    if is_compared(Path::new(path)) { Ok(()) } else { may_be_shown(path) }
 }
 
 /// As [`read`] without the content, and also for the configuration of common services.
@@ -118,9 +127,7 @@ fn is_compared(path: &Path) -> bool {
 pub fn checksum(path: &str) -> Result<Shown, String> {
     let file = match std::fs::canonicalize(path) {
         Ok(real) if is_compared(&real) => read_any(&real),
-        Err(error) if is_compared(Path::new(path)) && !path.contains("..") => {
-            Err(format!("{path}: {error}"))
-        }
+        Err(error) if is_compared(Path::new(path)) => Err(format!("{path}: {error}")),
         _ => read(path),
     };
     Ok(Shown { content: Vec::new(), ..file? })

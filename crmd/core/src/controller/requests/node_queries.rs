@@ -65,7 +65,8 @@ fn prepare(call: Call, author: String) -> Result<Query, Box<Reply>> {
     match (topic, &what) {
         (Some(topic), _) => return ask(topic, nodes, author),
         (None, inquiry::What::File(file)) if !file.path.is_empty() => {
-            files::may_be_shown(&file.path).map_err(invalid)?
+            let check = if file.digest_only { files::may_be_compared } else { files::may_be_shown };
+            check(&file.path).map_err(invalid)?
         }
         (None, inquiry::What::Given(file)) => files::may_be_given(&file.path).map_err(invalid)?,
         (None, _) => {}

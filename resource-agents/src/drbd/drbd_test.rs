@@ -112,6 +112,9 @@ fn a_change_of_role_takes_one_call_unless_the_resource_is_stacked() {
         assert_eq!(stand.call("demote", &[]), Ok(Code::Ok));
         let made = fs::read_to_string(stand.place.path().join("calls")).unwrap();
         assert_eq!(made.lines().count(), calls, "{made}");
+        // The monitor checks the definition, so it comes after the count.
+        assert_eq!(stand.call("promote", &[]), Ok(Code::Ok));
+        assert_eq!(stand.call("monitor", &[]), Ok(Code::RunningPromoted));
     }
 }
 

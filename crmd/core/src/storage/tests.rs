@@ -269,7 +269,7 @@ fn a_configuration_from_before_eras_is_taken_over() {
 /// Each sample was copied from a running daemon of its release, beside the configuration that the daemon showed.
 #[test]
 fn what_the_releases_stored_in_format_2_opens_whole() {
-    for release in ["0.1.0", "0.2.0"] {
+    for release in ["0.1.0", "0.2.0", "0.3.0"] {
         let sample =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("src/storage/sample-2").join(release);
         let dir = tempfile::tempdir().unwrap();

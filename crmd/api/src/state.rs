@@ -1,8 +1,15 @@
 //! Facts derived from a daemon's reported state.
 
 use crate::legacy;
-use crate::proto::{CorosyncApi, StateReply, TroubleReport};
+use crate::proto::{CorosyncApi, LinkState, StateReply, TroubleReport};
 use crate::trouble::Trouble;
+
+impl LinkState {
+    /// A link that has not lost a probe yet is still coming up.
+    pub fn is_down(&self) -> bool {
+        !self.up && self.lost > 0
+    }
+}
 
 impl StateReply {
     /// The daemon's problems, each with its sentence, whichever release it runs.

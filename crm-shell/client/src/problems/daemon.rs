@@ -166,8 +166,7 @@ fn links(state: &StateReply, conf: &str, all: &mut Vec<Problem>) {
         |link: usize| u32::try_from(link).is_ok_and(|n| !ring.missing_addresses.contains_key(&n));
     let peers = ring.peers.iter();
     for peer in peers.filter(|peer| peer.links.len() > 1 && is_online(&peer.name)) {
-        // A link that has not lost a probe yet is still coming up.
-        let down = peer.links.iter().enumerate().filter(|(_, l)| !l.up && l.lost > 0);
+        let down = peer.links.iter().enumerate().filter(|(_, link)| link.is_down());
         for (number, _) in down.filter(|(number, _)| has_address(*number)) {
             let text = format!("link {number} to {} is down", peer.name);
             let conf = ClusterConf::parse("cluster.conf", conf).ok();

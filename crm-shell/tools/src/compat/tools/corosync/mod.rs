@@ -66,8 +66,7 @@ impl<'a> Node<'a> {
     }
 
     fn is_connected(&self, link: usize) -> bool {
-        // A link that has not lost a probe yet is still coming up.
-        self.online && !self.link_states.get(link).is_some_and(|it| !it.up && it.lost > 0)
+        self.online && !self.link_states.get(link).is_some_and(LinkState::is_down)
     }
 
     fn used_addresses(&self) -> Vec<String> {

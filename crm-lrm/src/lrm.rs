@@ -561,7 +561,12 @@ async fn perform(
     }
     if is_recurring_monitor(operation) {
         let mask = |text: &str| secrets::mask(text, &shared.secrets, operation);
-        end.conditions = crate::output::conditions(&end.stderr, mask).into();
+        end.conditions = match agent.interface {
+            Interface::Systemd if end.exit == ExitCode::OK => {
+                shared.systemd.condition(&agent.program.to_string_lossy()).into_iter().collect()
+            }
+            _ => crate::output::conditions(&end.stderr, mask).into(),
+        };
     }
     // Other agents log for themselves, and a recurring operation would repeat its warnings.
     if agent.built_in && operation.interval.is_zero() {

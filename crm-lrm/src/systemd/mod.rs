@@ -16,6 +16,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crm_scalar::condition::{Condition, Severity};
 use tokio::sync::broadcast;
 use tokio::time::{Instant, sleep};
 
@@ -59,6 +60,8 @@ struct Record {
     started: Option<Instant>,
     /// It failed right after that start, so the next one does not trust its readiness.
     unstable: bool,
+    /// The last monitor that succeeded has found it in a restart.
+    is_restarting: bool,
 }
 
 /// A client of systemd, which connects when it is first needed.
@@ -136,6 +139,17 @@ impl Systemd {
         }
     }
 
+    /// What the last successful monitor of a unit has found beside its result.
+    pub(crate) fn condition(&self, unit: &str) -> Option<Condition> {
+        self.records().get(unit)?.is_restarting.then(|| {
+            let text = format!("{unit} is being restarted outside the cluster");
+            let advice = format!(
+                "'systemctl status {unit}' shows the progress; if it hangs, put the node in standby"
+            );
+            Condition::new(Severity::Critical, "unit-restarting", text, advice)
+        })
+    }
+
     /// The settings of the unit that `systemd:KIND` names, or `None` if it has no file.
     ///
     /// # Errors
@@ -156,21 +170,23 @@ impl Systemd {
         settings::command(&*self.connect().await?, &unit_name(kind)).await
     }
 
-    /// Calls `suspect` with each running unit that may have failed, as soon as systemd signals it. Never returns.
+    /// Calls `suspect` with each running unit that may have failed or finished a restart, as soon as systemd signals it.
+    /// Never returns.
     pub(crate) async fn watch(&self, suspect: impl Fn(&str)) {
         let mut signals = self.signals.subscribe();
         loop {
-            let only = match signals.recv().await {
-                Ok(
-                    Signal::Changed { activity: Activity::Active, .. } | Signal::JobEnded { .. },
-                ) => {
-                    continue;
-                }
-                Ok(Signal::Changed { path, .. }) => Some(path),
+            let change = match signals.recv().await {
+                Ok(Signal::JobEnded { .. }) => continue,
+                Ok(Signal::Changed { path, activity }) => Some((path, activity)),
                 Ok(Signal::Lost) | Err(_) => None,
             };
+            let is_news = |record: &Record| {
+                change.as_ref().is_none_or(|(path, activity)| {
+                    *path == record.path && (*activity != Activity::Active || record.is_restarting)
+                })
+            };
             let units: Vec<String> = (self.records().iter())
-                .filter(|(_, record)| only.as_ref().is_none_or(|path| *path == record.path))
+                .filter(|(_, record)| is_news(record))
                 .map(|(unit, _)| unit.clone())
                 .collect();
             units.iter().for_each(|unit| suspect(unit));

@@ -52,6 +52,8 @@ pub(super) struct Status {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Finding {
     Running,
+    /// It does not serve, but systemd is going to start it.
+    Restarting,
     /// Stopped, unless it has left processes.
     Down,
     /// Its main process has exited, and systemd is still cleaning up.
@@ -70,7 +72,7 @@ impl Status {
     pub(super) fn finding(&self, is_probe: bool) -> Finding {
         match (self.activity, self.job) {
             (Activity::Active, _) => Finding::Running,
-            (_, Some(Job { is_stop: false, .. })) if !is_probe => Finding::Running,
+            (_, Some(Job { is_stop: false, .. })) if !is_probe => Finding::Restarting,
             (Activity::Deactivating, None) if !is_probe => Finding::Dying,
             (down, None | Some(Job { is_stop: true, .. })) if down.is_down() => Finding::Down,
             _ => Finding::Undecided,
@@ -183,8 +185,8 @@ mod tests {
             ("reloading", start, Finding::Running, Finding::Running),
             ("failed", None, Finding::Down, Finding::Down),
             ("inactive", stop, Finding::Down, Finding::Down),
-            ("inactive", start, Finding::Undecided, Finding::Running),
-            ("deactivating", start, Finding::Undecided, Finding::Running),
+            ("inactive", start, Finding::Undecided, Finding::Restarting),
+            ("deactivating", start, Finding::Undecided, Finding::Restarting),
             ("deactivating", stop, Finding::Undecided, Finding::Undecided),
             ("deactivating", None, Finding::Undecided, Finding::Dying),
             ("maintenance", None, Finding::Undecided, Finding::Undecided),

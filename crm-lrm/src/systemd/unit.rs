@@ -148,9 +148,11 @@ impl<'a> Unit<'a> {
         while status.finding(is_unknown) == Finding::Undecided {
             status = self.next_status(&status).await?;
         }
-        if status.finding(is_unknown) == Finding::Running {
+        let finding = status.finding(is_unknown);
+        if matches!(finding, Finding::Running | Finding::Restarting) {
             let claimed = self.record(|record| {
                 record.path.clone_from(&status.path);
+                record.is_restarting = finding == Finding::Restarting;
                 record.claimed
             });
             if is_managed && !claimed {
@@ -161,7 +163,7 @@ impl<'a> Unit<'a> {
         if let Some(record) = self.systemd.records().get_mut(self.name) {
             record.unstable |= record.started.take().is_some_and(|at| at.elapsed() < SETTLE);
         }
-        if status.finding(is_unknown) == Finding::Dying {
+        if finding == Finding::Dying {
             return Ok((ExitCode::ERROR, reason(&status, &self.ending(&status).await?)));
         }
         if let Some(failure) = self.survivors(&status, false).await? {

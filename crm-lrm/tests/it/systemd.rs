@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use crm_lrm::operation::{ExecutionStatus, ExitCode};
 use crm_lrm::systemd::SystemdPlaces;
+use crm_scalar::condition::Severity;
 use tokio::net::UnixListener;
 use zbus::object_server::SignalEmitter;
 use zbus::{ObjectPath, OwnedObjectPath, fdo, interface};
 
-use crate::common::{self, Bench, operation};
+use crate::common::{Bench, operation, until};
 
 const LONG: Duration = Duration::from_secs(60);
 const ONCE: Duration = Duration::ZERO;
@@ -22,6 +23,8 @@ struct Moods {
     units: BTreeMap<String, &'static str>,
     /// The result that jobs end with instead of `done`.
     result: Option<&'static str>,
+    /// Another client has queued a restart.
+    restarting: bool,
     /// Jobs end without a signal.
     silent: bool,
     /// Connections to close when a job is asked for, as `daemon-reexec` does.
@@ -66,7 +69,8 @@ impl Manager {
         }
         let load = if state.is_some() && !moods.deleted { "loaded" } else { "not-found" };
         let (state, path, none) = (state.unwrap_or("inactive").into(), path(&name), String::new);
-        vec![(name, none(), load.into(), state, none(), none(), path.clone(), 0, none(), path)]
+        let (job, kind) = if moods.restarting { (9, "restart".into()) } else { (0, none()) };
+        vec![(name, none(), load.into(), state, none(), none(), path.clone(), job, kind, path)]
     }
 
     fn get_unit_processes(&self, name: String) -> Vec<(String, u32, String)> {
@@ -360,7 +364,7 @@ async fn a_unit_that_takes_too_long_times_out_and_can_be_taken_back() {
     bench.lrm.execute(operation("web", "systemd:web", "monitor", ONCE, short, &[]));
     assert_eq!(bench.result().await.status, ExecutionStatus::Timeout);
     bench.lrm.execute(operation("web", "systemd:web", "monitor", LONG, LONG, &[]));
-    common::until(|| !bench.lrm.running().is_empty()).await;
+    until(|| !bench.lrm.running().is_empty()).await;
     assert!(bench.lrm.cancel("web", "monitor", LONG));
     assert_eq!(bench.result().await.status, ExecutionStatus::Cancelled);
 }
@@ -411,25 +415,47 @@ async fn a_unit_that_is_found_running_gets_the_drop_in_unless_it_is_unmanaged() 
     }
 }
 
-#[tokio::test]
-async fn a_signal_runs_the_monitor_before_its_interval() {
-    let (mut bench, moods) = stage(web("active"));
-    bench.lrm.execute(operation("web", "systemd:web", "monitor", LONG * 60, LONG, &[]));
-    assert_eq!(bench.result().await.exit, ExitCode::OK);
+/// Changes the state of web.service, and signals that.
+async fn change(moods: &Shared, state: &'static str, restarting: bool) {
     let connection = {
         let mut moods = moods.lock().expect("no panic");
-        moods.units.insert("web.service".to_owned(), "failed");
+        moods.units.insert("web.service".to_owned(), state);
+        moods.restarting = restarting;
         moods.connections[0].clone()
     };
-    let changed = BTreeMap::from([("ActiveState", zbus::Variant::from("failed"))]);
+    let changed = BTreeMap::from([("ActiveState", zbus::Variant::from(state))]);
     let body = ("org.freedesktop.systemd1.Unit", changed, Vec::<String>::new());
     let (object, properties) = (path("web.service"), "org.freedesktop.DBus.Properties");
     let signal =
         connection.emit_signal(None::<&str>, object, properties, "PropertiesChanged", &body);
     signal.await.expect("it is sent");
+}
+
+#[tokio::test]
+async fn a_signal_runs_the_monitor_before_its_interval() {
+    let (mut bench, moods) = stage(web("active"));
+    bench.lrm.execute(operation("web", "systemd:web", "monitor", LONG * 60, LONG, &[]));
+    assert_eq!(bench.result().await.exit, ExitCode::OK);
+    change(&moods, "failed", false).await;
     let result = bench.result().await;
     assert_eq!(result.exit, ExitCode::NOT_RUNNING);
     assert!(result.exit_reason.contains("killed by SIGKILL"), "{}", result.exit_reason);
+}
+
+#[tokio::test]
+async fn a_restart_from_outside_is_a_critical_condition_and_no_failure() {
+    let (mut bench, moods) = stage(web("active"));
+    bench.lrm.execute(operation("web", "systemd:web", "monitor", LONG * 60, LONG, &[]));
+    assert_eq!(bench.result().await.exit, ExitCode::OK);
+    change(&moods, "deactivating", true).await;
+    until(|| !bench.lrm.conditions().is_empty()).await;
+    let (_, condition) = bench.lrm.conditions().remove(0);
+    assert_eq!((condition.severity, &*condition.code), (Severity::Critical, "unit-restarting"));
+    change(&moods, "active", false).await;
+    until(|| bench.lrm.conditions().is_empty()).await;
+    // The restart has produced no result, so the next one is that of the stop.
+    change(&moods, "inactive", false).await;
+    assert_eq!(bench.result().await.exit, ExitCode::NOT_RUNNING);
 }
 
 #[tokio::test]

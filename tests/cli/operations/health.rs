@@ -45,7 +45,7 @@ fn a_service_that_failed_everywhere_is_an_outage_with_a_short_reason() {
 }
 
 #[test]
-fn a_fail_count_that_bans_a_resource_is_reported_after_its_failed_operation_is_gone() {
+fn a_fail_count_is_reported_after_its_failed_operation_is_gone() {
     let mut cluster = web_with(|web| web.set("nginx", &[Started, StartFailed, Stopped]));
     assert_eq!(agreed(&cluster).len(), 1);
     let status = cluster.cib.child_mut("status").unwrap();
@@ -55,6 +55,11 @@ fn a_fail_count_that_bans_a_resource_is_reported_after_its_failed_operation_is_g
     history.retain(|op| op.id() == Some("nginx_last_0"));
     assert_eq!(codes(&cluster), ["operation-failed nginx"]);
     assert_eq!(agreed(&cluster)[0]["text"], "nginx cannot run on n2 because of its fail count");
+
+    let document = cluster.cib.to_string().replace("value=\"INFINITY\"", "value=\"1\"");
+    cluster.cib = crm_core::cib::parse(&document).unwrap();
+    assert_eq!(codes(&cluster), ["operation-failed nginx"]);
+    assert_eq!(agreed(&cluster)[0]["text"], "nginx has failed on n2 and has not been cleaned up");
 }
 
 #[test]

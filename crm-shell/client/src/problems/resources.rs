@@ -239,30 +239,41 @@ impl Service<'_> {
         (!missing.is_empty()).then(|| self.explained(Code::CloneDegraded, text))
     }
 
-    /// Fail counts that ban the service although no failed operation is listed. A restart of the daemon keeps only the count.
-    fn unlisted_failures(&self) -> Option<Problem> {
+    /// Fail counts for which no failed operation is listed. A restart of the daemon keeps only the count.
+    fn unlisted_failures(&self) -> Vec<Problem> {
         let (cluster, plan, name) = (&*self.it.cluster, &self.it.schedule.plan, self.name);
-        let mut nodes = BTreeSet::new();
+        let (mut banned, mut counted) = (BTreeSet::new(), BTreeSet::new());
         for &leaf in &self.leaves {
+            let count = |node| failcount::recorded(cluster, leaf, node).count;
             let owners = std::iter::successors(Some(leaf), |&rsc| cluster[rsc].parent);
             let steps = owners.flat_map(|rsc| plan[rsc].allowed.contributions());
-            let banned =
+            let nodes =
                 steps.filter(|step| step.cause == Cause::FailureThreshold).map(|step| step.node);
             // A clone is banned as a whole, perhaps for another member of its group.
-            nodes.extend(banned.filter(|&node| {
-                failcount::recorded(cluster, leaf, node).count
-                    >= cluster[leaf].migration_threshold.max(Score::new(1))
-            }));
+            let threshold = cluster[leaf].migration_threshold.max(Score::new(1));
+            banned.extend(nodes.filter(|&node| count(node) >= threshold));
+            // With a timeout, a count needs no cleanup.
+            if cluster[leaf].failure_timeout == 0 {
+                let online = cluster.node_order.iter().filter(|&&node| cluster[node].online);
+                counted.extend(online.filter(|&&node| count(node) > Score::ZERO));
+            }
         }
-        nodes.retain(|&node| {
+        let is_unlisted = |node: &NodeIx| {
             let mut failed = cluster.failed_ops.iter().map(|failed| &cluster[failed.history]);
-            !failed.any(|history| history.node == node && base(&history.id) == base(name))
-        });
-        (!nodes.is_empty()).then(|| {
-            let nodes = names(self.it, nodes);
-            let text = format!("{name} cannot run on {nodes} because of its fail count");
-            Problem::new(Code::OperationFailed, name, text, cleanup_help(name))
-        })
+            !failed.any(|history| history.node == *node && base(&history.id) == base(name))
+        };
+        let findings = [
+            (&counted - &banned, "has failed on", "and has not been cleaned up"),
+            (banned, "cannot run on", "because of its fail count"),
+        ];
+        let problem = |(mut nodes, before, after): (BTreeSet<NodeIx>, &str, &str)| {
+            nodes.retain(is_unlisted);
+            (!nodes.is_empty()).then(|| {
+                let text = format!("{name} {before} {} {after}", names(self.it, nodes));
+                Problem::new(Code::OperationFailed, name, text, cleanup_help(name))
+            })
+        };
+        findings.into_iter().filter_map(problem).collect()
     }
 
     /// The operation whose failure bans the service from a node.

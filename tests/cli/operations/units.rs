@@ -3,6 +3,7 @@
 use crm_api::proto::FileCopy;
 use crm_api::unit_query::{Unit, Units};
 
+use super::cluster::Found::{Started, Stopped};
 use super::cluster::{Layout, Node, Running, pairs};
 
 fn quick() -> Unit {
@@ -119,6 +120,20 @@ fn a_unit_that_another_starts_or_that_refuses_jobs_is_a_warning() {
         found[1].starts_with("unit-enabled: run 'systemctl disable --now mariadb.socket' on n2"),
         "{found:?}"
     );
+}
+
+#[test]
+fn a_unit_that_is_active_where_the_cluster_does_not_run_it_is_a_warning() {
+    let active = || Unit { active: Some(true), ..quick() };
+    let stop = |node| format!("unit-enabled: run 'systemctl stop mariadb.service' on {node}");
+    assert_eq!(advice(&cluster("", [quick(), active(), quick()], |_| ())), [stop("n2")]);
+    let running = cluster("", [active(), quick(), active()], |layout| {
+        layout.found.push(("db".into(), vec![Started, Stopped, Stopped]));
+    });
+    assert!(advice(&running).contains(&stop("n3")) && !advice(&running).contains(&stop("n1")));
+    let held = pairs("meta_attributes", "own", &[("maintenance", "true")]);
+    let by_hand = cluster(&held, [quick(), active(), quick()], |_| ());
+    assert!(!advice(&by_hand).contains(&stop("n2")));
 }
 
 #[test]

@@ -42,6 +42,7 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     let mut survey = Survey::default();
     for (rsc, unit) in &managed {
         check(it, *rsc, unit, &found, &mut survey);
+        check_strays(it, *rsc, unit, &managed, &found, &mut survey);
     }
     for rsc in databases {
         databases::check(it, rsc, &managed, &found, &mut survey);
@@ -78,6 +79,46 @@ fn runs_on(it: &Assessment, rsc: RscIx, node: &str) -> bool {
     let cluster = &*it.cluster;
     let mut running = cluster.nodes.iter().filter(|n| &*n.name == node).flat_map(|n| &n.running);
     running.any(|&active| cluster[active].xml_id == cluster[rsc].xml_id)
+}
+
+/// A unit that was started by hand after its probe has no monitor, so the cluster does not notice that it runs twice.
+fn check_strays(
+    it: &Assessment,
+    rsc: RscIx,
+    unit: &Unit,
+    managed: &[(RscIx, Unit)],
+    found: &BTreeMap<String, Units>,
+    survey: &mut Survey,
+) {
+    let (cluster, plan) = (&*it.cluster, &it.schedule.plan);
+    let (id, name) = (&*cluster[rsc].xml_id, &unit.name);
+    if unit.is_script || !cluster[rsc].managed {
+        return;
+    }
+    for &node in cluster.node_order.iter().filter(|&&node| !cluster[node].maintenance) {
+        let node_name = &*cluster[node].name;
+        let Some(units) = found.get(node_name) else { continue };
+        // `check` reports the unit that has started it.
+        let is_stray = |it: &&unit_query::Unit| it.active == Some(true) && it.started_by.is_empty();
+        let Some(settings) = units.get(name).filter(is_stray) else { continue };
+        // A start may have begun since the CIB was read.
+        let is_due = |rsc: RscIx| {
+            let mut leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
+            leaves.any(|leaf| {
+                cluster[leaf].xml_id == cluster[rsc].xml_id && plan[leaf].assigned == Some(node)
+            })
+        };
+        let is_expected = managed.iter().any(|(owner, unit)| {
+            units.get(&unit.name).is_some_and(|it| it.id == settings.id)
+                && (runs_on(it, *owner, node_name) || is_due(*owner))
+        });
+        if !is_expected && is_probed_on(it, rsc, node_name) {
+            let text =
+                format!("{name} is active on {node_name}, where the cluster does not run {id}");
+            let help = format!("run 'systemctl stop {name}' on {node_name}");
+            survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
+        }
+    }
 }
 
 /// Stopping one of two resources with the same unit also stops the other.

@@ -209,6 +209,12 @@ class OneHost(LabTest):
         host.write(CONF, conf(140, "/bin/true", 0).replace("eth0", "eht0"))
         self.assertIn("no interface eht0; nothing was changed", host.attempt(IMPORT).stderr)
 
+        host.write(CONF, conf(140, "/usr/bin/test ! -e /run/broken"))
+        host.run(f"{IMPORT}; touch /run/broken")
+        host.wait_for("crm cluster health | grep 'its check chk_nginx fails'")
+        host.run("! crm cluster health; rm /run/broken")
+        host.wait_for("! crm status | grep 'its check'")
+
         host.write(CONF, conf(140, "/bin/true", 0))
         host.run(IMPORT)
         self.assertTrue(holds(host) and not holds(host, "192.0.2.101"))

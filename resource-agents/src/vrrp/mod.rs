@@ -4,8 +4,11 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
+use crm_scalar::condition::{Condition, Severity};
+
 use crate::addresses::entry::{self, Entry};
 use crate::attribute;
+use crate::check::Verdict;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 use crate::resident::Resident;
 
@@ -245,6 +248,24 @@ fn list<T>(
     words.map(|word| parse(word).ok_or_else(|| invalid(word))).collect()
 }
 
+/// A check with a weight causes no fault, so nothing else reports that it fails, even on the master.
+fn failed_checks(context: &Context) -> Vec<Condition> {
+    let tracks = list(context, "track", |word| Track::parse(word, false)).unwrap_or_default();
+    let condition = |track: Track| {
+        let track = Track { verdict: Verdict::of(context, &track.name), ..track };
+        track.is_degraded().then(|| {
+            let text = format!("its check {} fails, which lowers its priority", track.name);
+            let advice = format!(
+                "repair what {} tests on that node; 'crm why {}' has its output",
+                track.name,
+                context.resource()
+            );
+            Condition::new(Severity::Warning, "check-failed", text, advice)
+        })
+    };
+    tracks.into_iter().filter_map(condition).collect()
+}
+
 fn attribute_name(context: &Context) -> Option<String> {
     let name = context
         .text("attribute")
@@ -333,7 +354,11 @@ fn run(context: &Context, action: &str) -> Outcome {
     let resident = Resident::new(context, AGENT.name);
     match action {
         "start" => validate(context).and_then(|_| resident.start()),
-        "monitor" => resident.monitor(),
+        "monitor" => resident.monitor().inspect(|code| {
+            if *code == Code::Ok && !context.is_probe() {
+                crate::condition::report(&failed_checks(context));
+            }
+        }),
         "reload-agent" => {
             validate(context)?;
             resident.file(CONTINUE).write("")?;

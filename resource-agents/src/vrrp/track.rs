@@ -36,6 +36,13 @@ impl Track {
         })
     }
 
+    /// Whether it fails, and that only costs priority. With `reverse`, a failure is the desired result.
+    pub fn is_degraded(&self) -> bool {
+        self.weight != 0
+            && !self.is_reversed
+            && matches!(self.verdict, Some(Verdict::Failed | Verdict::Stopped))
+    }
+
     /// What it adds to the priority; `None` is a fault.
     fn effect(&self, verdict: Verdict) -> Option<i64> {
         let sign = if self.is_reversed { -1 } else { 1 };
@@ -122,6 +129,21 @@ mod tests {
         assert_eq!(health(100, &[("a=200", Passed)]).priority, 254);
         assert_eq!(health(255, &[("a=-20", Failed)]).priority, 255);
         assert_eq!(health(100, &[("a=10,reverse", Passed), ("f=-2", Number(3))]).priority, 84);
+    }
+
+    #[test]
+    fn a_failure_with_a_weight_degrades() {
+        let is_degraded =
+            |word, verdict| Track { verdict, ..Track::parse(word, false).unwrap() }.is_degraded();
+        assert!(is_degraded("a=-60", Some(Failed)) && is_degraded("a=5", Some(Failed)));
+        for (word, verdict) in [
+            ("a=-60", Some(Passed)),
+            ("a=-60", None),
+            ("a", Some(Failed)),
+            ("a=5,reverse", Some(Failed)),
+        ] {
+            assert!(!is_degraded(word, verdict), "{word} {verdict:?}");
+        }
     }
 
     #[test]

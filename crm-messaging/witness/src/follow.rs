@@ -5,6 +5,7 @@ mod net;
 mod ping;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use crm_messaging::config::{ClusterConf, DeviceConf, DeviceModel, Target};
@@ -12,6 +13,8 @@ use crm_messaging::engine::Handle;
 use crm_messaging::group::NodeId;
 use crm_messaging::quorum::Partition;
 use tokio::sync::watch;
+
+use crate::tls::nss::Exported;
 
 /// What the device says, for people.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +36,7 @@ pub struct Follower {
     /// What people call the device.
     name: String,
     certificates: PathBuf,
+    exported: Arc<Exported>,
     report: watch::Sender<Report>,
 }
 
@@ -56,6 +60,7 @@ impl Follower {
             local,
             name,
             certificates,
+            exported: Arc::default(),
             report: watch::Sender::new(report),
         })
     }

@@ -1,6 +1,8 @@
 //! A server that speaks the protocol of corosync-qnetd.
 
 use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crm_messaging::config::{DeviceAlgorithm, DeviceModel, DeviceTieBreaker, DeviceTls, NetDevice};
@@ -14,7 +16,7 @@ use super::{Follower, begin};
 use crate::checks::Checks;
 use crate::client::{Client, Order, Settings};
 use crate::connection::{Broken, Connection};
-use crate::tls::Identity;
+use crate::tls::{Identity, nss};
 use crate::wire::{Algorithm, Kind, Message, Refusal, TieBreaker, Tls, Vote};
 
 /// The shortest interval that corosync-qnetd allows.
@@ -51,6 +53,7 @@ impl Follower {
     }
 
     pub(super) async fn follow_server(&self, net: &NetDevice, ring: Handle) {
+        self.export_certificates(net).await;
         let mut partitions = ring.partition();
         let Some(partition) = begin(&mut partitions).await else { return };
         let mut client = Client::new(self.settings(net), partition, Instant::now());
@@ -70,6 +73,16 @@ impl Follower {
                 return;
             }
             sleep(PAUSE).await;
+        }
+    }
+
+    /// An export can take longer than a connection may. Its failure is reported when a server asks for TLS.
+    async fn export_certificates(&self, net: &NetDevice) {
+        let has_only_nss = !self.certificates.exists() && Path::new(nss::DATABASE).exists();
+        if has_only_nss && !matches!(net.tls, DeviceTls::Off) {
+            self.say("is not connected yet: this node is exporting its certificate", true);
+            let exported = Arc::clone(&self.exported);
+            let _ = tokio::task::spawn_blocking(move || exported.get()).await;
         }
     }
 
@@ -188,9 +201,10 @@ impl Follower {
     }
 
     async fn secure(&self, net: &NetDevice, connection: Connection) -> Result<Connection, String> {
-        let own = self.certificates.clone();
+        let (own, exported) = (self.certificates.clone(), Arc::clone(&self.exported));
         // Files, and with old certificates a program that takes its time.
-        let identity = tokio::task::spawn_blocking(move || Identity::of_cluster(&own)).await;
+        let identity =
+            tokio::task::spawn_blocking(move || Identity::of_cluster(&own, &exported)).await;
         let config = match identity {
             Ok(identity) => identity.and_then(Identity::client),
             Err(error) => return Err(format!("certificates cannot be read: {error}")),

@@ -79,13 +79,13 @@ impl Identity {
     ///
     /// # Errors
     /// There are none that can be read, and how to make them.
-    pub fn of_cluster(own: &Path) -> Result<Identity, IdentityError> {
+    pub fn of_cluster(own: &Path, exported: &nss::Exported) -> Result<Identity, IdentityError> {
         match std::fs::read(own) {
             Ok(text) => return Identity::from_pem(&text).map_err(|why| wrong(own, why)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(wrong(own, error)),
         }
-        let text = nss::export().map_err(IdentityError)?.ok_or_else(|| {
+        let text = exported.get().map_err(IdentityError)?.ok_or_else(|| {
             IdentityError(format!(
                 "{} is missing. Create it with `crm qnetd sign CLUSTER` on the quorum \
                  device's host, and copy it to every node",

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::{Mutex, PoisonError};
+use std::time::SystemTime;
 
 /// Where corosync-qdevice keeps them.
 pub const DATABASE: &str = "/etc/corosync/qdevice/net/nssdb";
@@ -31,6 +33,39 @@ pub fn export() -> Result<Option<Vec<u8>>, String> {
     Path::new(DATABASE).exists().then(export).transpose().map_err(explain)
 }
 
+/// The last result of [`export`], so that a reconnection during a failure takes no longer than with a PEM file.
+#[derive(Default)]
+pub struct Exported(Mutex<Option<(SystemTime, Vec<u8>)>>);
+
+impl std::fmt::Debug for Exported {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Exported")
+    }
+}
+
+impl Exported {
+    /// Like [`export`], which is repeated only if the database has changed.
+    pub(crate) fn get(&self) -> Result<Option<Vec<u8>>, String> {
+        self.get_with(Path::new(DATABASE), export)
+    }
+
+    fn get_with(
+        &self,
+        database: &Path,
+        export: impl FnOnce() -> Result<Option<Vec<u8>>, String>,
+    ) -> Result<Option<Vec<u8>>, String> {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let files = std::fs::read_dir(database).into_iter().flatten();
+        let changed = files.filter_map(|file| file.ok()?.metadata().ok()?.modified().ok()).max();
+        if let Some((_, text)) = last.as_ref().filter(|(at, _)| Some(*at) == changed) {
+            return Ok(Some(text.clone()));
+        }
+        let text = export()?;
+        *last = changed.zip(text.clone());
+        Ok(text)
+    }
+}
+
 fn convert(pkcs12: &Path) -> Result<Vec<u8>, String> {
     let with = |options: &[&str]| {
         output(
@@ -55,5 +90,24 @@ fn output(command: &mut Command) -> Result<Vec<u8>, String> {
             .next()
             .unwrap_or("no reason")
             .to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_export_is_repeated_only_after_a_failure_or_a_change() {
+        let (database, exported) = (tempfile::tempdir().unwrap(), Exported::default());
+        let file = std::fs::File::create(database.path().join("cert9.db")).unwrap();
+        let get = |fresh: Result<u8, &str>| {
+            exported.get_with(database.path(), || Ok(Some(vec![fresh.map_err(str::to_owned)?])))
+        };
+        assert_eq!(get(Err("no openssl")), Err("no openssl".into()));
+        assert_eq!(get(Ok(1)), Ok(Some(vec![1])));
+        assert_eq!(get(Ok(2)), Ok(Some(vec![1])));
+        file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        assert_eq!(get(Ok(3)), Ok(Some(vec![3])));
     }
 }

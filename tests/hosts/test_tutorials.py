@@ -72,6 +72,11 @@ class Pcs(LabTest):
         self.assertEqual(len({old, *(host.run("cksum < /etc/crm/authkey") for host in self.hosts)}), 2)
         first.wait_for("[ $(crm_node --partition | wc -w) = 2 ] && pcs status | grep 'vip.*Started'")
 
+        # One message names everything that the destroyed cluster has left.
+        first.run("pcs cluster destroy --all")
+        leftovers = first.attempt("crm cluster init name=new").stderr.partition("away first: ")[2].strip()
+        first.run(f"mkdir /root/old; mv {leftovers} /root/old; crm cluster init name=new")
+
 
 class Witness(LabTest):
     host_count = 3
@@ -105,4 +110,11 @@ class Witness(LabTest):
         self.assertNotIn("Node ID", witness.run("corosync-qnetd-tool -l"))
         for host in first, second:
             host.run("crm cluster import; test -s /etc/crm/witness.pem")
+        witness.wait_for("[ $(corosync-qnetd-tool -l | grep -c 'Node ID') = 2 ]")
+
+        # Without the exported file, a reconnection must not wait for another export.
+        second.run("rm /etc/crm/witness.pem; crm cluster restart")
+        second.wait_for("crm corosync status qdevice | grep 'has its vote'")
+        second.run("chmod a-x /usr/bin/openssl")
+        witness.run("systemctl restart corosync-qnetd")
         witness.wait_for("[ $(corosync-qnetd-tool -l | grep -c 'Node ID') = 2 ]")

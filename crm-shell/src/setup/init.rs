@@ -185,17 +185,19 @@ pub(super) fn start_with(session: &mut Session, key: &[u8], conf: &str) -> Outco
 }
 
 fn refuse_existing(files: &[std::path::PathBuf]) -> Outcome {
-    for file in files {
-        if file.exists() {
-            return Err(Message::error(format!(
-                "{} already exists; nothing was changed",
-                file.display()
-            ))
-            .help("this node belongs to a cluster; move the file away first")
-            .into());
-        }
-    }
-    Ok(())
+    // `pcs cluster destroy` leaves a dangling link.
+    let existing = files.iter().filter(|file| file.exists() || file.is_symlink());
+    let existing: Vec<_> = existing.map(|file| file.display().to_string()).collect();
+    let Some(first) = existing.first() else { return Ok(()) };
+    let state = paths::state().join("cib");
+    let state = state.exists().then(|| paths::state().display().to_string());
+    let all: Vec<_> = existing.iter().cloned().chain(state).collect();
+    Err(Message::error(format!("{first} already exists; nothing was changed"))
+        .help(format!(
+            "this node belongs to a cluster, or did; if it has left it, move these away first: {}",
+            all.join(" ")
+        ))
+        .into())
 }
 
 /// A daemon without a configuration begins with the schema that every release and tool knows, since it may

@@ -155,12 +155,12 @@ def equally_tolerant(trial: Callable[[Stack], float], more: Mapping[str, Stack])
     return lambda run: each(trial, {'crm': Crm(3), **more, 'Pacemaker': Pacemaker(3, token=run.corosync_token)})(run)
 
 
-def pair_power_loss(run: Run) -> Samples:
+def in_pair(trial: Callable[[Stack], float], run: Run) -> Samples:
     stacks: dict[str, Stack] = {}
     for node in (1, 2):
         stacks[f'crm, node{node}'] = Crm(2, pair_home=node)
         stacks[f'Pacemaker, node{node}'] = Pacemaker(2, token=run.corosync_token, pair_home=node)
-    return each(crash, stacks)(run)
+    return each(trial, stacks)(run)
 
 
 def interruptions(run: Run) -> Samples:
@@ -227,7 +227,7 @@ def idle(run: Run) -> Samples:
 
 def memory(run: Run) -> Samples:
     """MiB of each host."""
-    stacks = {'crm': Crm(3), 'Pacemaker': Pacemaker(3), 'keepalived': Keepalived(2, check=True)}
+    stacks = {'crm': Crm(2, pair_home=1), 'Pacemaker': Pacemaker(2, pair_home=1), 'keepalived': Keepalived(2, check=True)}
     with run.labs(stacks) as running:
         samples: Samples = {name: [] for name in running}
         for _ in range(run.rounds):
@@ -329,7 +329,9 @@ ROWS = [
         equally_tolerant(crash, {LONG_TOKEN: Crm(3, token=30000)}),
         [Goal('crm', 'Pacemaker', 1 / 10), Goal(LONG_TOKEN, 'Pacemaker', 1 / 10)]),
     Row('pair', 'Power loss to service restored, two nodes with a fencing delay of 10 s for node1', 's', 3,
-        pair_power_loss, [Goal(f'crm, node{node}', f'Pacemaker, node{node}', 1 / 10) for node in (1, 2)]),
+        partial(in_pair, crash), [Goal(f'crm, node{node}', f'Pacemaker, node{node}', 1 / 10) for node in (1, 2)]),
+    Row('pair-hang', 'Hung node to service restored, two nodes with a fencing delay of 10 s for node1', 's', 3,
+        partial(in_pair, hang), []),
     Row('hang', 'Hung node to service restored, at the same tolerance', 's', 5, equally_tolerant(hang, {}),
         [Goal('crm', 'Pacemaker', 1 / 2)]),
     Row('cut-off', 'Cut-off node to service restored, at the same tolerance', 's', 5, equally_tolerant(cut_off, {}),

@@ -211,8 +211,9 @@ class OneHost(LabTest):
 
         host.write(CONF, conf(140, "/usr/bin/test ! -e /run/broken"))
         host.run(f"{IMPORT}; touch /run/broken")
-        host.wait_for("crm cluster health | grep 'its check chk_nginx fails'")
-        host.run("! crm cluster health; rm /run/broken")
+        host.wait_for("crm status | grep 'its check chk_nginx fails'")
+        self.assertFalse(host.succeeds("crm cluster health"))
+        host.run("rm /run/broken")
         host.wait_for("! crm status | grep 'its check'")
 
         host.write(CONF, conf(140, "/bin/true", 0))

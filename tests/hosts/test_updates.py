@@ -33,7 +33,7 @@ class Updates(LabTest):
         daemon = self.host.run("systemctl show -P MainPID crm")
         self.host.run("touch /run/hold; systemctl restart --no-block crm mariadb")
         self.host.wait_for(f"[ ! -e /proc/{daemon} ] && systemctl is-active crm")
-        self.hosts[1].wait_for("crm cluster wait && { crm cluster health | grep 'mariadb.service is being restarted'; }")
+        self.hosts[1].wait_for("crm cluster wait && crm status | grep 'mariadb.service is being restarted'")
         self.hosts[1].run("! crm cluster health --fail-on critical")
         self.assertEqual(self.host.run("systemctl show -P ActiveState mariadb; rm /run/hold"), "deactivating")
         self.host.wait_for("systemctl is-active mariadb")

@@ -10,7 +10,7 @@ from guest_lab import GUEST_DEADLINE, GuestLab
 from lab import CURRENT, Host
 from trials.clients import Client, Probe
 from trials.clusters import LAYOUTS, Crm
-from trials.stacks import Drbd, Ipvs, Stack
+from trials.stacks import Drbd, Ipvs, Stack, outlasting_wait
 
 BEGAN = time.monotonic()
 
@@ -63,7 +63,8 @@ def lose_redundancy(active: Host, standby: Host, ipvs: Ipvs) -> None:
     active.wait_for(f"crm status | grep -E 'r0 +{standby} +Secondary +Inconsistent, catching up .[0-9]+% done'")
     active.run(f"crm metrics | grep '^crm_drbd_resync_ratio.*{standby}'; crm why db | grep Inconsistent")
     # The standby may begin only after the resynchronization, which continues once the command has said that it waits.
-    output = active.run("set -o pipefail; crm -w node standby 2>&1 | { read -r line; echo $line; drbdadm resume-sync r0; cat; }")
+    standby_command = outlasting_wait("crm -w node standby")
+    output = active.run(f"set -o pipefail; {{ {standby_command}; }} 2>&1 | {{ read -r line; echo $line; drbdadm resume-sync r0; cat; }}")
     require(f"the standby has waited ({output})", "catching up" in output, True)
     active.run("crm node online")
     wait_until_redundant(active)

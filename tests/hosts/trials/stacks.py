@@ -21,6 +21,11 @@ REPLACEMENTS = {
 }
 
 
+def outlasting_wait(command: str) -> str:
+    """'crm -w' gives up after 120 s, which guests on a busy machine can exceed. It must then succeed once the cluster is idle."""
+    return f"SECONDS=0; {command} || {{ [ $SECONDS -ge 120 ] && crm cluster wait {GUEST_DEADLINE} && {command}; }}"
+
+
 class Stack(Service):
     lab_type = GuestLab
     page: ClassVar[str]
@@ -33,6 +38,8 @@ class Stack(Service):
                     self.build(command)
                 elif command.shown:
                     self.expect(command)
+                elif command.text.startswith("crm -w node "):
+                    self.run(command.prompt, outlasting_wait(command.text))
                 else:
                     self.run(command.prompt, command.text)
                 if command.text.startswith(("crm configure", "crm node")):

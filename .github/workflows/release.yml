@@ -9,7 +9,12 @@ permissions:
 
 jobs:
   packages:
-    runs-on: ubuntu-24.04
+    strategy:
+      matrix:
+        include:
+          - { machine: x86_64, runner: ubuntu-24.04 }
+          - { machine: aarch64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     container: rust:1.95-bookworm
     steps:
@@ -26,14 +31,12 @@ jobs:
         run: |
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends dpkg-dev rpm
-          packaging/release x86_64
+          packaging/release ${{ matrix.machine }}
           mkdir packages
           cp target/*.deb target/*.tar.gz target/*.rpm packages
-          cd packages
-          sha256sum -- * > SHA256SUMS
       - uses: actions/upload-artifact@v4
         with:
-          name: packages
+          name: packages-${{ matrix.machine }}
           path: packages
 
   draft:
@@ -44,7 +47,9 @@ jobs:
     steps:
       - uses: actions/download-artifact@v4
         with:
-          name: packages
+          pattern: packages-*
+          merge-multiple: true
+      - run: sha256sum -- *.deb *.rpm *.tar.gz > SHA256SUMS
       - name: Create a draft release
         env:
           GH_TOKEN: ${{ github.token }}

@@ -8,7 +8,8 @@ use std::time::Duration;
 use crm_api::trouble::Trouble;
 use crmd_core::storage::space::{self, Space};
 
-const INTERVAL_S: u64 = 5;
+/// With the timeout, less than the 15 s in which a monitor that runs every 10 s is expected to notice a fault.
+const INTERVAL_S: u64 = 3;
 /// Longer than the timeout of a commit's write, because nothing waits for a probe.
 const TIMEOUT_S: u64 = 10;
 
@@ -72,7 +73,7 @@ mod tests {
     fn a_probe_that_hangs_or_fails_is_reported_once() {
         let (sender, results) = sync_channel(1);
         let mut probe = DiskProbe { results, silent_s: 0, space: Space::Enough, has_failed: false };
-        assert_eq!(Vec::from_iter((1..60).filter(|_| probe.every_second().is_some())), [15]);
+        assert_eq!(Vec::from_iter((1..60).filter(|_| probe.every_second().is_some())), [13]);
         let failure = || Err(io::Error::other("read-only"));
         let reported = [Ok(Space::Full), failure(), failure()].map(|result| {
             sender.send(result).unwrap();

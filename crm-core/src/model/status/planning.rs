@@ -113,7 +113,8 @@ pub fn assume_active(input: &mut Element, node: &str) {
     };
     let open = |history: ResourceHistory<'_>| {
         let op = history.operations().find(is_open)?;
-        let undone = if op.name() == "demote" { "promote" } else { "start" };
+        let is_promoted = op.name() == "demote" || op.reloads_promoted();
+        let undone = if is_promoted { "promote" } else { "start" };
         Some((history.id().to_string(), op.id().to_string(), undone))
     };
     for (resource, id, undone) in Vec::from_iter(history::resources(input, node).filter_map(open)) {

@@ -25,6 +25,8 @@ pub(super) const OPERATION: &str = "lrm_rsc_op";
 const LAST: &str = "_last_0";
 const LAST_FAILURE: &str = "_last_failure_0";
 const SHUTDOWN_LOCK: &str = "shutdown-lock";
+/// Marks the pending reload of a promoted instance, whose entry has replaced the one that showed the role.
+const PROMOTED_RELOAD: &str = "crm-promoted";
 
 /// A parsed `action:transition:target-rc:coordinator`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -230,6 +232,11 @@ impl<'a> Operation<'a> {
         self.recurs() && (self.status(), self.exit_code()) == (Some(0), Some(8))
     }
 
+    /// Whether this is a pending reload of a promoted instance.
+    pub(super) fn reloads_promoted(self) -> bool {
+        self.0.attr(PROMOTED_RELOAD).is_some()
+    }
+
     /// Whether this entry keeps the most recent non-recurring operation of its resource.
     pub fn is_last(self) -> bool {
         self.id().ends_with(LAST)
@@ -330,7 +337,8 @@ impl<'a> ResourceHistory<'a> {
         let is_promoted = match outcome {
             ("stop", Some(0)) | ("monitor", Some(5 | 7)) => return None,
             ("promote", _) | ("monitor", Some(8 | 9)) => true,
-            (operation, rc) => operation == "demote" && rc != Some(0),
+            ("demote", rc) => rc != Some(0),
+            _ => last.reloads_promoted(),
         };
         let is_stop = |op: Operation<'_>| op.name() == "stop";
         let has_failed_stop = is_stop(last) && self.last_failure().is_some_and(is_stop);

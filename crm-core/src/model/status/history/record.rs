@@ -1,8 +1,8 @@
 //! Adding orders and results to the history.
 
 use super::{
-    Agent, LAST, LAST_FAILURE, LIST, OPERATION, Operation, ResourceHistory, SHUTDOWN_LOCK, TAG,
-    ends_recurring, is_failure, is_recorded, operation_key, resource, wanted,
+    Agent, LAST, LAST_FAILURE, LIST, OPERATION, Operation, PROMOTED_RELOAD, ResourceHistory,
+    SHUTDOWN_LOCK, TAG, ends_recurring, is_failure, is_recorded, operation_key, resource, wanted,
 };
 use crate::cib::{Child, Element};
 use crate::model::status::StatusMut;
@@ -49,6 +49,9 @@ pub struct Order<'a> {
     /// A demotion or stop leaves the monitor on record that has found the resource promoted. If both fail, nothing else
     /// shows that it still is. Release 0.2 does not keep it.
     pub keeps_promotion: bool,
+    /// A reload leaves a promoted instance on record as promoted. Release 0.3 records it as a start, as Pacemaker does,
+    /// so that the role is lost with the instance's monitor, and a second instance can be promoted.
+    pub reload_keeps_role: bool,
 }
 
 /// How an operation has ended. The default is a success.
@@ -74,12 +77,13 @@ pub struct Outcome<'a> {
     pub keeps_pending: bool,
 }
 
-/// The operation under which a result is recorded.
+fn is_reload(operation: &str) -> bool {
+    matches!(operation, "reload" | "reload-agent")
+}
+
+/// The operation under which a result is recorded, unless it is the successful reload of a promoted instance.
 pub(in crate::model::status) fn recorded_name(operation: &str) -> &str {
-    match operation {
-        "reload" | "reload-agent" => "start",
-        other => other,
-    }
+    if is_reload(operation) { "start" } else { operation }
 }
 
 /// The IDs of the entries that a result replaces.
@@ -162,7 +166,13 @@ impl StatusMut<'_> {
             call.interval_ms == 0 && !matches!(call.operation, "migrate_to" | "migrate_from");
         let last = format!("{}{LAST}", call.resource);
         let id = if is_last { &last } else { order.operation_key };
+        let reloads_promoted = order.reload_keeps_role
+            && is_reload(call.operation)
+            && ResourceHistory(history).activity().is_some_and(|activity| activity.is_promoted);
         put(history, id, order.operation_key, name, call, None);
+        if reloads_promoted && let Some(op) = history.find_child_mut(|op| op.id() == Some(id)) {
+            op.set_attr(PROMOTED_RELOAD, "true");
+        }
     }
 
     /// Records a result. Returns false, and records nothing, for a recurring operation that has been superseded.
@@ -181,10 +191,15 @@ impl StatusMut<'_> {
         {
             return false;
         }
-        let call = Call { operation: recorded_name(call.operation), ..*call };
-        let history = self.node(node, name).into_resource(&call);
-        let key = operation_key(call.resource, call.operation, call.interval_ms);
+        let history = self.node(node, name).into_resource(call);
         let has_failed = is_failure(call.transition_key, outcome.status, outcome.rc);
+        let stays_promoted = !has_failed
+            && ResourceHistory(history).last().is_some_and(|op| {
+                op.reloads_promoted() && op.transition_key() == Some(call.transition_key)
+            });
+        let operation = if stays_promoted { "promote" } else { recorded_name(call.operation) };
+        let call = Call { operation, ..*call };
+        let key = operation_key(call.resource, call.operation, call.interval_ms);
         let mut ids = entry_ids(call.resource, call.operation, call.interval_ms, has_failed);
         // A first run that fails ends the pending entry too. Otherwise it would be ordered again with every plan.
         let is_open = |op: Operation<'_>| op.id() == key && op.is_pending();

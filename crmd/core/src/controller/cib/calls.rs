@@ -116,7 +116,7 @@ pub fn record_order(
     node: &Host,
     name: &str,
     order: &Order,
-    (keeps_monitors, keeps_promotion): (bool, bool),
+    (keeps_monitors, keeps_promotion, reload_keeps_role): (bool, bool, bool),
 ) {
     let Some(agent) = order.agent.as_ref().map(agent) else { return };
     let param = |name| order.params.get(name).map(String::as_str);
@@ -137,6 +137,7 @@ pub fn record_order(
         shutdown_lock: u64::try_from(order.shutdown_lock).unwrap_or(0),
         keeps_monitors,
         keeps_promotion,
+        reload_keeps_role,
     };
     status.record_order(node, name, &call, &details);
 }

@@ -63,8 +63,11 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
     }
     if history::is_recorded(&order.operation) && order.agent.is_some() {
         let name = cx.name_of_host(&node);
-        let keeps =
-            (cx.all_support(Capability::UniformStatus), cx.all_support(Capability::Release03));
+        let keeps = (
+            cx.all_support(Capability::UniformStatus),
+            cx.all_support(Capability::Release03),
+            cx.all_support(Capability::Release04),
+        );
         let chosen = implementation::choose(cx, &order);
         // No two orders have the same key, so this always changes the status.
         cx.change(|status| {

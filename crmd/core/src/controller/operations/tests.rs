@@ -173,3 +173,25 @@ fn a_promotion_stays_on_record_until_a_demotion_or_a_stop_succeeds() {
     };
     assert_eq!([is_promoted(1, 1), is_promoted(0, 1), is_promoted(1, 0)], [true, false, false]);
 }
+
+/// Otherwise only its monitor shows the role, and a plan after the cancellation of that monitor promotes a second instance.
+#[test]
+fn a_reload_leaves_a_promoted_instance_on_record_as_promoted() {
+    let last_after = |steps: &[(&str, i32, &[i32])]| {
+        let mut cx = context(&[]);
+        for &(operation, expected, exit_codes) in steps {
+            let order = counted(&cx, operation, 0, expected, "");
+            run(&mut cx, &order, exit_codes);
+        }
+        let history = history::resource(cx.document(), N1, "a").unwrap();
+        let role = if history.activity().unwrap().is_promoted { "promoted" } else { "unpromoted" };
+        format!("{} {role}", history.last().unwrap().name())
+    };
+    let [promote, demote, reload] =
+        ["promote", "demote", "reload-agent"].map(|it| (it, 0, &[0][..]));
+    assert_eq!(last_after(&[promote, reload, reload]), "promote promoted");
+    assert_eq!(last_after(&[("monitor", 7, &[8]), reload]), "promote promoted");
+    assert_eq!(last_after(&[promote, ("reload-agent", 0, &[])]), "reload-agent promoted");
+    assert_eq!(last_after(&[promote, reload, demote, reload]), "start unpromoted");
+    assert_eq!(last_after(&[promote, ("reload-agent", 0, &[1])]), "start unpromoted");
+}

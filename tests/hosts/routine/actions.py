@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from lab import Host
 from updates import RECONFIGURE_NETWORK, REPLACE_LIBRARY, unattended_upgrade
 
 from .cluster import FILES, SERVICES, Cluster, Engine
@@ -76,11 +77,20 @@ def upgrade(cluster: Cluster) -> None:
         host.run("[ /proc/$(systemctl show -P MainPID crm)/exe -ef /usr/bin/crm ]")
 
 
+def addresses_on(cluster: Cluster, host: Host) -> list[str]:
+    return [service.address for service in SERVICES if cluster.host_of(service) is host]
+
+
 @action
 def update_library(cluster: Cluster) -> None:
     host = cluster.target()
     host.apt_install("needrestart")
+    invocation = "systemctl show -P InvocationID systemd-networkd"
+    before, addresses = host.run(invocation), addresses_on(cluster, host)
     cluster.run(REPLACE_LIBRARY, host)
+    # On Debian 13, needrestart restarts the network too.
+    if host.run(invocation) != before:
+        cluster.removed_addresses.update(addresses)
 
 
 @action
@@ -96,7 +106,7 @@ def upgrade_unattended(cluster: Cluster) -> None:
 @action
 def reconfigure_network(cluster: Cluster) -> None:
     host, command = cluster.target(), cluster.random.choice(RECONFIGURE_NETWORK)
-    cluster.removed_addresses.update(service.address for service in SERVICES if cluster.host_of(service) is host)
+    cluster.removed_addresses.update(addresses_on(cluster, host))
     cluster.run(command, host)
     host.wait_for("networkctl list eth0 | grep configured")
 

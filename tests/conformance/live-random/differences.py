@@ -126,7 +126,21 @@ def reload_after_discovery(step: Parting) -> bool:
     return bool(found & services(step.crm, 'reload', 'reload-agent') & services(step.pacemaker, 'stop'))
 
 
-ENDING = (needless_move, degraded_end_of_role, demotion_after_failed_start, failed_stop_after_demotion, reload_after_discovery)
+def role_lost_in_reload(step: Parting) -> bool:
+    """Pacemaker forgets that a reloaded instance is promoted, so it promotes it again, or does not demote it."""
+    promoted: set[tuple[str, ...]] = set()
+    reloaded: set[tuple[str, ...]] = set()
+    for line in step.before:
+        ended = services([line], 'start', 'stop', 'demote', 'promote')
+        promoted = promoted - ended | services([line], 'promote')
+        reloaded = reloaded - ended | services([line], 'reload', 'reload-agent')
+    repeated = services(step.pacemaker, 'promote') - services(step.crm, 'promote') - services(step.pacemaker, 'demote', 'stop')
+    omitted = services(step.crm, 'demote') - services(step.pacemaker, 'demote')
+    return bool(promoted & (reloaded | services(step.crm, 'reload', 'reload-agent')) & (repeated | omitted))
+
+
+ENDING = (needless_move, degraded_end_of_role, demotion_after_failed_start, failed_stop_after_demotion, reload_after_discovery,
+          role_lost_in_reload)
 
 
 # ---- the comparison -------------------------------------------------------------------------------------------------

@@ -14,8 +14,9 @@ const SYNTAX_ERROR: u32 = 1064;
 /// `ER_ACCESS_DENIED_ERROR`: the password is wrong.
 pub const ACCESS_DENIED: u32 = 1045;
 /// With these a working server refuses an account: it is unknown or has another password (3), its password has expired
-/// (2), or it is locked (2 each for MySQL and MariaDB). "Too many connections" is also how a hung server ends up.
-const REFUSALS: [u32; 9] = [ACCESS_DENIED, 1130, 1698, 1820, 1862, 3118, 3955, 4150, 4151];
+/// (2), it is locked (2 each for MySQL and MariaDB), or its authentication plugin is not loaded, which MySQL 8.4 also
+/// claims of some unknown accounts. "Too many connections" is also how a hung server ends up.
+const REFUSALS: [u32; 10] = [ACCESS_DENIED, 1130, 1698, 1820, 1862, 3118, 3955, 4150, 4151, 1524];
 /// The most statements in one call of the client that continues after errors, which must fit into a pipe.
 const BATCH: usize = 50;
 /// Parameters that child processes must not inherit.
@@ -221,6 +222,7 @@ mod tests {
     fn a_refusal_is_known_by_its_number() {
         let is_refusal = |line| Error::from_output(line, "DO 1").is_refusal();
         assert!(is_refusal("ERROR 1045 (28000): Zugriff verweigert"));
+        assert!(is_refusal("ERROR 1524 (HY000): Plugin 'mysql_native_password' is not loaded"));
         assert!(!is_refusal("ERROR 2002 (HY000): Access denied") && !is_refusal(""));
     }
 

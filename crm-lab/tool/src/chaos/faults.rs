@@ -57,7 +57,7 @@ pub enum Fault<'a> {
 }
 
 /// The file that fills a daemon's disk.
-const FILL: &str = "/var/lib/crm/fill";
+pub(super) const FILL: &str = "/var/lib/crm/fill";
 
 impl<'a> Fault<'a> {
     /// How many values [`Fault::numbered`] takes.

@@ -8,7 +8,7 @@ use crm_core::model::status::{self, NodeState};
 
 use super::fault::{Injected, Kind, Plan, Victim};
 use super::outages::Service;
-use crate::chaos::faults::Fault;
+use crate::chaos::faults::{FILL, Fault};
 use crate::chaos::upkeep::{await_recovery, repair_all, run_when_writable};
 use crate::cluster::{COMMAND_LIMIT, Cluster, Progress};
 use crate::node::{self, Role};
@@ -142,9 +142,12 @@ pub fn inject(cluster: &Cluster, fault: &Injected, variant: usize) -> Result {
 
 /// Waits until the node's probe has found its disk full, or no longer full.
 fn await_disk_probe(cluster: &Cluster, node: &str, is_full: bool) -> Result {
-    let word = if is_full { "until" } else { "while" };
-    let script =
-        format!("{word} crm --json cluster health | grep -q '\"disk-failed\"'; do sleep 1; done");
+    let is_reported = "crm --json cluster health | grep -q '\"disk-failed\"'";
+    let script = match is_full {
+        // A file that the daemon deletes after the filling leaves room for the probe.
+        true => format!("until {is_reported}; do cat /dev/zero >> {FILL}; sleep 1; done"),
+        false => format!("while {is_reported}; do sleep 1; done"),
+    };
     node::run(&cluster.lab, node, COMMAND_LIMIT, &["sh", "-c", &script]).map(drop)
 }
 

@@ -244,7 +244,9 @@ impl<'a> Player<'_, 'a> {
         let doubt = life.doubt.take();
         let is_disproved = was_active && doubt.is_some_and(|it| !it.awaits_probe);
         let presumed = doubt.and_then(|it| it.presumed).filter(|_| !is_disproved);
-        let earliest_ms = doubt.map_or(earliest, |it| it.from).max(life.up.latest_ms);
+        // A stop may have begun before the operation whose failure has raised the doubt.
+        let doubted = doubt.map(|it| if was_active { it.from.min(earliest) } else { it.from });
+        let earliest_ms = doubted.unwrap_or(earliest).max(life.up.latest_ms);
         let at = Bounds {
             earliest_ms,
             latest_ms: presumed.map_or(latest, |it| it.min(latest)).max(earliest_ms),

@@ -157,3 +157,18 @@ fn availability_separates_planned_downtime_and_skips_what_nobody_observed() {
         1000
     );
 }
+
+#[test]
+fn an_outage_begins_with_a_stop_during_which_a_probe_has_failed() {
+    let mut story = Story::new();
+    let commit = story.add(62_000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(62_000, &[commit]);
+    let probe = story.op(62_400, "monitor", "mail", "n2", plan);
+    (probe.failed, probe.exit_code) = (true, Some(1));
+    let failure = probe.id;
+    story.op(62_500, "stop", "mail", "n2", 0).duration_ms = 2500;
+    let plan = story.plan(62_600, &[failure]);
+    story.op(63_000, "start", "mail", "n2", plan);
+    let began = outage(&story.only(), "mail").began;
+    assert!((59_000..=60_000).contains(&(began.earliest_ms - T0)), "{began:?}");
+}

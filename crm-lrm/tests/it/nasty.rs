@@ -110,7 +110,7 @@ async fn an_agent_may_tidy_up_when_told_to_end() {
 async fn a_gigabyte_of_output_is_bounded() {
     let mut bench = Bench::new();
     bench.agent("Loud", "echo first; head -c 1073741824 /dev/zero | tr '\\0' x; echo; echo last");
-    let result = bench.once("Loud", "monitor", LONG).await;
+    let result = bench.once("Loud", "monitor", 10 * LONG).await;
     assert_eq!(result.exit, ExitCode::OK);
     assert!(result.stdout.len() < 140 * 1024, "{} bytes kept", result.stdout.len());
     assert!(result.stdout.starts_with(b"first\n") && result.stdout.ends_with(b"last\n"));

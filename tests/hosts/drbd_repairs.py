@@ -171,7 +171,10 @@ def lost_definition(pair: Pair) -> None:
 def linbit_agent(pair: Pair) -> None:
     """With monitors once an hour, only the events can tell the cluster."""
     edit = "s/ocf:crm:drbd/ocf:linbit:drbd/; /role=/s/interval=\\([23]0\\)s/interval=36\\1s/g"
-    pair.roles()[0].run(f"crm -F configure filter \"sed '{edit}'\" db-drbd; crm configure show db-drbd | grep 3630s")
+    node = pair.roles()[0]
+    node.run("crm --wait resource stop db-drbd-clone")
+    node.run(f"crm -F configure filter \"sed '{edit}'\" db-drbd; crm configure show db-drbd | grep 3630s")
+    node.run("crm --wait resource start db-drbd-clone")
     active, standby = pair.roles()
     standby.run("drbdadm detach r0")
     active.wait_for("crm status | grep disk-failed")

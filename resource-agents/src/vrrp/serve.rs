@@ -14,7 +14,6 @@ use super::packet::Heard;
 use super::track::{self, Health, OWNER};
 use super::{CONTINUE, Settings};
 use crate::attribute;
-use crate::check::Verdict;
 use crate::declare::{Code, Context, Failure, Outcome};
 use crate::resident::{Events, REPEAT, Resident};
 
@@ -225,16 +224,10 @@ impl Router<'_> {
 
     fn notified_priority(&self) -> u8 {
         let settings = &self.host.settings;
-        let checks = || settings.tracks.iter().filter(|track| !track.is_interface);
         if self.host.context.is_true("sync_group") {
             0
-        } else if self.notified.is_none() && checks().all(|check| check.weight != 0) {
-            // keepalived reports its first state before any weighted script has run.
-            let mut tracks = settings.tracks.clone();
-            tracks.retain(|track| {
-                track.is_interface || matches!(track.verdict, Some(Verdict::Number(_)))
-            });
-            track::add_up(settings.priority, &tracks).priority
+        } else if self.notified.is_none() {
+            track::first_priority(settings.priority, &settings.tracks)
         } else {
             self.health.priority
         }

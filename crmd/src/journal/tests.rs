@@ -177,6 +177,10 @@ fn routine_values_displace_neither_a_failure_nor_its_cause() {
     // This is more than all files hold.
     for n in 3..=3000 {
         journal.event(Event { detail: "x".repeat(8000), ..event(n, "attribute", "") });
+        // Closing the journal waits only for a limited time, which must not have to cover all writes.
+        if n % 100 == 0 {
+            journal.archive.backlog.wait();
+        }
     }
     let query = EventQuery { without_routine: true, recent_only: true, ..EventQuery::default() };
     assert_eq!(times(&journal.archive().events(&query)), [1, 2]);

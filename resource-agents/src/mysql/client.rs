@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
+use super::disclosure;
 use crate::declare::{Code, Failure};
 
 /// `ER_PARSE_ERROR`: the server does not know this syntax.
@@ -70,6 +71,11 @@ impl Error {
     /// Whether the server has refused the login.
     pub fn is_refusal(&self) -> bool {
         self.number.is_some_and(|number| REFUSALS.contains(&number))
+    }
+
+    /// The error of a statement that has read an application's data, which the server's message may quote.
+    pub fn without_values(&self) -> String {
+        self.number.map_or_else(|| disclosure::excerpt(&self.message), disclosure::describe)
     }
 
     /// Extracts the error from the client's standard error, which also echoes the failed statement.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::client::{Client, Error, Row, quoted};
+use super::disclosure::ThreadError;
 use super::gtid::Position;
 use super::{full_disk, read_only, scheduler};
 use crate::declare::{Code, Context, Failure};
@@ -28,14 +29,12 @@ pub struct Replica {
     pub receiver_started: bool,
     /// The receiver thread is connected.
     pub connected: bool,
-    /// The receiver's last error.
-    pub receiver_error: String,
-    /// Its number, or 0.
+    /// The number of the receiver's last error, or 0.
     pub receiver_errno: u32,
     /// The applier thread is running.
     pub applying: bool,
     /// The applier's last error.
-    pub applier_error: String,
+    pub applier_error: Option<ThreadError>,
     /// The transactions in the relay log.
     pub received: Position,
     /// File and offset in the source's binary log. Unlike `received`, it advances within a transaction.
@@ -70,10 +69,12 @@ impl Replica {
             source: get(&["Source_Host", "Master_Host"]),
             receiver_started: receiver != "No",
             connected: receiver == "Yes",
-            receiver_error: get(&["Last_IO_Error"]),
             receiver_errno: get(&["Last_IO_Errno"]).parse().unwrap_or(0),
             applying: get(&["Replica_SQL_Running", "Slave_SQL_Running"]) == "Yes",
-            applier_error: get(&["Last_SQL_Error"]),
+            applier_error: ThreadError::new(
+                get(&["Last_SQL_Errno"]).parse().unwrap_or(0),
+                &get(&["Last_SQL_Error"]),
+            ),
             received: Position::read(&get(&["Retrieved_Gtid_Set", "Gtid_IO_Pos"]))
                 .unwrap_or_default(),
             offset: format!("{file}:{}", get(&["Read_Source_Log_Pos", "Read_Master_Log_Pos"])),
@@ -213,16 +214,16 @@ impl<'a> Database<'a> {
     pub fn replica(&self) -> Result<Option<Replica>, Failure> {
         let rows = self.on_channel("SHOW", "STATUS", DEFAULT_CHANNEL)?;
         let Some(mut replica) = rows.first().map(Replica::from_row) else { return Ok(None) };
-        if replica.applier_error.starts_with("Coordinator stopped")
-            && let Some(error) = self.worker_error()
+        if let Some(error) = &replica.applier_error
+            && !self.is_mariadb()
+            && let Some(message) = self.worker_error()
         {
-            replica.applier_error = error;
+            replica.applier_error = ThreadError::new(error.number, &message);
         }
-        replica.applier_error = cause(&replica.applier_error).to_owned();
         Ok(Some(replica))
     }
 
-    /// The error of a parallel applier's worker, if the account may read it. The coordinator's omits the cause.
+    /// The error of a parallel applier's worker, if the account may read it. The coordinator's omits the table.
     fn worker_error(&self) -> Option<String> {
         let query = "SELECT LAST_ERROR_MESSAGE AS message \
                      FROM performance_schema.replication_applier_status_by_worker \
@@ -314,30 +315,4 @@ fn options(context: &Context, host: &str, word: &str) -> String {
         }
     }
     all.join(", ")
-}
-
-/// An applier's error without the log coordinates around it, which would crowd the cause out of the status.
-fn cause(error: &str) -> &str {
-    let error = match error.split_once("; ") {
-        Some((worker, rest)) if worker.starts_with("Worker ") => rest,
-        _ => error,
-    };
-    let error = error.strip_prefix("Could not execute ").unwrap_or(error);
-    error.split_once("; handler error").map_or(error, |(before, _)| before)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_error_is_reduced_to_its_cause() {
-        let wanted = "Write_rows event on table s.t; Duplicate entry '1', Error_code: 1062";
-        let error = format!(
-            "Worker 1 failed executing transaction 'a:5' at source log b.1, end_log_pos 9; \
-             Could not execute {wanted}; handler error HA_ERR_FOUND_DUPP_KEY"
-        );
-        assert_eq!(cause(&error), wanted);
-        assert_eq!(cause("Error 'x; y' on query"), "Error 'x; y' on query");
-    }
 }

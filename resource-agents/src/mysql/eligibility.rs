@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::database::Replica;
+use super::disclosure;
 use super::gtid::Position;
 use super::primary::{Mode, Primary};
 
@@ -173,14 +174,20 @@ impl Facts {
             return None;
         }
         let count = self.executed.count_missing(&replica.received).max(1);
-        let error = match replica.applier_error.as_str() {
-            "" => "none",
-            error => error,
-        };
+        let error = self.applier_error().unwrap_or_else(|| "no error".into());
         Some(format!(
             "replication has stopped; unapplied transactions: {count}. Fix it and START REPLICA \
-             SQL_THREAD (to lose them: STOP REPLICA; RESET REPLICA ALL). Error: {error}"
+             SQL_THREAD (to lose them: STOP REPLICA; RESET REPLICA ALL). Cause: {error}"
         ))
+    }
+
+    /// Why and where the applier has stopped.
+    fn applier_error(&self) -> Option<String> {
+        let error = self.replica.as_ref()?.applier_error.as_ref()?;
+        Some(match self.executed.to_string().as_str() {
+            "" => format!("{error} in the first transaction"),
+            position => format!("{error} after GTID {position}"),
+        })
     }
 
     /// Whether the receiver is connected to the last primary.
@@ -275,17 +282,19 @@ impl Facts {
                 false,
             ));
         };
-        let with = |text: String, error: &str| match error {
-            "" => text,
-            _ => format!("{text}: {error}"),
+        let with = |text: String, error: Option<String>| match error {
+            Some(error) => format!("{text}: {error}"),
+            None => text,
         };
+        let receiver_error =
+            (replica.receiver_errno != 0).then(|| disclosure::describe(replica.receiver_errno));
         let lag = replica.lag.unwrap_or(0).max(history.receive_lag());
         Some(if !replica.applying {
-            (with("replication has stopped".into(), &replica.applier_error), true)
+            (with("replication has stopped".into(), self.applier_error()), true)
         } else if !replica.receiver_started {
-            (with("replication has stopped".into(), &replica.receiver_error), true)
+            (with("replication has stopped".into(), receiver_error), true)
         } else if !replica.connected {
-            (with(format!("not connected to the primary {node}"), &replica.receiver_error), false)
+            (with(format!("not connected to the primary {node}"), receiver_error), false)
         } else if history.is_stalled() {
             (format!("no data arrives from the primary {node}; check the network"), false)
         } else if lag > self.max_lag {

@@ -169,11 +169,13 @@ fn unapplied_transactions_prevent_even_a_chosen_promotion() {
         scene.0.primary = Primary::read(record);
         let replica = scene.replica();
         (replica.applying, replica.connected) = (false, false);
-        (replica.received, replica.applier_error) = (at("a:1-70"), "Duplicate entry".into());
+        replica.received = at("a:1-70");
+        replica.applier_error = disclosure::ThreadError::new(1062, "Duplicate entry");
         let verdict = scene.check("a:1-5", None);
         assert_eq!(verdict.problem, verdict.obstacle);
         let reason = verdict.obstacle.unwrap();
-        assert!(reason.contains("transactions: 65.") && reason.ends_with("Duplicate entry"));
+        assert!(reason.contains("transactions: 65."));
+        assert!(reason.ends_with("error 1062 (duplicate key) after GTID a:1-5"), "{reason}");
         assert!(!reason.contains("crm_attribute") && !verdict.is_outdated);
         scene.replica().applying = true;
         assert!(scene.check("a:1-69", None).obstacle.is_some(), "{record}");

@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
+use super::disclosure::excerpt;
+
 /// Bytes at the end of the log that are searched.
 const TAIL: u64 = 64 << 10;
 
@@ -27,7 +29,7 @@ pub fn errors_since(log: &Path, offset: u64) -> String {
 /// The first error is usually the cause, and the last a consequence. But a server also survives some errors.
 fn summary(text: &str) -> String {
     let errors = text.lines().filter_map(|line| Some(line.split_once("[ERROR]")?.1.trim()));
-    let mut errors = errors.filter(|error| !error.contains("Aborting"));
+    let mut errors = errors.filter(|error| !error.contains("Aborting")).map(excerpt);
     match (errors.next(), errors.next_back()) {
         (Some(first), Some(last)) => format!(": {first}; last error: {last}"),
         (Some(only), None) => format!(": {only}"),

@@ -9,6 +9,7 @@ use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Param
 
 mod client;
 mod database;
+mod disclosure;
 mod eligibility;
 mod error_log;
 mod events;

@@ -139,7 +139,7 @@ impl Monitor<'_> {
                 self.conditions.push(login::refused("test", "test_table is not checked", &error));
             }
             Err(error) => {
-                let reason = format!("cannot read the table {table}: {error}");
+                let reason = format!("cannot read the table {table}: {}", error.without_values());
                 return Err(Failure::new(Code::Error, reason));
             }
         }
@@ -189,7 +189,14 @@ impl Monitor<'_> {
                 self.conditions
                     .push(Condition { advice, ..warning("replica-not-promotable", text) });
             }
-            (Some(text), _) => self.conditions.push(warning("replica-not-promotable", text)),
+            (Some(text), _) => {
+                let advice = format!(
+                    "run SHOW REPLICA STATUS on {} for the details; if replication has stopped, fix the cause and run START REPLICA",
+                    self.context.node()
+                );
+                self.conditions
+                    .push(Condition { advice, ..warning("replica-not-promotable", text) });
+            }
             (None, Some(Remedy::Wait { .. })) => {
                 let text = "this replica is catching up with the primary".into();
                 self.inform(Some(resync(text, progress)));

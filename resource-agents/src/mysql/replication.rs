@@ -484,7 +484,7 @@ impl<'a> Replication<'a> {
         }
         self.replicate_from(source)?;
         let facts = self.wait(self.catch_up_time(), |facts| {
-            let has_failed = facts.replica.as_ref().is_none_or(|r| !r.receiver_error.is_empty());
+            let has_failed = facts.replica.as_ref().is_none_or(|r| r.receiver_errno != 0);
             let is_complete = facts.others.get(source).is_none_or(|p| facts.available().holds(p));
             has_failed || facts.is_connected() && is_complete
         })?;

@@ -311,7 +311,7 @@ fn wrong_password(pair: &Pair) -> Done {
     pair.configure("séc'ret ")?;
     pair.sh("node1", "sql -e 'create database shop; create table shop.t (n int primary key)'")?;
     pair.until_healthy("node2", false)?;
-    pair.until_reported("node2", "Access denied")?;
+    pair.until_reported("node2", "error 1045 (access denied)")?;
     pair.lose("node1")?;
     pair.is_not_promoted("node2")?;
     pair.cluster.hosts.power("node1", true)?;

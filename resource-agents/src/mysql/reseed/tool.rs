@@ -9,6 +9,7 @@ use std::thread::JoinHandle;
 use super::{Explain as _, failure};
 use crate::declare::Failure;
 use crate::mysql::client::SECRETS;
+use crate::mysql::disclosure::excerpt;
 use crate::mysql::server::Server;
 
 /// A running program. It is killed when this is dropped.
@@ -44,7 +45,7 @@ impl Tool {
                     let _ = writeln!(io::stderr(), "{line}");
                     // The first error, or else the last line.
                     if !telling.contains("ERROR") && !line.trim().is_empty() {
-                        telling = line.into_owned();
+                        telling = excerpt(&line);
                     }
                 }
                 telling

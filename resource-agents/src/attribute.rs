@@ -5,6 +5,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::cluster_status::ClusterStatus;
 use crate::declare::{Code, Context, Failure};
 
 /// The exit statuses of `attrd_updater` and of the other commands for an attribute that is not set.
@@ -135,7 +136,7 @@ fn is_published(context: &Context, score: u32) -> bool {
 }
 
 /// What the cluster calls this instance, which may have been renamed since its start.
-fn current_id(context: &Context) -> &str {
+pub fn current_id(context: &Context) -> &str {
     context.variable(crm_scalar::RENAMED_TO).unwrap_or(context.instance())
 }
 
@@ -202,10 +203,10 @@ pub fn set_property(context: &Context, set: &str, name: &str, value: &str) -> Re
     ask(context, "crm_attribute", &arguments).map(drop)
 }
 
-/// Whether a node is unreachable and has not been fenced yet.
-pub fn has_unfenced_node(context: &Context) -> Result<bool, Failure> {
-    let status = ask(context, "crm_mon", &["-1", "--output-as=xml"])?;
-    Ok(status.is_some_and(|status| status.contains("unclean=\"true\"")))
+/// The state of the nodes and resources.
+pub fn cluster_status(context: &Context) -> Result<ClusterStatus, Failure> {
+    let xml = ask(context, "crm_mon", &["-1", "--output-as=xml"])?;
+    Ok(ClusterStatus(xml.unwrap_or_default()))
 }
 
 /// A line like `name="x" host="node1" value="5"`.

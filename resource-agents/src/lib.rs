@@ -16,6 +16,7 @@ mod apache;
 mod attribute;
 mod check;
 mod clock_skew;
+mod cluster_status;
 pub mod condition;
 mod controld;
 pub mod declare;

@@ -6,6 +6,7 @@ pub const LONG: &[&str] = &[];
 /// Approximate durations in seconds of the tests that take more than [`USUAL`]. They only decide the order.
 const SLOW: &[(&str, u16)] = &[
     ("real_agents::databases", 150),
+    ("real_agents::databases_load", 150),
     ("real_agents::databases_features", 130),
     ("guide::galera.md", 100),
     ("guide::postgresql.md", 90),

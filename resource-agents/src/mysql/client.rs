@@ -5,9 +5,13 @@ use std::fmt;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::Instant;
 
-use super::disclosure;
+use super::connection::Connection;
+use super::handshake::Greeted;
+use super::timeouts::Timeouts;
+use super::{disclosure, pause};
 use crate::declare::{Code, Failure};
 
 /// `ER_PARSE_ERROR`: the server does not know this syntax.
@@ -16,8 +20,16 @@ const SYNTAX_ERROR: u32 = 1064;
 pub const ACCESS_DENIED: u32 = 1045;
 /// With these a working server refuses an account: it is unknown or has another password (3), its password has expired
 /// (2), it is locked (2 each for MySQL and MariaDB), or its authentication plugin is not loaded, which MySQL 8.4 also
-/// claims of some unknown accounts. "Too many connections" is also how a hung server ends up.
+/// claims of some unknown accounts.
 const REFUSALS: [u32; 10] = [ACCESS_DENIED, 1130, 1698, 1820, 1862, 3118, 3955, 4150, 4151, 1524];
+/// `ER_CON_COUNT_ERROR`: the server has reached `max_connections`.
+pub const TOO_MANY_CONNECTIONS: u32 = 1040;
+/// The account has reached `max_user_connections`, or a limit of its own.
+const ACCOUNT_LIMITS: [u32; 2] = [1203, 1226];
+/// `CR_CONNECTION_ERROR`. MariaDB's client also reports an error in the server's greeting with this number.
+const CANNOT_CONNECT: u32 = 2002;
+/// `ER_LOCK_WAIT_TIMEOUT`.
+const LOCK_TIMEOUT: u32 = 1205;
 /// The most statements in one call of the client that continues after errors, which must fit into a pipe.
 const BATCH: usize = 50;
 /// Parameters that child processes must not inherit.
@@ -35,6 +47,12 @@ pub struct Client<'a> {
     pub password: Option<&'a str>,
     /// Takes over when the server refuses this account, which can happen between any two statements.
     pub substitute: Option<Box<Substitute<'a>>>,
+    /// How long it waits for the server.
+    pub timeouts: Timeouts,
+    /// Set once no connection has become free in time. All later statements fail with it.
+    exhaustion: OnceLock<Error>,
+    /// Without it, each call logs in anew.
+    connection: Option<Mutex<Connection>>,
 }
 
 /// See [`Client::substitute`].
@@ -49,7 +67,7 @@ pub struct Substitute<'a> {
 pub type Row = BTreeMap<String, String>;
 
 /// An error of the client or the server. It never contains the password.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     number: Option<u32>,
     message: String,
@@ -71,6 +89,21 @@ impl Error {
     /// Whether the server has refused the login.
     pub fn is_refusal(&self) -> bool {
         self.number.is_some_and(|number| REFUSALS.contains(&number))
+    }
+
+    /// Whether the server or the account has no free connection.
+    pub fn is_exhaustion(&self) -> bool {
+        self.number == Some(TOO_MANY_CONNECTIONS) || self.is_account_limit()
+    }
+
+    /// Whether that concerns only this account.
+    pub fn is_account_limit(&self) -> bool {
+        self.number.is_some_and(|number| ACCOUNT_LIMITS.contains(&number))
+    }
+
+    /// Whether the statement has given up waiting for a lock.
+    pub fn is_lock_timeout(&self) -> bool {
+        self.number == Some(LOCK_TIMEOUT)
     }
 
     /// The error of a statement that has read an application's data, which the server's message may quote.
@@ -99,10 +132,51 @@ impl Error {
     }
 }
 
-impl Client<'_> {
+impl<'a> Client<'a> {
+    /// An account without a substitute.
+    pub fn new(
+        program: PathBuf,
+        socket: &'a Path,
+        user: &'a str,
+        password: Option<&'a str>,
+        timeouts: Timeouts,
+    ) -> Self {
+        Self {
+            program,
+            socket,
+            user,
+            password,
+            substitute: None,
+            timeouts,
+            exhaustion: OnceLock::new(),
+            connection: None,
+        }
+    }
+
+    /// Keeps one connection for all calls of [`Self::rows`]. After one has failed, all others do.
+    pub fn connected(mut self) -> Result<Self, Error> {
+        self.rows("DO 1")?;
+        if let Some(substitute) =
+            self.substitute.take().filter(|other| other.refusal.get().is_some())
+        {
+            self = substitute.client;
+        }
+
+        let connection = Connection::open(self.command()).map_err(|error| self.broken(&error))?;
+        self.connection = Some(Mutex::new(connection));
+        Ok(self)
+    }
+
+    /// The error with which a statement has found no free connection, if one has.
+    pub fn exhaustion(&self) -> Option<&Error> {
+        self.exhaustion.get().or_else(|| self.substitute.as_ref()?.client.exhaustion())
+    }
+
     /// Runs statements, of which at most one returns rows.
     pub fn rows(&self, statements: &str) -> Result<Vec<Row>, Error> {
-        self.run(statements, &[])
+        let Some(connection) = &self.connection else { return self.run(statements, &[]) };
+        let answer = connection.lock().unwrap_or_else(PoisonError::into_inner).ask(statements);
+        answer.map(|text| rows(&text)).map_err(|error| self.broken(&error))
     }
 
     /// Runs statements in sessions that begin with `setup`, and continues after one that fails.
@@ -132,7 +206,46 @@ impl Client<'_> {
         substitute.client.call(statements, options)
     }
 
+    /// Runs the client until it gets a connection.
     fn call(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
+        if let Some(error) = self.exhaustion.get() {
+            return Err(error.clone());
+        }
+
+        let begin = Instant::now();
+        let mut exhaustion = None;
+        loop {
+            let error = match self.call_once(statements, options) {
+                Ok(rows) => return Ok(rows),
+                Err(error) => error,
+            };
+            if error.is_exhaustion() {
+                exhaustion = Some(error.clone());
+            } else if error.number == Some(CANNOT_CONNECT)
+                && let Ok(greeted) = Greeted::connect(
+                    self.socket,
+                    self.timeouts.greeting.saturating_sub(begin.elapsed()),
+                )
+            {
+                // After a normal greeting, a connection has become free meanwhile.
+                if greeted.refusal == Some(TOO_MANY_CONNECTIONS) {
+                    let message = disclosure::describe(TOO_MANY_CONNECTIONS);
+                    exhaustion = Some(Error { number: greeted.refusal, message });
+                }
+            } else {
+                return Err(error);
+            }
+
+            if begin.elapsed() >= self.timeouts.vacancy {
+                return Err(
+                    exhaustion.map_or(error, |found| self.exhaustion.get_or_init(|| found).clone())
+                );
+            }
+            pause(begin);
+        }
+    }
+
+    fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
         for name in SECRETS {
             command.env_remove(name);
@@ -142,16 +255,22 @@ impl Client<'_> {
             command.arg("--no-defaults").env("MYSQL_TEST_LOGIN_FILE", "/nonexistent");
             command.env("MYSQL_PWD", password);
         }
-        command.args(["--batch", "--column-names", "--binary-mode", "--connect-timeout=10"]);
+        command.args(["--batch", "--column-names", "--binary-mode"]);
+        command.arg(format!("--connect-timeout={}", self.timeouts.greeting.as_secs()));
         // The default follows the locale, and in the C locale the server would take UTF-8 for Latin-1.
-        command.arg("--default-character-set=utf8mb4").args(options);
+        command.arg("--default-character-set=utf8mb4");
         command.args(["--protocol=socket", "--user", self.user, "--socket"]).arg(self.socket);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let failed = |error| Error {
-            number: None,
-            message: format!("cannot run {}: {error}", self.program.display()),
-        };
-        let mut child = command.spawn().map_err(failed)?;
+        command
+    }
+
+    fn broken(&self, error: &std::io::Error) -> Error {
+        Error { number: None, message: format!("cannot run {}: {error}", self.program.display()) }
+    }
+
+    fn call_once(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
+        let failed = |error| self.broken(&error);
+        let mut child = self.command().args(options).spawn().map_err(failed)?;
         if let Some(mut input) = child.stdin.take() {
             // Arguments are visible to every user. A client that exits early reports why below.
             let _ = writeln!(input, "{statements};");

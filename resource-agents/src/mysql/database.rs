@@ -127,6 +127,15 @@ impl<'a> Database<'a> {
         Ok(())
     }
 
+    /// Returns when no global read lock blocks writes. It changes nothing.
+    pub fn await_writable(&self, limit: Duration) -> Result<(), Failure> {
+        let seconds = limit.as_secs().max(1);
+        self.client.rows(&format!(
+            "SET SESSION lock_wait_timeout={seconds}; SELECT 1 FROM mysql.db WHERE 0 FOR UPDATE"
+        ))?;
+        Ok(())
+    }
+
     /// The transactions that the server has committed.
     pub fn executed(&self) -> Result<Position, Failure> {
         let expression = match self.is_mariadb() {

@@ -7,6 +7,7 @@ use super::database::Replica;
 use super::disclosure;
 use super::gtid::Position;
 use super::primary::{Mode, Primary};
+use super::sessions::Blockage;
 
 /// Seconds without received data, while the primary has more, after which a connection counts as stalled.
 const STALL: u64 = 5;
@@ -28,6 +29,8 @@ pub struct Facts {
     pub executed: Position,
     /// Its replication, if configured.
     pub replica: Option<Replica>,
+    /// The client's lock for which the applier waits.
+    pub blockage: Option<Blockage>,
     /// The last primary, if there has been one.
     pub primary: Option<Primary>,
     /// The positions that the other online nodes have published.
@@ -62,6 +65,8 @@ pub struct Verdict {
     pub is_outdated: bool,
     /// What makes the instance a current replica, if it is none and that is known.
     pub remedy: Option<Remedy>,
+    /// See [`Facts::blockage`].
+    pub blockage: Option<Blockage>,
 }
 
 /// See [`Verdict::remedy`].
@@ -122,6 +127,11 @@ impl History {
                 self.in_sync_with.clear();
             }
         }
+    }
+
+    /// Whether the replica is in sync with this primary.
+    pub fn is_in_sync_with(&self, node: &str) -> bool {
+        self.in_sync_with == node
     }
 
     fn is_stalled(&self) -> bool {
@@ -248,7 +258,7 @@ impl Facts {
             Mode::Chosen => return Some(format!("{node} was chosen as the next primary")),
             _ if *node == self.node => true,
             Mode::Demoted => true,
-            Mode::Async | Mode::SemiSync => history.in_sync_with == *node,
+            Mode::Async | Mode::SemiSync => history.is_in_sync_with(node),
             Mode::Alone => false,
         };
         (!is_known || !self.available().holds(&primary.position)).then(|| {
@@ -307,26 +317,37 @@ impl Facts {
     /// Judges the instance. While it replicates it may trail the primary; at a promotion (`is_final`) it must
     /// have applied everything that any online node has.
     pub fn verdict(&self, history: &History, is_final: bool) -> Verdict {
+        let blockage = self.blockage.clone();
+        // Only a promotion ends the sessions that block the applier, so they must not keep it from being scheduled.
+        let backlog = self.backlog().filter(|_| is_final || blockage.is_none());
+
         if self.primary.as_ref().is_some_and(|p| p.mode == Mode::Chosen && p.node == self.node) {
             // The choice accepts the loss of what never arrived, not of what is in the relay log.
-            let obstacle = self.stranded().or_else(|| self.backlog());
+            let obstacle = self.stranded().or(backlog);
             return Verdict {
                 problem: obstacle.clone(),
                 obstacle,
                 is_outdated: false,
                 remedy: None,
+                blockage,
             };
         }
         if let Some(reason) = self.divergence() {
             let (obstacle, problem) = (Some(reason.clone()), Some(reason));
-            return Verdict { obstacle, problem, is_outdated: true, remedy: Some(Remedy::Reseed) };
+            return Verdict {
+                obstacle,
+                problem,
+                is_outdated: true,
+                remedy: Some(Remedy::Reseed),
+                blockage,
+            };
         }
         let is_online = self.primary.as_ref().is_some_and(|p| self.others.contains_key(&p.node));
         let has_source = is_online && self.is_connected();
         if let Some(reason) = self.stranded().filter(|_| is_final || !has_source) {
             // The relay log may be the only copy, and the restart that follows an eviction can discard it.
             let (obstacle, problem) = (Some(reason.clone()), Some(reason));
-            return Verdict { obstacle, problem, is_outdated: false, remedy: None };
+            return Verdict { obstacle, problem, is_outdated: false, remedy: None, blockage };
         }
         let (problem, is_outdated) = self.replication_problem(history).unzip();
         let is_outdated = is_outdated.unwrap_or(false);
@@ -334,15 +355,15 @@ impl Facts {
         let doubt = self.doubt(history);
         let obstacle = (doubt.clone())
             .or_else(|| problem.clone().filter(|_| is_outdated && !self.only_receiver_stopped()))
-            .or_else(|| if is_trailing { None } else { self.rival().or_else(|| self.backlog()) });
+            .or_else(|| if is_trailing { None } else { self.rival().or(backlog) });
         // When the primary is gone, the administrator needs to know why nothing is promoted.
         let is_orphaned = self.primary.as_ref().is_some_and(|primary| {
             primary.mode != Mode::Chosen && !self.others.contains_key(&primary.node)
         });
         let is_recorded = self.primary.as_ref().is_some_and(|primary| primary.origin.is_some());
-        let doubt = doubt.map(|doubt| self.backlog().unwrap_or(doubt));
-        let problem = doubt.filter(|_| is_orphaned && is_recorded).or(problem);
-        Verdict { obstacle, problem, is_outdated, remedy: self.remedy(history) }
+        let delay = self.backlog().or(doubt);
+        let problem = delay.filter(|_| is_orphaned && is_recorded).or(problem);
+        Verdict { obstacle, problem, is_outdated, remedy: self.remedy(history), blockage }
     }
 
     /// For a server that has not diverged.
@@ -356,14 +377,18 @@ impl Facts {
         }
         let missing = self.executed.count_missing(&published.union(&replica.received));
         let lag = replica.lag.unwrap_or(0).max(history.receive_lag());
-        let is_late = missing > 0 && lag > ORDINARY_LAG.min(self.max_lag) && !replica.is_delayed;
+        let is_paused = replica.is_delayed || self.blockage.is_some();
+        let is_late = missing > 0 && lag > ORDINARY_LAG.min(self.max_lag) && !is_paused;
         let is_moving = replica.connected && replica.applying && !history.is_stalled();
         (is_moving && (is_late || self.doubt(history).is_some()))
             .then_some(Remedy::Wait { missing })
     }
 
     fn backlog(&self) -> Option<String> {
-        self.has_backlog().then(|| "the relay log is not applied yet".to_owned())
+        self.has_backlog().then(|| match &self.blockage {
+            Some(blockage) => format!("the relay log is not applied yet: it waits for {blockage}"),
+            None => "the relay log is not applied yet".to_owned(),
+        })
     }
 
     /// A promotion stops the receiver, which takes nothing away from what was received.

@@ -1,4 +1,5 @@
 use super::*;
+use crate::mysql::sessions::Lock;
 
 fn at(text: &str) -> Position {
     Position::read(text).unwrap()
@@ -102,6 +103,22 @@ fn a_slow_applier_is_eligible_once_it_has_applied_the_relay_log() {
     (scene.replica().connected, scene.replica().lag) = (false, None);
     assert!(scene.check("a:1-98", None).obstacle.is_some());
     assert_eq!(scene.check("a:1-99", None).obstacle, None);
+}
+
+#[test]
+fn a_backup_delays_only_the_last_step_of_a_promotion() {
+    let mut scene = Scene::in_sync();
+    scene.replica().received = at("a:1-99");
+    scene.replica().lag = Some(20);
+    scene.0.blockage = Some(Blockage { lock: Lock::Global, suspects: vec![(7, "dump".into())] });
+    let paused = Verdict { blockage: scene.0.blockage.clone(), ..Verdict::default() };
+    assert_eq!(scene.check("a:1-6", Some("a:1-99")), paused);
+
+    scene.replica().connected = false;
+    let verdict = scene.check("a:1-6", None);
+    assert_eq!(verdict.obstacle, None);
+    assert!(verdict.problem.unwrap().ends_with("session 7 (dump)"));
+    assert!(scene.0.verdict(&scene.1, true).obstacle.is_some());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The beginning of the client protocol: enough to see that the server answers, without starting a client.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
@@ -13,36 +14,63 @@ const COM_QUIT: u8 = 1;
 const OK: u8 = 0;
 const AUTH_SWITCH: u8 = 0xfe;
 const ERROR: u8 = 0xff;
+/// How long another host may take to accept or refuse a connection.
+const REMOTE_LIMIT: Duration = Duration::from_secs(2);
 
 /// A connection on which the server has sent its greeting.
-pub struct Greeted {
-    stream: UnixStream,
-    /// The greeting was an error, such as "too many connections". That is an answer too.
-    pub is_refused: bool,
+pub struct Greeted<S> {
+    stream: S,
+    /// The error number, if the greeting was an error such as "too many connections". That is an answer too.
+    pub refusal: Option<u32>,
 }
 
-/// Reads a packet, and returns its sequence number and first byte.
-fn receive(stream: &mut UnixStream) -> io::Result<(u8, u8)> {
+/// Reads a packet, and returns its sequence number and body.
+fn receive(stream: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
     let mut header = [0; 4];
     stream.read_exact(&mut header)?;
     let mut body = Vec::new();
     let length = u32::from_le_bytes([header[0], header[1], header[2], 0]);
     stream.take(length.into()).read_to_end(&mut body)?;
-    Ok((header[3], *body.first().ok_or(io::ErrorKind::UnexpectedEof)?))
+    Ok((header[3], body))
 }
 
-fn send(stream: &mut UnixStream, sequence: u8, body: &[u8]) -> io::Result<()> {
+fn send(stream: &mut impl Write, sequence: u8, body: &[u8]) -> io::Result<()> {
     let length = body.len().to_le_bytes();
     stream.write_all(&[&length[..3], &[sequence], body].concat())
 }
 
-impl Greeted {
+/// Whether a host answers, on all its addresses, that nothing listens on a port.
+pub fn is_port_closed(host: &str, port: u16) -> bool {
+    let is_closed = |address| match TcpStream::connect_timeout(&address, REMOTE_LIMIT) {
+        Err(error) => error.kind() == io::ErrorKind::ConnectionRefused,
+        Ok(stream) => {
+            // A server blocks a host after too many abandoned handshakes, but not after refused logins.
+            let _ = stream
+                .set_read_timeout(Some(REMOTE_LIMIT))
+                .and_then(|()| Greeted::read(stream)?.log_in("crm-port-check"));
+            false
+        }
+    };
+    (host, port).to_socket_addrs().is_ok_and(|mut addresses| addresses.all(is_closed))
+}
+
+impl Greeted<UnixStream> {
     /// Connects and reads the greeting.
     pub fn connect(socket: &Path, limit: Duration) -> io::Result<Self> {
-        let mut stream = UnixStream::connect(socket)?;
+        let stream = UnixStream::connect(socket)?;
         stream.set_read_timeout(Some(limit))?;
-        let (_, first) = receive(&mut stream)?;
-        Ok(Self { stream, is_refused: first == ERROR })
+        Self::read(stream)
+    }
+}
+
+impl<S: Read + Write> Greeted<S> {
+    fn read(mut stream: S) -> io::Result<Self> {
+        let refusal = match receive(&mut stream)?.1[..] {
+            [] => return Err(io::ErrorKind::UnexpectedEof.into()),
+            [ERROR, low, high, ..] => Some(u16::from_le_bytes([low, high]).into()),
+            _ => None,
+        };
+        Ok(Self { stream, refusal })
     }
 
     /// Logs in without a password and quits, so that the server logs no aborted connection.
@@ -58,9 +86,10 @@ impl Greeted {
         send(&mut self.stream, 1, &response.concat())?;
         // An account has only a few authentication methods.
         for _ in 0..4 {
-            match receive(&mut self.stream)? {
-                (_, OK) => return send(&mut self.stream, 0, &[COM_QUIT]),
-                (sequence, AUTH_SWITCH) => send(&mut self.stream, sequence.wrapping_add(1), &[])?,
+            let (sequence, body) = receive(&mut self.stream)?;
+            match body.first() {
+                Some(&OK) => return send(&mut self.stream, 0, &[COM_QUIT]),
+                Some(&AUTH_SWITCH) => send(&mut self.stream, sequence.wrapping_add(1), &[])?,
                 _ => break,
             }
         }

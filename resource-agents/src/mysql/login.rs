@@ -11,12 +11,12 @@ use crate::declare::{Context, Failure};
 /// A client for `replication_user`, with root as its substitute. That keeps a failover possible during a change of the
 /// password, and lets a server start that was offline then.
 pub fn client<'a>(context: &Context, server: &'a Server<'_>) -> Result<Client<'a>, Failure> {
-    let client = server.client("replication_user", "replication_passwd")?;
+    let mut client = server.client("replication_user", "replication_passwd")?;
     let root =
         Substitute { client: server.client("test_user", "test_passwd")?, refusal: OnceLock::new() };
     // Another test user would lack the privileges.
-    let substitute = (context.text("test_user") == Some("root")).then(|| root.into());
-    Ok(Client { substitute, ..client })
+    client.substitute = (context.text("test_user") == Some("root")).then(|| root.into());
+    Ok(client)
 }
 
 /// The condition for such a client, if root has taken over.

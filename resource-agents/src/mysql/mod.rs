@@ -8,6 +8,7 @@ use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 
 mod client;
+mod connection;
 mod database;
 mod disclosure;
 mod eligibility;
@@ -15,15 +16,18 @@ mod error_log;
 mod events;
 mod full_disk;
 mod gtid;
+mod guard;
 mod handshake;
 mod hex;
 mod identity;
+mod load;
 mod login;
 mod memory;
 mod monitor;
 mod options;
 mod password;
 mod persisted;
+mod ping;
 mod primary;
 mod read_only;
 mod record;
@@ -32,10 +36,13 @@ pub mod reseed;
 mod scheduler;
 mod semi_sync;
 mod server;
+mod sessions;
 mod space;
 mod stall;
+mod timeouts;
 mod truncation;
 
+use guard::Guard;
 use replication::Replication;
 use reseed::Reseed;
 use server::Server;
@@ -215,7 +222,7 @@ pub const AGENT: Agent = Agent {
                 "5s",
                 "Timeout for a replica's acknowledgement",
                 "How long the primary's monitor watches blocked commits before it suspends semi-synchronous \
-                 replication; at most a third of the monitor's timeout.",
+                 replication; at most a third of the monitor's timeout. In maintenance, the server applies it by itself.",
             )
         },
         Parameter {
@@ -266,6 +273,7 @@ fn run(context: &Context, action: &str) -> Outcome {
         "stop" => stop(context, &server),
         "promote" => running(context, &server).and_then(|instance| instance.promote()),
         "demote" => running(context, &server).and_then(|instance| instance.demote(&server)),
+        "serve" if context.variable(guard::JOB).is_some() => Guard::new(context).serve(&server),
         "serve" => Reseed { context, server: &server }.serve(),
         "notify" => notify(context, &server),
         // Each action reads the parameters anew, and the monitor passes a new password on to replication.
@@ -282,6 +290,7 @@ fn run(context: &Context, action: &str) -> Outcome {
 /// The instance, for a change of its role.
 fn running<'a>(context: &'a Context, server: &'a Server<'_>) -> Result<Replication<'a>, Failure> {
     let reseed = Reseed { context, server };
+    Guard::new(context).stop()?;
     reseed.cancel().and_then(|()| reseed.require_settled())?;
     if server.process().is_none() {
         return Err(Failure::new(Code::NotRunning, "the server is not running"));
@@ -331,6 +340,7 @@ fn start_replicated(context: &Context, server: &Server<'_>) -> Result<(), Failur
 
 fn stop(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     Reseed { context, server }.cancel()?;
+    replication::warn_unless("stop", Guard::new(context).stop());
     if context.is_promotable() {
         attribute::promotion(context, None);
         set_readable(context, false);

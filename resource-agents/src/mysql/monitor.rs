@@ -1,12 +1,19 @@
 //! The monitor: what is a failure, and what is only a condition.
 
+use std::time::Instant;
+
 use crm_scalar::condition::{Condition, SUPPORTED, Severity};
 
+use super::client::{Client, Error};
 use super::database::Database;
 use super::eligibility::{Remedy, Verdict};
+use super::guard::Guard;
+use super::load::{self, Duty};
+use super::ping::{Answer, ping};
 use super::replication::{Replication, warn_unless};
 use super::reseed::Reseed;
 use super::server::Server;
+use super::timeouts::HUNG;
 use super::{login, resync, set_readable, space, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure, Outcome};
@@ -41,7 +48,14 @@ impl Monitor<'_> {
         let Some(pid) = self.server.process() else { return self.absent() };
         let data = self.server.data();
         self.server.adopt();
-        let code = self.running().map_err(|failure| space::explain(data, failure))?;
+
+        let begin = Instant::now();
+        let outcome = self.running();
+        let is_hung = outcome.is_err() && begin.elapsed() >= self.server.timeouts().greeting;
+        let note = self.server.note(HUNG);
+        warn_unless("monitor", if is_hung { note.write("") } else { note.remove() });
+
+        let code = outcome.map_err(|failure| space::explain(data, failure))?;
         self.inform(self.server.displaced(pid).map(|text| {
             let advice = "save what was written since, check the mounts, and restart the resource";
             Condition::new(Severity::Critical, "wrong-data-directory", text, advice)
@@ -93,7 +107,7 @@ impl Monitor<'_> {
             self.read_table()?;
         }
         if !context.is_promotable() {
-            return server.answers().map(|()| Code::Ok);
+            return self.single();
         }
         self.reseed.require_settled()?;
         self.inform(self.reseed.reminder());
@@ -104,15 +118,53 @@ impl Monitor<'_> {
             Ok(Err(failure)) => open()?.err().filter(|error| error.is_refusal()).ok_or(failure)?,
             Err(error) => error,
         };
-        if !error.is_refusal() {
+        self.locked_out(error)
+    }
+
+    fn single(&mut self) -> Outcome {
+        match ping(self.context, self.server, self.server.timeouts().greeting)? {
+            Answer::Full => self.inform(Some(load::exhausted(Duty::Single, "max_connections"))),
+            Answer::LoggedIn => {
+                if let Ok(mut client) = self.server.client("test_user", "test_passwd") {
+                    // The login that has just worked used no option file.
+                    client.password.get_or_insert("");
+                    self.check_load(&client, Duty::Single);
+                }
+            }
+            Answer::Greeted => {}
+        }
+        Ok(Code::Ok)
+    }
+
+    /// Reports a server that refuses or blocks clients. It has answered already, so this cannot fail the monitor.
+    fn check_load(&mut self, client: &Client<'_>, duty: Duty) {
+        if self.context.is_probe() {
+            return;
+        }
+        match load::conditions(client, duty) {
+            Ok(conditions) => conditions.into_iter().for_each(|found| self.inform(Some(found))),
+            Err(error) if error.is_exhaustion() => {
+                self.inform(Some(load::locked_out(duty, &error)))
+            }
+            Err(error) => crate::warn(&format!("cannot check for locks: {error}")),
+        }
+    }
+
+    /// The result for a replicated server to which the agent cannot log in.
+    fn locked_out(&mut self, error: Error) -> Outcome {
+        if !error.is_refusal() && !error.is_exhaustion() {
             return Err(error.into());
         }
-        self.conditions.push(login::refused(
-            "replication",
-            "the agent cannot manage its replication",
-            &error,
-        ));
-        self.unobserved()?.ok_or_else(|| error.into())
+        let Some(code) = self.unobserved()? else { return Err(error.into()) };
+        Guard::new(self.context).hand_over()?;
+
+        let duty = if code == Code::RunningPromoted { Duty::Primary } else { Duty::Replica };
+        self.conditions.push(if error.is_exhaustion() {
+            load::locked_out(duty, &error)
+        } else {
+            login::refused("replication", "the agent cannot manage its replication", &error)
+        });
+        Ok(code)
     }
 
     fn replicated(&mut self, database: Database<'_>) -> Outcome {
@@ -122,19 +174,41 @@ impl Monitor<'_> {
         self.conditions.extend(refused);
         let replication = Replication::with(context, server, database);
         replication.note_role(replication.is_primary());
-        match (context.is_probe(), replication.is_primary()) {
-            (true, _) => {}
-            (false, true) => self.primary(&replication)?,
-            (false, false) => self.replica(&replication, is_accepted)?,
+
+        let checked = match (context.is_probe(), replication.is_primary()) {
+            (true, _) => Ok(()),
+            (false, true) => self.primary(&replication),
+            (false, false) => self.replica(&replication, is_accepted),
+        };
+        if let Some(error) = replication.client().exhaustion() {
+            return self.locked_out(error.clone());
         }
+        checked?;
+
+        let duty = if replication.is_primary() { Duty::Primary } else { Duty::Replica };
+        self.check_load(replication.client(), duty);
         Ok(if replication.is_primary() { Code::RunningPromoted } else { Code::Ok })
     }
 
     fn read_table(&mut self) -> Result<(), Failure> {
         let table = self.context.text("test_table").unwrap_or_default();
-        let client = self.server.client("test_user", "test_passwd")?;
-        match client.rows(&format!("SELECT COUNT(*) FROM {table}")) {
+        let mut client = self.server.client("test_user", "test_passwd")?;
+        client.timeouts.vacancy = client.timeouts.vacancy.min(self.context.timeout() / 20);
+        let seconds = (self.context.timeout() / 4).as_secs().max(1);
+
+        match client
+            .rows(&format!("SET SESSION lock_wait_timeout={seconds}; SELECT COUNT(*) FROM {table}"))
+        {
             Ok(_) => {}
+            Err(error) if error.is_account_limit() => {
+                self.inform(Some(load::locked_out(Duty::Single, &error)))
+            }
+            // The checks that follow report it, with the severity for this server's role.
+            Err(error) if error.is_exhaustion() => {}
+            Err(error) if error.is_lock_timeout() => {
+                let text = format!("the table {table} is locked, so it is not checked");
+                self.conditions.push(load::lock_wait(Severity::Warning, text));
+            }
             Err(error) if error.is_refusal() => {
                 self.conditions.push(login::refused("test", "test_table is not checked", &error));
             }
@@ -166,7 +240,7 @@ impl Monitor<'_> {
 
     fn replica(&mut self, replication: &Replication<'_>, is_accepted: bool) -> Result<(), Failure> {
         replication.stop_events()?;
-        let Verdict { problem, remedy, is_outdated, .. } =
+        let Verdict { problem, remedy, is_outdated, obstacle, blockage } =
             replication.monitor_replica(is_accepted)?;
         set_readable(self.context, problem.is_none());
         warn_unless(
@@ -177,6 +251,7 @@ impl Monitor<'_> {
             self.conditions.push(reseeding);
             return Ok(());
         }
+        self.inform(blockage.as_ref().map(load::replica_paused));
         let progress = self.progress(remedy);
         match (problem, remedy) {
             (Some(reason), _) if is_outdated && self.context.is_true("evict_outdated_slaves") => {
@@ -197,9 +272,17 @@ impl Monitor<'_> {
                 self.conditions
                     .push(Condition { advice, ..warning("replica-not-promotable", text) });
             }
+            (None, Some(Remedy::Wait { .. })) if obstacle.is_some() => {
+                let text = "this replica is catching up with the primary, or waits for the primary's monitor to confirm that";
+                self.inform(Some(resync(text.into(), progress)));
+            }
+            // A lag within `max_slave_lag`, as after a backup or a long transaction, is permitted.
             (None, Some(Remedy::Wait { .. })) => {
                 let text = "this replica is catching up with the primary".into();
-                self.inform(Some(resync(text, progress)));
+                self.inform(Some(Condition {
+                    severity: Severity::Notice,
+                    ..resync(text, progress)
+                }));
             }
             (None, _) => {}
         }

@@ -5,17 +5,20 @@ use std::time::{Duration, Instant};
 
 use crm_scalar::condition::{Condition, PEER_UNREACHABLE, Severity};
 
+use super::client::Client;
 use super::database::{Channel, Database};
 use super::eligibility::{Facts, History, Verdict};
 use super::events::{self, Record};
 use super::gtid::{EMPTY, Position};
+use super::guard::Guard;
 use super::memory::{self, Role};
 use super::primary::{Mode, Primary};
 use super::record::{self, PROPERTY_SET};
 use super::scheduler::Scheduler;
 use super::semi_sync::SemiSync;
 use super::server::Server;
-use super::{login, password, pause, truncation, warning};
+use super::sessions::{Sessions, overriding_locks};
+use super::{identity, login, password, pause, truncation, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
 use crate::state::StateFile;
@@ -37,6 +40,10 @@ pub struct Replication<'a> {
     node: String,
     /// Holds the [`History`] of a replica.
     history: StateFile,
+    /// Holds the stamp of the process that the history describes.
+    observed: StateFile,
+    /// The stamp of the server's process.
+    process: Option<String>,
     /// Holds the position that a primary had at its previous check for a replica.
     checkpoint: StateFile,
     /// See [`Scheduler::held`].
@@ -62,12 +69,19 @@ impl<'a> Replication<'a> {
             database,
             node: context.node(),
             history: server.note("history"),
+            observed: server.note("observed"),
+            process: server.process().and_then(identity::stamp),
             checkpoint: server.note("checkpoint"),
             held_scheduler: server.note("scheduler"),
             restarted: server.note("restarted"),
             role: server.note("primary"),
             password: server.note("password"),
         }
+    }
+
+    /// The agent's account on the server.
+    pub fn client(&self) -> &Client<'a> {
+        &self.database.client
     }
 
     /// Keeps the role for monitors whose login is refused.
@@ -237,6 +251,7 @@ impl<'a> Replication<'a> {
             primary: self.last_primary(new_source.or(source))?,
             executed: self.database.executed()?,
             replica,
+            blockage: None,
             others,
             max_lag: self.context.integer("max_slave_lag").unsigned_abs(),
             now: uptime(),
@@ -268,11 +283,42 @@ impl<'a> Replication<'a> {
         CATCH_UP.min(self.context.timeout() / 4)
     }
 
+    /// Adds the facts to the history of this run of the server.
+    fn observe(&self, facts: &Facts) -> Result<History, Failure> {
+        let observed = self.observed.read()?;
+        if observed != self.process {
+            // The server may have been restarted outside the cluster. Older releases did not note its process.
+            if observed.is_some() {
+                self.history.remove()?;
+            }
+            self.observed.write(self.process.as_deref().unwrap_or_default())?;
+        }
+
+        let before = History::read(&self.history.read()?.unwrap_or_default());
+        let mut history = before.clone();
+        history.observe(facts);
+
+        // A primary without its daemon may have committed more than it has published, and without waiting.
+        if let Some(Primary { node, mode: Mode::SemiSync, .. }) = &facts.primary
+            && history.is_in_sync_with(node)
+            && !before.is_in_sync_with(node)
+            && !attribute::cluster_status(self.context).is_ok_and(|status| !status.is_absent(node))
+        {
+            return Ok(before);
+        }
+        self.history.write(&history.to_string())?;
+        Ok(history)
+    }
+
     /// Judges a read-only instance, and publishes its position and promotion score.
     fn publish(&self, facts: &Facts, is_final: bool) -> Result<Verdict, Failure> {
-        let mut history = History::read(&self.history.read()?.unwrap_or_default());
-        history.observe(facts);
-        self.history.write(&history.to_string())?;
+        let mut facts = facts.clone();
+        if facts.has_backlog() {
+            let sessions = Sessions::list(self.client())?.with_row_locks(self.client());
+            facts.blockage = sessions.blocking_replication();
+        }
+
+        let history = self.observe(&facts)?;
         let verdict = facts.verdict(&history, is_final);
         self.publish_position(&facts.stored());
         match verdict.obstacle {
@@ -316,7 +362,7 @@ impl<'a> Replication<'a> {
     }
 
     fn replicate_from(&self, source: &str) -> Result<(), Failure> {
-        self.database.replicate_from(self.context, source)?;
+        overriding_locks(self.client(), || self.database.replicate_from(self.context, source))?;
         warn_unless("cannot note the password", self.password.write_private(&self.fingerprint()));
         Ok(())
     }
@@ -393,6 +439,10 @@ impl<'a> Replication<'a> {
     fn check_semi_sync(&self, position: &Position) -> Result<Option<Condition>, Failure> {
         const SUSPENDED: &str = "no replica acknowledges commits: semi-synchronous replication is suspended, and \
                                  failover is impossible until a replica has caught up";
+        if self.context.is_true("semi_sync") {
+            warn_unless("cannot start the commit guard", Guard::new(self.context).stand_by());
+        }
+
         let Some(semi_sync) = self.semi_sync()? else { return Ok(None) };
         match self.supervise(&semi_sync, position) {
             Ok(true) => Ok(None),
@@ -423,10 +473,18 @@ impl<'a> Replication<'a> {
         let limit = self.context.time("semi_sync_timeout").min(self.context.timeout() / 3);
         let is_responsive = semi_sync.has_responsive_replica(limit)?;
         let (mode, covers) = recorded.map(|it| (Some(it.mode), it.covers)).unwrap_or_default();
-        let is_possible = is_responsive && (semi_sync.was_waiting || self.has_current_replica()?);
+
+        // After a maintenance, the server may have fallen back by itself, or may yet do so for a commit that waits.
+        let is_enforced = semi_sync.was_waiting && !semi_sync.was_limited;
+        if semi_sync.was_limited {
+            self.record_self(Mode::Alone, covers.clone())?;
+            semi_sync.suspend()?;
+        }
+
+        let is_possible = is_responsive && (is_enforced || self.has_current_replica()?);
         self.checkpoint.write(&position.to_string())?;
         if is_possible {
-            if !semi_sync.was_waiting || mode != Some(Mode::SemiSync) {
+            if !is_enforced || mode != Some(Mode::SemiSync) {
                 semi_sync.wait_for_replicas()?;
                 self.record_self(Mode::SemiSync, covers)?;
             }
@@ -435,9 +493,9 @@ impl<'a> Replication<'a> {
         if mode != Some(Mode::Alone) {
             self.record_self(Mode::Alone, covers)?;
         }
-        if semi_sync.was_waiting {
+        if is_enforced {
             // A node that is cut off has not seen the record, and may yet win the fencing race.
-            if attribute::has_unfenced_node(self.context)? {
+            if attribute::cluster_status(self.context)?.has_unfenced_node() {
                 let reason = "commits are blocked until the unreachable node has been fenced";
                 return Err(Failure::new(Code::Degraded, reason));
             }
@@ -526,7 +584,9 @@ impl<'a> Replication<'a> {
 
     /// Before a promotion: withdraws the score if the promotion would fail.
     pub fn prepare_promotion(&self) -> Result<(), Failure> {
-        let facts = self.wait(self.catch_up_time(), |facts| !facts.has_backlog())?;
+        let apply = || self.wait(self.catch_up_time(), |facts| !facts.has_backlog());
+        let is_chosen = self.context.other_nodes("promote").next().is_none();
+        let facts = if is_chosen { overriding_locks(self.client(), apply)? } else { apply()? };
         self.publish(&facts, true).map(drop)
     }
 
@@ -535,6 +595,10 @@ impl<'a> Replication<'a> {
         if self.is_primary() {
             return Ok(());
         }
+        overriding_locks(self.client(), || self.take_over())
+    }
+
+    fn take_over(&self) -> Result<(), Failure> {
         // Without a record, the running receiver is the only trace of the last primary.
         let (begin, limit) = (Instant::now(), self.context.timeout().mul_f64(0.8));
         let before = self.wait(limit / 2, |f| f.is_connected() || !f.has_backlog())?;
@@ -575,6 +639,11 @@ impl<'a> Replication<'a> {
         warn_of_channels("start these replication channels if the primary needs them", &stopped);
         self.note_role(true);
         self.database.accept_writes()?;
+        // Without a backlog, nothing may have waited for a backup's lock yet.
+        warn_unless(
+            "cannot check for a global read lock",
+            self.database.await_writable(self.grace()),
+        );
         warn_unless("cannot start the event scheduler", self.scheduler().release());
         self.publish_position(&self.database.executed()?);
         attribute::promotion(self.context, Some(PROMOTED));
@@ -586,7 +655,9 @@ impl<'a> Replication<'a> {
         let semi_sync = self.semi_sync()?.filter(|semi_sync| semi_sync.was_waiting);
         if semi_sync.is_some() && self.is_primary() {
             // Releases commits that wait in vain; they would block `read_only`.
-            self.check_primary()?;
+            let checked = self.check_primary();
+            Guard::new(self.context).stop()?;
+            checked?;
         }
         if let (position, true) = self.committed()? {
             // The blocked commit would prevent `read_only`, and ending its session would damage the binary log.

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use nix::unistd::{Gid, Group, Uid, User, chown};
 
 use super::client::{Client, SECRETS};
-use super::handshake::Greeted;
 use super::options::Options;
 use super::stall::{Stall, Work};
-use super::{error_log, identity, persisted, scheduler, space};
+use super::timeouts::{HUNG, Timeouts};
+use super::{error_log, identity, persisted, ping, scheduler, space};
 use crate::declare::{Code, Context, Failure};
 use crate::launch::Launch;
 use crate::process;
@@ -29,7 +29,7 @@ const POLL: Duration = Duration::from_millis(100);
 const POLL_CHILD: Duration = Duration::from_millis(10);
 /// How often its progress is measured.
 const SAMPLE: Duration = Duration::from_secs(1);
-/// A server that takes longer to greet a client counts as failed.
+/// How long a start waits for a greeting before it checks the progress again.
 const GREETING: Duration = Duration::from_secs(10);
 /// Where programs are searched that the parameters name without a directory.
 const PLACES: [&str; 5] =
@@ -37,7 +37,8 @@ const PLACES: [&str; 5] =
 /// The configuration file of Debian and its derivatives, and that of other distributions.
 const CONFIGS: [&str; 2] = ["/etc/mysql/my.cnf", "/etc/my.cnf"];
 /// The names of the notes that are valid for one run of the server.
-const NOTES: [&str; 9] = [
+const NOTES: [&str; 10] = [
+    HUNG,
     "history",
     "checkpoint",
     "no-login",
@@ -81,6 +82,11 @@ impl<'a> Server<'a> {
         &self.data
     }
 
+    /// The server's socket.
+    pub fn socket(&self) -> &Path {
+        &self.socket
+    }
+
     /// A run-time file of this server. Its start and its stop remove those in [`NOTES`].
     pub fn note(&self, name: &str) -> StateFile {
         StateFile::in_place(self.context, &format!("mysql{}.{name}", self.pid.display()))
@@ -104,13 +110,18 @@ impl<'a> Server<'a> {
         let program = self.companion(&[name, "mariadb", "mysql"]).ok_or_else(|| {
             Failure::new(Code::Error, format!("the client {name} is not installed"))
         })?;
-        Ok(Client {
+        Ok(Client::new(
             program,
-            socket: &self.socket,
-            user: text(user),
-            password: self.context.text(password),
-            substitute: None,
-        })
+            &self.socket,
+            text(user),
+            self.context.text(password),
+            self.timeouts(),
+        ))
+    }
+
+    /// How long this action waits for the server.
+    pub fn timeouts(&self) -> Timeouts {
+        Timeouts::new(self.context, self.note(HUNG).read().is_ok_and(|note| note.is_some()))
     }
 
     /// The server, or its wrapper.
@@ -243,27 +254,6 @@ impl<'a> Server<'a> {
         all.extend(self.note("adopted").read()?.as_deref().and_then(identity::stamped));
         all.extend(self.process().into_iter().chain(process::all().filter(is_own)));
         Ok(all)
-    }
-
-    /// Checks that the server accepts connections. To keep aborted connections out of its log, this logs in as
-    /// `test_user`, until that has failed once: repeated failures could lock the account.
-    pub fn answers(&self) -> Result<(), Failure> {
-        let no_login = self.note("no-login");
-        let may_log_in = no_login.read()?.is_none();
-        let has_password = self.context.text("test_passwd").is_some();
-        let query = |client: Client<'_>| client.rows("DO 1").is_ok();
-        if may_log_in && has_password && self.client("test_user", "test_passwd").is_ok_and(query) {
-            return Ok(());
-        }
-        let greeted = Greeted::connect(&self.socket, GREETING.min(self.context.timeout() / 2));
-        let greeted = greeted.map_err(|error| {
-            Failure::new(Code::Error, format!("the server does not answer: {error}"))
-        })?;
-        let user = self.context.text("test_user").unwrap_or_default();
-        if may_log_in && !greeted.is_refused && (has_password || greeted.log_in(user).is_err()) {
-            no_login.write("")?;
-        }
-        Ok(())
     }
 
     /// Creates the directories and the log that the server does not create itself.
@@ -458,7 +448,7 @@ impl<'a> Server<'a> {
             let is_up = exit.is_none()
                 && self.socket.exists()
                 && self.process().is_some()
-                && self.answers().is_ok();
+                && ping::ping(self.context, self, GREETING.min(self.timeouts().greeting)).is_ok();
             // The other server may have been starting too. Looking at every poll would slow this one down.
             if exit.is_some() || is_up || looked.elapsed() >= POLL {
                 self.require_no_other()?;

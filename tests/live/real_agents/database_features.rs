@@ -88,7 +88,7 @@ impl Pair {
         self.until_healthy(node, true)
     }
 
-    fn set_maintenance(&self, is_on: bool) -> Done {
+    pub fn set_maintenance(&self, is_on: bool) -> Done {
         self.sh("node2", &format!("crm_attribute -n maintenance-mode -v {is_on}"))?;
         self.until_idle("node2")
     }
@@ -221,8 +221,11 @@ fn super_read_only(pair: &Pair) -> Done {
 /// A limit of the server, which the agent's description must state.
 fn canceled_commit(pair: &Pair) -> Done {
     use_semi_sync(pair)?;
-    // Without monitors, a commit waits until it is canceled.
+    // In maintenance, only the server's timeout ends the wait of a commit.
     pair.set_maintenance(true)?;
+    pair.until_released("node1")?;
+    let side = if pair.is_mariadb()? { "master" } else { "source" };
+    pair.sql("node1", &format!("set global rpl_semi_sync_{side}_timeout=100000000"))?;
     pair.sql("node2", "stop replica io_thread")?;
     let outcome = |row: i32, kills: &[&str]| {
         let app = "sql -uapp --protocol=tcp -h node1";
@@ -375,6 +378,8 @@ fn scheduled_events(pair: &Pair) -> Done {
     pair.cluster.hosts.power("node1", false)?;
     pair.until("node2", "crm_mon -1 | grep -q 'Node node1: UNCLEAN'")?;
     pair.sh("node2", "crm -y node clearstate node1")?;
+    // A semi-synchronous primary may have continued alone during the maintenance.
+    pair.sh("node2", "crm_attribute -n db-primary -v node2")?;
     pair.set_maintenance(false)?;
     pair.until_primary("node2")?;
     runs("node2", "tock", 2)?;

@@ -31,11 +31,11 @@ pub fn case() -> Case {
 }
 
 impl Pair {
-    fn until_condition(&self, code: &str) -> Done {
+    pub fn until_condition(&self, code: &str) -> Done {
         self.until("node1", &format!("crm --json status | grep -q '\"code\": *\"{code}\"'"))
     }
 
-    fn until_protected(&self, replica: &str) -> Done {
+    pub fn until_protected(&self, replica: &str) -> Done {
         self.until_mode(other(replica), "semi-sync")?;
         self.replicates(replica)?;
         self.until(replica, "! crm --json status | grep 'condition-warning\\|condition-critical'")?;
@@ -48,7 +48,7 @@ impl Pair {
     }
 
     /// Checks that `work` neither restarts a server nor changes a role.
-    fn undisturbed(&self, work: impl FnOnce() -> Done) -> Done {
+    pub fn undisturbed(&self, work: impl FnOnce() -> Done) -> Done {
         let marks = || {
             NODES.map(|node| {
                 self.sh(node, "cat /run/db/pid; grep -c 'mote db' /var/log/crm.log || true")
@@ -90,7 +90,7 @@ fn catching_up(pair: &Pair) -> Done {
     let holder = "sql -e 'show processlist' | grep 'sleep(100000)'";
     pair.until("node2", holder)?;
     pair.sql("node1", "insert into shop.t select count(*) from shop.t")?;
-    pair.until_condition("resync")?;
+    pair.until_condition("replica-paused")?;
     pair.until_healthy("node2", true)?;
     pair.sh("node2", &format!("sql -e \"kill $({holder} | cut -f1)\""))?;
     pair.until_protected("node2")

@@ -174,7 +174,7 @@ impl Pair {
     }
 
     /// Checks that the survivor of a lost primary stays read-only, and says why.
-    fn is_not_promoted(&self, node: &str) -> Done {
+    pub fn is_not_promoted(&self, node: &str) -> Done {
         self.until_reported(node, &format!("may lack transactions that {}", other(node)))?;
         self.until_healthy(node, false)?;
         self.until_idle(node)?;

@@ -8,9 +8,10 @@
 //! A row whose package is not installed, or whose part of the kernel is missing, is ignored with a
 //! line that says so. `CRM_LOGS=DIR` keeps the daemons' logs.
 //!
-//! [`databases`], [`database_features`] and [`database_repairs`] run against the server that is installed in `CRM_DATABASE=PREFIX`.
+//! [`databases`], [`database_features`], [`database_load`] and [`database_repairs`] run against the server that is installed in `CRM_DATABASE=PREFIX`.
 
 mod database_features;
+mod database_load;
 mod database_repairs;
 mod databases;
 mod hosts;
@@ -35,7 +36,12 @@ const SECONDS: u16 = 100;
 /// The tests of this suite. Every row is a test of its own, although all of them are played together.
 pub fn cases() -> Vec<Case> {
     let played = Arc::new(LazyLock::new(play_selected));
-    let mut cases = vec![databases::case(), database_features::case(), database_repairs::case()];
+    let mut cases = vec![
+        databases::case(),
+        database_features::case(),
+        database_load::case(),
+        database_repairs::case(),
+    ];
     // One row starts early and plays them all. The others come last, so that they do not occupy threads meanwhile.
     let first = ROWS.iter().find(|row| needs(row).is_ok()).map(|row| row.name);
     for row in ROWS {

@@ -67,8 +67,7 @@ pub fn fetch(reseed: Reseed<'_>, primary: &str) -> Result<(), Failure> {
     Tool::spawn(command()?.arg("--initialize-insecure"))?.finish()?;
     let (begin, mut empty) = (Instant::now(), Tool::spawn(&mut command()?)?);
     let program = server.client("test_user", "test_passwd")?.program;
-    let client =
-        Client { program, socket: &socket, user: "root", password: Some(""), substitute: None };
+    let client = Client::new(program, &socket, "root", Some(""), server.timeouts());
     while let Err(error) = client.rows("DO 1") {
         if !matches!(empty.child.try_wait(), Ok(None)) {
             return empty.finish().and(Err(error.into()));

@@ -1,0 +1,44 @@
+//! A client program that stays connected, and so still works when the server has no free connection.
+
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::process::{Child, Command, Stdio};
+
+/// The column and the value of the result that follows each answer.
+const END: &str = "end_of_answer";
+
+/// The running program. It exits at the first error.
+pub struct Connection(Child);
+
+impl Connection {
+    /// Starts a client whose standard input and output are pipes.
+    pub fn open(mut client: Command) -> io::Result<Self> {
+        client
+            .args(["--unbuffered", "--skip-reconnect", "--skip-force"])
+            .stderr(Stdio::null())
+            .spawn()
+            .map(Self)
+    }
+
+    /// Runs statements, and returns their output.
+    pub fn ask(&mut self, statements: &str) -> io::Result<String> {
+        let input = self.0.stdin.as_mut().ok_or(io::ErrorKind::BrokenPipe)?;
+        writeln!(input, "{statements};\nSELECT '{END}';")?;
+
+        let mut output = BufReader::new(self.0.stdout.as_mut().ok_or(io::ErrorKind::BrokenPipe)?);
+        let end = format!("{END}\n{END}\n");
+        let mut received = Vec::new();
+        while output.read_until(b'\n', &mut received)? > 0 {
+            if let Some(answer) = received.strip_suffix(end.as_bytes()) {
+                return Ok(String::from_utf8_lossy(answer).into_owned());
+            }
+        }
+        Err(io::ErrorKind::UnexpectedEof.into())
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        // This closes its input, at which it logs out.
+        let _ = self.0.wait();
+    }
+}

@@ -116,7 +116,7 @@ pub const AGENT: Agent = Agent {
         text(
             "service",
             "Protocol of the check",
-            "http, https, smtp, dns, mysql, pgsql, redis, ... as for ldirectord. Default: by the port.",
+            "http, https, smtp, dns, mysql, pgsql, redis, ... as for ldirectord. Default: by the port. On other TCP ports, the page in request is fetched; without one, a connection is made.",
         ),
         text(
             "checkcommand",
@@ -408,8 +408,8 @@ impl<'a> Service<'a> {
             return Ok(Code::NotRunning);
         };
         self.score(&report);
-        for service in report.services.iter().filter(|_| !self.context.is_probe()) {
-            crate::condition::report(&conditions::of(service, report.role));
+        if !self.context.is_probe() {
+            crate::condition::report(&conditions::of(&report));
         }
         let promoted = self.context.is_promotable() && report.role == Role::Director;
         if let Some(problem) = report.problem {

@@ -87,6 +87,7 @@ mod tests {
         let server = ServerView {
             server: "10.0.0.12:80".parse().unwrap(),
             state: Some(State::Down),
+            checked: Some(true),
             reason: Some("refused".into()),
             seconds: Some(5),
             weight: None,

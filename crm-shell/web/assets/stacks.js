@@ -27,10 +27,18 @@ function lvsView({ node, lvs }) {
     const rows = service.servers.map((server) => [
       span("mono", server.server),
       [
-        badge(
-          server.state === "up" ? "ok" : server.state === "down" ? "bad" : server.state === "checking" ? "busy" : "off",
-          server.state === "out" ? "Drained" : sentence(server.state ?? "not checked"),
-        ),
+        server.state === "up" && server.checked === false
+          ? badge("off", "Not checked")
+          : badge(
+              server.state === "up"
+                ? "ok"
+                : server.state === "down"
+                  ? "bad"
+                  : server.state === "checking"
+                    ? "busy"
+                    : "off",
+              server.state === "out" ? "Drained" : sentence(server.state ?? "not checked"),
+            ),
         server.reason && div("muted", server.reason),
       ],
       server.weight ?? "–",

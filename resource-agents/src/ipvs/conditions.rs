@@ -1,13 +1,61 @@
-//! The real servers that a director cannot use.
+//! The conditions that follow from a director's report.
 
+use crm_lvs::config::Coverage;
 use crm_lvs::director::report::{ServerReport, ServiceReport, State};
 use crm_lvs::run::Role;
+use crm_lvs::run::control::Report;
 use crm_scalar::condition::{Condition, Severity};
 
 const DETAILS: &str = "'crm lvs' on that node shows the result of each check";
+const CHOOSE_A_CHECK: &str = "choose a check with 'checktype' or 'service', and with 'checkport' if the \
+    servers have no port; checktype=on confirms that none is wanted";
+const ADD_A_CHECK: &str =
+    "'crm lvs' on that node lists them; configure a check to have failed servers taken out";
+
+pub fn of(report: &Report) -> Vec<Condition> {
+    let services = report.services.iter();
+    let mut all: Vec<_> = services.flat_map(|service| of_service(service, report.role)).collect();
+
+    // The standby has the same configuration, and would only repeat these.
+    if report.role == Role::Director {
+        all.extend(of_configuration(report));
+    }
+    all
+}
+
+fn of_configuration(report: &Report) -> Vec<Condition> {
+    let mut all = Vec::new();
+    for (coverage, severity, advice) in [
+        (Coverage::Missing, Severity::Warning, CHOOSE_A_CHECK),
+        (Coverage::Disabled, Severity::Notice, ADD_A_CHECK),
+    ] {
+        let is_affected = |service: &&ServiceReport| {
+            service.servers.iter().any(|server| server.coverage == Some(coverage))
+        };
+        let affected = report.services.iter().filter(is_affected);
+        let names: Vec<&str> = affected.map(|service| service.service.as_str()).collect();
+        if !names.is_empty() {
+            let text = format!(
+                "unchecked real servers get connections even if they fail: {}",
+                names.join(", ")
+            );
+            all.push(Condition::new(severity, "real-server-unchecked", text, advice));
+        }
+    }
+
+    if !report.unused_parameters.is_empty() {
+        let text = format!(
+            "the health checks ignore these parameters: {}",
+            report.unused_parameters.join(", ")
+        );
+        let advice = "set 'checktype' and 'service' to a check that uses them, or delete them";
+        all.push(Condition::new(Severity::Notice, "parameter-unused", text, advice));
+    }
+    all
+}
 
 /// A standby that reaches no server causes no outage, but could not take over.
-pub fn of(report: &ServiceReport, role: Role) -> Vec<Condition> {
+fn of_service(report: &ServiceReport, role: Role) -> Vec<Condition> {
     let ServiceReport { service, servers, fallback } = report;
     let in_state = |state| servers.iter().filter(move |server| server.state == state);
     let names = |state| Vec::from_iter(in_state(state).map(|it| it.server.to_string())).join(", ");
@@ -48,6 +96,46 @@ pub fn of(report: &ServiceReport, role: Role) -> Vec<Condition> {
 mod tests {
     use super::*;
 
+    fn codes(report: &Report) -> String {
+        let name = |condition: &Condition| format!("{} {}", condition.severity, condition.code);
+        Vec::from_iter(of(report).iter().map(name)).join(", ")
+    }
+
+    fn healthy(coverage: Option<Coverage>) -> Report {
+        let server = ServerReport {
+            server: "192.0.2.21:8080".parse().unwrap(),
+            weight: 1,
+            state: State::Up,
+            coverage,
+            reason: None,
+            seconds: 0,
+        };
+        let service = "tcp 192.0.2.100:8080".into();
+        Report {
+            name: "lvs".into(),
+            role: Role::Director,
+            ready: true,
+            file: None,
+            problem: None,
+            unused_parameters: Vec::new(),
+            services: vec![ServiceReport { service, fallback: None, servers: vec![server] }],
+        }
+    }
+
+    #[test]
+    fn an_unchecked_server_is_a_warning_unless_that_was_chosen() {
+        assert_eq!(codes(&healthy(Some(Coverage::Missing))), "warning real-server-unchecked");
+        assert_eq!(codes(&healthy(Some(Coverage::Disabled))), "notice real-server-unchecked");
+        assert_eq!(codes(&healthy(Some(Coverage::Checked))), "");
+        assert_eq!(codes(&healthy(None)), "");
+    }
+
+    #[test]
+    fn an_ignored_parameter_is_a_notice() {
+        let report = Report { unused_parameters: vec!["request".into()], ..healthy(None) };
+        assert_eq!(codes(&report), "notice parameter-unused");
+    }
+
     #[test]
     fn only_an_active_director_without_a_server_is_critical() {
         use State::{Checking, Down, Out, Up};
@@ -64,6 +152,7 @@ mod tests {
                 server,
                 weight: 1,
                 state,
+                coverage: Some(Coverage::Checked),
                 reason: None,
                 seconds: 0,
             });
@@ -74,7 +163,9 @@ mod tests {
             };
             let found = [Role::Director, Role::Backup].map(|role| {
                 Vec::from_iter(
-                    of(&report, role).iter().map(|it| format!("{} {}", it.severity, it.code)),
+                    of_service(&report, role)
+                        .iter()
+                        .map(|it| format!("{} {}", it.severity, it.code)),
                 )
                 .join(", ")
             });

@@ -18,6 +18,7 @@ use crate::error::{Error, Result};
 struct RealServer {
     server: String,
     state: Option<String>,
+    checked: Option<bool>,
     reason: Option<String>,
     seconds: Option<u64>,
     weight: Option<u32>,

@@ -104,7 +104,9 @@ fn server(real: &RealServer) -> String {
 }
 
 fn check(check: &Check) -> Vec<String> {
-    if let [only @ Question { probe: Probe::Always | Probe::Never, .. }] = &check.questions[..] {
+    if let [only @ Question { probe: Probe::Always | Probe::Missing | Probe::Never, .. }] =
+        &check.questions[..]
+    {
         return vec![format!("    {}", question(only))];
     }
     let retry = match check.fall > 1 && check.retry != check.interval {
@@ -125,7 +127,7 @@ fn question(question: &Question) -> String {
     let route = &question.route;
     let expecting = |pattern: Option<&Pattern>| pattern.map(|p| format!("must match \"{p}\""));
     let what = match &question.probe {
-        Probe::Always => return "not checked: always up".to_owned(),
+        Probe::Always | Probe::Missing => return "not checked: always up".to_owned(),
         Probe::Never => return "not checked: always down".to_owned(),
         Probe::Ping => return format!("ping to {}", route.to.ip()),
         Probe::Program(program) => {

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 
 use serde::Serialize;
 
+use crate::config::Coverage;
 use crate::director::report::{ServerReport, State};
 use crate::kernel::{ServerState, ServiceState};
 use crate::run::Role;
@@ -65,6 +66,8 @@ pub struct ServerView {
     pub server: SocketAddr,
     /// Absent if no director checks it.
     pub state: Option<State>,
+    /// False if it has no health check, and is only assumed to be up. Absent if no director reports that.
+    pub checked: Option<bool>,
     /// Why its last check failed.
     pub reason: Option<String>,
     /// For so many seconds it has been in this state.
@@ -142,6 +145,7 @@ fn server_view(
     ServerView {
         server,
         state: known.map(|known| known.state),
+        checked: known.and_then(|known| Some(known.coverage? == Coverage::Checked)),
         reason: known.and_then(|known| known.reason.clone()),
         seconds: known.map(|known| known.seconds),
         weight: there.map(|there| there.server.weight),
@@ -222,12 +226,15 @@ impl fmt::Display for ServiceView {
         let width = width.max(6);
         let head = ("SERVER", "STATE", "WEIGHT", "ACTIVE", "ENDING", "NEW/S");
         let (a, b, c, d, e, g) = head;
-        writeln!(f, "  {a:width$}  {b:8}  {c:>6}  {d:>6}  {e:>6}  {g:>5}")?;
+        writeln!(f, "  {a:width$}  {b:9} {c:>6}  {d:>6}  {e:>6}  {g:>5}")?;
         for row in &self.servers {
-            let state = row.state.map_or("-", State::word);
+            let state = match (row.state, row.checked) {
+                (Some(State::Up), Some(false)) => "unchecked",
+                (state, _) => state.map_or("-", State::word),
+            };
             let weight = row.weight.map_or_else(|| "-".to_owned(), |weight| weight.to_string());
             let server = row.server.to_string();
-            write!(f, "  {server:width$}  {state:8}  {weight:>6}  {:>6}", row.active)?;
+            write!(f, "  {server:width$}  {state:9} {weight:>6}  {:>6}", row.active)?;
             write!(f, "  {:>6}  {:>5}", row.inactive, row.connections_per_second)?;
             if let (Some(State::Down | State::Out), Some(seconds)) = (row.state, row.seconds) {
                 write!(f, "  for {}", since(seconds))?;
@@ -279,12 +286,17 @@ mod tests {
             server: at.parse().unwrap(),
             weight: 1,
             state,
+            coverage: Some(Coverage::Checked),
             reason: reason.map(str::to_owned),
             seconds: 185,
         };
         let servers = vec![
             server("10.0.0.11:80", State::Up, None),
             server("10.0.0.12:80", State::Down, Some("no connection: refused")),
+            ServerReport {
+                coverage: Some(Coverage::Missing),
+                ..server("10.0.0.13:80", State::Up, None)
+            },
         ];
         let service = "tcp 10.0.0.1:80".to_owned();
         let report = Report {
@@ -293,6 +305,7 @@ mod tests {
             ready: true,
             file: Some("/etc/lvs.cf".into()),
             problem: None,
+            unused_parameters: Vec::new(),
             services: vec![ServiceReport { service, fallback: None, servers }],
         };
         let saved = "-A -t 10.0.0.1:80 -s wrr\n-a -t 10.0.0.1:80 -r 10.0.0.11:80 -g -w 5\n\
@@ -308,10 +321,13 @@ tcp 10.0.0.1:80  wrr, 7 connections/s, in 0 B/s
   SERVER        STATE     WEIGHT  ACTIVE  ENDING  NEW/S
   10.0.0.11:80  up             5      12       3      7
   10.0.0.12:80  down           -       0       0      0  for 3 min: no connection: refused
+  10.0.0.13:80  unchecked      -       0       0      0
 ";
         assert_eq!(view.to_string(), wanted);
         let json = serde_json::to_value(&view).unwrap();
         assert_eq!(json["services"][1]["servers"][1]["reason"], "no connection: refused");
         assert_eq!(json["services"][1]["servers"][0]["state"], "up");
+        assert_eq!(json["services"][1]["servers"][2]["state"], "up");
+        assert_eq!(json["services"][1]["servers"][2]["checked"], false);
     }
 }

@@ -141,13 +141,15 @@ impl Options {
         Ok(None)
     }
 
-    fn get(&self, key: &str) -> Option<(Place, &str)> {
+    /// The value of an option, unless it is empty.
+    pub fn get(&self, key: &str) -> Option<(Place, &str)> {
         let (place, text) = self.texts.get(key)?;
         Some((*place, text.as_str())).filter(|(_, text)| !text.is_empty())
     }
 }
 
 /// A virtual service and what is said of it.
+#[derive(Clone)]
 pub struct Block {
     place: Place,
     family: Family,
@@ -296,6 +298,17 @@ impl Block {
         Ok((self.place, service))
     }
 
+    /// Its kind of check, which no global option affects.
+    pub fn check(&self, names: &Names) -> Result<Kind, Note> {
+        let say = Lookup { own: &self.options, global: &self.options };
+        self.kind(&say, self.id(&say, names)?)
+    }
+
+    fn kind(&self, say: &Lookup<'_>, id: ServiceId) -> Result<Kind, Note> {
+        Kind::read(say.text("checktype"), say.text("service"), &id)
+            .map_err(|(key, text)| say.place(key, self.place).note(text))
+    }
+
     fn id(&self, say: &Lookup<'_>, names: &Names) -> Result<ServiceId, Note> {
         let address = self.address.split_whitespace().next().unwrap_or_default();
         let wrong = |text: String| self.place.note(text);
@@ -367,8 +380,7 @@ impl Block {
     /// How its servers are checked, as far as it is the same for all.
     fn template(&self, say: &Lookup<'_>, id: ServiceId, names: &Names) -> Result<Template, Note> {
         let place = |key| say.place(key, self.place);
-        let kind = Kind::read(say.text("checktype"), say.text("service"), &id);
-        let kind = kind.map_err(|(key, text)| place(key).note(text))?;
+        let kind = self.kind(say, id)?;
         let (keys, default) = match kind.negotiates() {
             true => (["negotiatetimeout", "checktimeout"], 30),
             false => (["checktimeout", "negotiatetimeout"], 5),

@@ -30,6 +30,9 @@ pub enum Kind {
     Negotiate { service: &'static str, connects: u32 },
 }
 
+/// The service of a port that is not in [`SERVICES`].
+const UNKNOWN: &str = "unknown";
+
 /// Services with their ports.
 const SERVICES: &[(&str, u16)] = &[
     ("ftp", 21),
@@ -87,8 +90,40 @@ impl Kind {
                 ("service", format!("\"{name}\" is none of {}", all.join(", ")))
             })?),
         };
-        let service = found.map_or("none", |(name, _)| *name);
+        let service = found.map_or(UNKNOWN, |(name, _)| *name);
         Ok(Self::Negotiate { service, connects })
+    }
+
+    /// Whether neither the options nor the port select a check.
+    pub fn is_missing(self) -> bool {
+        matches!(self, Self::Negotiate { service: UNKNOWN, .. })
+    }
+
+    /// The parameters that only some checks read, each with whether this one does.
+    pub fn parameters(self, has_login: bool) -> [(&'static str, bool); 9] {
+        let service = match self {
+            Self::Negotiate { service, .. } => service,
+            _ => "none",
+        };
+        let connects = self == Self::Connect || !matches!(service, "none" | UNKNOWN);
+        let is_web = matches!(service, "http" | "https" | "http_proxy");
+        let is_sql = matches!(service, "mysql" | "pgsql");
+        let is_mailbox = matches!(service, "imap" | "imaps" | "pop" | "pops");
+        let reads_response = is_web || matches!(service, "simpletcp" | "dns" | "ldap" | "ldaps");
+        let authenticates = matches!(service, "ftp" | "redis" | "ldap" | "ldaps" | "radius")
+            || has_login && (is_sql || is_mailbox);
+
+        [
+            ("service", self.negotiates()),
+            ("checkcommand", matches!(self, Self::External { .. })),
+            ("checkport", connects),
+            ("request", reads_response || is_sql && has_login),
+            ("receive", reads_response),
+            ("virtualhost", is_web),
+            ("login", authenticates || service == "sip"),
+            ("passwd", authenticates),
+            ("database", is_sql),
+        ]
     }
 
     /// Whether it is more than a sign of life.
@@ -276,6 +311,7 @@ fn negotiate(
             if service == "mysql" { Probe::Mysql(sql) } else { Probe::Postgres(sql) }
         }
         "oracle" => Probe::Connect,
+        UNKNOWN => Probe::Missing,
         _ => Probe::Always,
     })
 }

@@ -80,6 +80,7 @@ pub fn read(text: &Text, names: &Names) -> Result<(Config, Vec<Note>), Note> {
         maintenance: global.maintenance.clone(),
         reload: global.reload,
         log: global.log.clone(),
+        unused_parameters: Vec::new(),
     };
     Ok((config, notes))
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crm_text::Text;
+use serde::{Deserialize, Serialize};
 
 use crate::keepalived::{is_keepalived, parse};
 use crate::probe::{Probe, Route};
@@ -38,6 +39,8 @@ pub struct Config {
     pub reload: bool,
     /// Where changes are written.
     pub log: Option<PathBuf>,
+    /// The parameters of the resource that are set, but that none of its checks reads.
+    pub unused_parameters: Vec<String>,
 }
 
 impl Config {
@@ -93,6 +96,31 @@ pub struct RealServer {
     /// It is up while all of these pass; there is at least one. A check that several services share runs
     /// once for all of them.
     pub checks: Vec<Arc<Check>>,
+}
+
+impl RealServer {
+    /// Whether the director would notice its failure.
+    pub fn coverage(&self) -> Coverage {
+        let questions = self.checks.iter().flat_map(|check| &check.questions);
+        let each = questions.map(|question| match question.probe {
+            Probe::Missing => Coverage::Missing,
+            Probe::Always => Coverage::Disabled,
+            _ => Coverage::Checked,
+        });
+        each.max().unwrap_or(Coverage::Missing)
+    }
+}
+
+/// Whether a real server has a health check. Without one it always counts as up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Coverage {
+    /// The configuration relies on the default check, and there is none for this service.
+    Missing,
+    /// The configuration asks for no check.
+    Disabled,
+    /// It has one.
+    Checked,
 }
 
 /// How a server is checked.

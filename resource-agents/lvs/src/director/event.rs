@@ -21,6 +21,8 @@ pub struct Event {
 pub enum Change {
     /// It serves.
     Up,
+    /// It has no check, and is assumed to serve.
+    Unchecked,
     /// It does not, and why.
     Down(String),
     /// A check has changed its weight to this.
@@ -43,6 +45,9 @@ impl fmt::Display for Event {
         let server = server.map(|at| at.to_string()).unwrap_or_default();
         match what {
             Change::Up => write!(f, "{service}: {server} serves"),
+            Change::Unchecked => {
+                write!(f, "{service}: {server} gets connections, but is not checked")
+            }
             Change::Down(why) => write!(f, "{service}: {server} is down: {why}"),
             Change::Weight(weight) => write!(f, "{service}: {server} now has weight {weight}"),
             Change::Out => write!(f, "{service}: {server} was taken out by hand"),

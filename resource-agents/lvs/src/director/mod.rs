@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::config::{Check, Config, Quorum, VirtualService};
+use crate::config::{Check, Config, Coverage, Quorum, VirtualService};
 use crate::probe::Weighed;
 use crate::table::{Pool, Table};
 
@@ -204,10 +204,12 @@ impl Director {
         );
         watched.health.combine(watched.checks.iter().map(|checked| &checked.health), now);
         let (at, weight) = (watched.at, watched.full_weight());
+        let coverage = self.config.services[service].servers[server].coverage();
         let mut changes = Vec::new();
         match watched.health.verdict {
             verdict if verdict == before => {}
-            Verdict::Up => changes.push(Change::Up),
+            Verdict::Up if coverage == Coverage::Checked => changes.push(Change::Up),
+            Verdict::Up => changes.push(Change::Unchecked),
             _ => changes.push(Change::Down(watched.health.reason.clone().unwrap_or_default())),
         }
         if before == Verdict::Down && watched.health.verdict == Verdict::Up {

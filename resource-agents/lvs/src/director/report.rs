@@ -6,6 +6,7 @@ use std::time::Instant;
 use serde::{Deserialize, Serialize};
 
 use super::{Director, Verdict};
+use crate::config::Coverage;
 
 /// All services.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +28,8 @@ pub struct ServerReport {
     pub weight: u32,
     /// Whether it serves.
     pub state: State,
+    /// Whether that is the result of a check. Directors of release 0.4 and older do not report it.
+    pub coverage: Option<Coverage>,
     /// Why its last check failed, if it did.
     pub reason: Option<String>,
     /// For so many seconds it has been so.
@@ -73,6 +76,7 @@ impl Director {
                     Verdict::Up => State::Up,
                     Verdict::Down => State::Down,
                 },
+                coverage: Some(real.coverage()),
                 reason: watched.health.reason.clone(),
                 seconds: now
                     .saturating_duration_since(watched.out.unwrap_or(watched.health.since))

@@ -28,6 +28,8 @@ pub use route::Route;
 pub enum Probe {
     /// Nothing: it counts as well.
     Always,
+    /// Nothing, because no check is configured and none follows from the port. It counts as well.
+    Missing,
     /// Nothing: it counts as down.
     Never,
     /// An ICMP echo.
@@ -90,7 +92,7 @@ impl Probe {
 /// Runs one check.
 pub async fn ask(probe: &Probe, route: &Route, timeout: Duration) -> Weighed {
     let outcome = match probe {
-        Probe::Always => Ok(()),
+        Probe::Always | Probe::Missing => Ok(()),
         Probe::Never => Err("it is never checked (checktype off)".to_owned()),
         Probe::Ping => within(timeout, ping::ask(route.to.ip())).await,
         Probe::Connect => within(timeout, route.tcp()).await.map(drop),

@@ -66,6 +66,9 @@ pub struct Report {
     pub file: Option<PathBuf>,
     /// What is wrong with that as it is now; then an older one is in force.
     pub problem: Option<String>,
+    /// The parameters that none of its checks reads.
+    #[serde(default)]
+    pub unused_parameters: Vec<String>,
     /// Its services.
     pub services: Vec<ServiceReport>,
 }

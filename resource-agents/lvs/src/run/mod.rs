@@ -358,6 +358,7 @@ impl<B: Balancer> Running<B> {
                 ready: self.director.is_ready(),
                 file: self.source.file().map(Path::to_owned),
                 problem: self.problem.clone(),
+                unused_parameters: self.director.config().unused_parameters.clone(),
                 services: self.director.report(Instant::now()),
             }),
             Request::Role(role) => match self.take_role(role) {

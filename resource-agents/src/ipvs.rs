@@ -386,7 +386,7 @@ impl<'a> Service<'a> {
         process::terminate("the director", find, half, half + half / 2)?;
         self.launch().forget()?;
         let _ = std::fs::remove_file(self.pid_file());
-        if !run::note_of(&self.place, &self.name).exists() {
+        if !run::has_leftovers(&self.place, &self.name) {
             return Ok(());
         }
         let failed = |why: String| Failure::new(Code::Error, why);

@@ -2,8 +2,8 @@
 
 use crm_lvs::config::Coverage;
 use crm_lvs::director::report::{ServerReport, ServiceReport, State};
-use crm_lvs::run::Role;
 use crm_lvs::run::control::Report;
+use crm_lvs::run::{Role, SyncProblem};
 use crm_scalar::condition::{Condition, Severity};
 
 const DETAILS: &str = "'crm lvs' on that node shows the result of each check";
@@ -15,12 +15,24 @@ const ADD_A_CHECK: &str =
 pub fn of(report: &Report) -> Vec<Condition> {
     let services = report.services.iter();
     let mut all: Vec<_> = services.flat_map(|service| of_service(service, report.role)).collect();
+    all.extend(report.sync_problem.as_ref().map(of_sync));
 
     // The standby has the same configuration, and would only repeat these.
     if report.role == Role::Director {
         all.extend(of_configuration(report));
     }
     all
+}
+
+fn of_sync(problem: &SyncProblem) -> Condition {
+    let advice = match problem {
+        SyncProblem::Conflict(_) => "give all directors the same sync_interface and sync_id",
+        SyncProblem::Failed(_) => {
+            "check that sync_interface exists on that node, is up and has an address"
+        }
+    };
+    let text = format!("a failover may reset connections: {problem}");
+    Condition::new(Severity::Warning, "connection-sync-failed", text, advice)
 }
 
 fn of_configuration(report: &Report) -> Vec<Condition> {
@@ -117,9 +129,17 @@ mod tests {
             ready: true,
             file: None,
             problem: None,
+            sync_problem: None,
             unused_parameters: Vec::new(),
             services: vec![ServiceReport { service, fallback: None, servers: vec![server] }],
         }
+    }
+
+    #[test]
+    fn a_standby_reports_its_missing_sync_daemon() {
+        let sync_problem = Some(SyncProblem::Failed("eth9: No such device".into()));
+        let report = Report { role: Role::Backup, sync_problem, ..healthy(None) };
+        assert_eq!(codes(&report), "warning connection-sync-failed");
     }
 
     #[test]

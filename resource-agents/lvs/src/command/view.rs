@@ -305,6 +305,7 @@ mod tests {
             ready: true,
             file: Some("/etc/lvs.cf".into()),
             problem: None,
+            sync_problem: None,
             unused_parameters: Vec::new(),
             services: vec![ServiceReport { service, fallback: None, servers }],
         };

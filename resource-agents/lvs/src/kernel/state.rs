@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
+
 use crate::table::{Server, Service, ServiceId};
 
 /// Counters since the start, and rates of the last seconds.
@@ -67,7 +69,8 @@ pub struct Timeouts {
 }
 
 /// What a sync daemon does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum SyncRole {
     /// Tells the others.
     Director,
@@ -76,7 +79,7 @@ pub enum SyncRole {
 }
 
 /// A thread of the kernel that carries connections from director to director.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SyncDaemon {
     /// What it does.
     pub role: SyncRole,

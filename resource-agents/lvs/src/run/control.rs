@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::{Message, Role, Source};
+use super::{Message, Role, Source, SyncProblem};
 use crate::director::report::ServiceReport;
 
 /// Where directors have their sockets.
@@ -66,6 +66,8 @@ pub struct Report {
     pub file: Option<PathBuf>,
     /// What is wrong with that as it is now; then an older one is in force.
     pub problem: Option<String>,
+    /// Why its connections are not synchronized as configured.
+    pub sync_problem: Option<SyncProblem>,
     /// The parameters that none of its checks reads.
     #[serde(default)]
     pub unused_parameters: Vec<String>,

@@ -110,23 +110,9 @@ impl<B: Balancer> Keeper<B> {
         problems
     }
 
-    /// Tells connections to others, or learns them.
-    pub fn sync(&mut self, wanted: &SyncDaemon) -> Result<(), String> {
-        let failed =
-            |error| format!("synchronizing connections over {}: {error}", wanted.interface);
-        let there = self.balancer.sync_daemons().map_err(failed)?;
-        for other in there.iter().filter(|there| *there != wanted) {
-            self.balancer.stop_sync(other.role).map_err(failed)?;
-        }
-        if there.contains(wanted) {
-            return Ok(());
-        }
-        self.balancer.start_sync(wanted).map_err(failed)
-    }
-
-    /// Ends that. It may not have begun.
-    pub fn stop_sync(&mut self, role: SyncRole) {
-        let _ = self.balancer.stop_sync(role);
+    /// The kernel, for what is not part of the table.
+    pub fn balancer(&mut self) -> &mut B {
+        &mut self.balancer
     }
 }
 

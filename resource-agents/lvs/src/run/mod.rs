@@ -20,18 +20,21 @@ pub mod control;
 mod keeper;
 mod log;
 mod outside;
+mod sync;
 
 use control::{Answer, Report, Request};
 pub use keeper::Balancer;
 use keeper::Keeper;
 use log::Log;
 use outside::Outside;
+use sync::Claim;
+pub use sync::SyncProblem;
 
 /// Checks at a time. The next one waits; its time-out begins when it does.
 const CHECKS: usize = 512;
 /// How often files are looked at.
 const LOOK: Duration = Duration::from_secs(1);
-/// How often, in looks, the kernel's table is read anew.
+/// How often, in looks, the kernel's table and sync daemons are read anew.
 const READ: u32 = 10;
 /// Time for a program that is told of the fallback.
 const TELL: Duration = Duration::from_secs(60);
@@ -120,8 +123,16 @@ pub fn run(settings: Settings, balancer: impl Balancer) -> Result<(), String> {
     })
 }
 
-/// Removes the services that a killed director has left in the kernel.
-pub fn clean(place: &Path, name: &str, balancer: impl Balancer) -> Result<(), String> {
+/// Whether a director that is not running has left services or a sync daemon in the kernel.
+pub fn has_leftovers(place: &Path, name: &str) -> bool {
+    note_of(place, name).exists() || Claim::of(place, name).exists()
+}
+
+/// Removes what a killed director has left in the kernel.
+pub fn clean(place: &Path, name: &str, mut balancer: impl Balancer) -> Result<(), String> {
+    // A spare sync daemon is harmless, whereas a failed stop gets the node fenced.
+    let _ = Claim::of(place, name).release(&mut balancer);
+
     let note = note_of(place, name);
     if note.exists() {
         Keeper::open(balancer, note)?.own(BTreeSet::new())?;
@@ -145,6 +156,7 @@ struct Running<B> {
     /// Taken out by the configuration of the cluster, and by files of maintenance.
     out: [Vec<Selector>; 2],
     sync: Option<(String, u8)>,
+    sync_problem: Option<SyncProblem>,
     director: Director,
     keeper: Keeper<B>,
     log: Log,
@@ -174,6 +186,7 @@ impl<B: Balancer> Running<B> {
             has_table: false,
             out: [out, Vec::new()],
             sync,
+            sync_problem: None,
             director,
             keeper,
             log,
@@ -282,6 +295,7 @@ impl<B: Balancer> Running<B> {
     }
 
     fn read_kernel(&mut self) {
+        self.keep_sync();
         match self.keeper.read() {
             // Somebody else may have changed it.
             Ok(()) => self.director.doubt_all(),
@@ -297,17 +311,24 @@ impl<B: Balancer> Running<B> {
         let services = config.services.iter().filter(|_| self.has_table);
         self.keeper.own(services.map(|service| service.id).collect())?;
         self.director.doubt_all();
-        if let Some((interface, id)) = &self.sync {
-            let role = match role {
-                Role::Director => SyncRole::Director,
-                Role::Backup => SyncRole::Backup,
-            };
-            let daemon = SyncDaemon { role, interface: interface.clone(), id: *id };
-            if let Err(error) = self.keeper.sync(&daemon) {
-                self.log.write_once(&error);
-            }
-        }
+        self.keep_sync();
         Ok(())
+    }
+
+    /// Makes sure that the sync daemon for the current role runs. A failure must not prevent a promotion.
+    fn keep_sync(&mut self) {
+        let Some((interface, id)) = &self.sync else { return };
+        let role = match self.role {
+            Role::Director => SyncRole::Director,
+            Role::Backup => SyncRole::Backup,
+        };
+        let daemon = SyncDaemon { role, interface: interface.clone(), id: *id };
+
+        let claim = Claim::of(&self.place, &self.name);
+        self.sync_problem = claim.hold(self.keeper.balancer(), &daemon).err();
+        if let Some(problem) = &self.sync_problem {
+            self.log.write_once(&problem.to_string());
+        }
     }
 
     fn take_out(&mut self) {
@@ -358,6 +379,7 @@ impl<B: Balancer> Running<B> {
                 ready: self.director.is_ready(),
                 file: self.source.file().map(Path::to_owned),
                 problem: self.problem.clone(),
+                sync_problem: self.sync_problem.clone(),
                 unused_parameters: self.director.config().unused_parameters.clone(),
                 services: self.director.report(Instant::now()),
             }),
@@ -431,10 +453,8 @@ impl<B: Balancer> Running<B> {
         {
             self.log.write(&error);
         }
-        if self.sync.is_some() {
-            for role in [SyncRole::Director, SyncRole::Backup] {
-                self.keeper.stop_sync(role);
-            }
+        if let Err(error) = Claim::of(&self.place, &self.name).release(self.keeper.balancer()) {
+            self.log.write(&format!("the kernel's sync daemon cannot be stopped: {error}"));
         }
     }
 }

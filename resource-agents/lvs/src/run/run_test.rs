@@ -24,7 +24,15 @@ impl Balancer for Memory {
     }
 
     fn start_sync(&mut self, daemon: &SyncDaemon) -> io::Result<()> {
-        self.0.lock().unwrap().1.push(daemon.clone());
+        let daemons = &mut self.0.lock().unwrap().1;
+        if daemon.interface == "missing" {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+        if daemons.iter().any(|running| running.role == daemon.role) {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+
+        daemons.push(daemon.clone());
         Ok(())
     }
 
@@ -155,6 +163,101 @@ async fn what_a_killed_director_left_is_found() {
     kernel.becomes("-A -t 10.0.0.2:80 -s wlc\n-A -t 10.0.0.3:80 -s rr\n").await;
     running.stop();
     kernel.becomes("-A -t 10.0.0.3:80 -s rr\n").await;
+}
+
+/// A host with several directors.
+struct Host {
+    place: tempfile::TempDir,
+    kernel: Memory,
+}
+
+impl Host {
+    fn new() -> Self {
+        Self { place: tempfile::tempdir().unwrap(), kernel: Memory::default() }
+    }
+
+    fn start_backup(&self, number: u8, interface: &str) -> Running<Memory> {
+        let settings = Settings {
+            name: format!("lvs{number}"),
+            sync: Some((interface.into(), 0)),
+            ..settings(self.place.path(), &format!("virtual=10.0.0.{number}:80\n"))
+        };
+        Running::new(settings, self.kernel.clone(), mpsc::channel(1).0).unwrap()
+    }
+
+    fn daemons(&self) -> String {
+        let describe = |daemon: &SyncDaemon| format!("{:?} {}", daemon.role, daemon.interface);
+        let mut daemons = Vec::from_iter(self.kernel.0.lock().unwrap().1.iter().map(describe));
+        daemons.sort();
+        daemons.join(", ")
+    }
+}
+
+#[test]
+fn a_sync_daemon_runs_while_any_director_needs_it() {
+    let host = Host::new();
+    let mut first = host.start_backup(1, "eth1");
+    first.take_role(Role::Director).unwrap();
+    assert_eq!(host.daemons(), "Director eth1");
+
+    let mut second = host.start_backup(2, "eth1");
+    assert_eq!(host.daemons(), "Backup eth1, Director eth1");
+    second.take_role(Role::Director).unwrap();
+    assert_eq!(host.daemons(), "Director eth1");
+    first.take_role(Role::Backup).unwrap();
+    assert_eq!(host.daemons(), "Backup eth1, Director eth1");
+
+    second.take_role(Role::Backup).unwrap();
+    second.stop();
+    assert_eq!(host.daemons(), "Backup eth1");
+    first.stop();
+    assert_eq!(host.daemons(), "");
+}
+
+#[test]
+fn a_missing_sync_daemon_is_restored() {
+    let mut host = Host::new();
+    let mut director = host.start_backup(1, "eth1");
+    host.kernel.stop_sync(SyncRole::Backup).unwrap();
+
+    director.read_kernel();
+    assert_eq!(host.daemons(), "Backup eth1");
+}
+
+#[test]
+fn a_sync_daemon_that_cannot_start_prevents_no_promotion() {
+    let host = Host::new();
+    let mut director = host.start_backup(1, "missing");
+
+    director.take_role(Role::Director).unwrap();
+    assert!(matches!(director.sync_problem, Some(SyncProblem::Failed(_))));
+}
+
+#[test]
+fn a_director_with_other_sync_settings_waits_for_the_daemon() {
+    let host = Host::new();
+    let mut first = host.start_backup(1, "eth1");
+    let mut second = host.start_backup(2, "eth2");
+    assert_eq!(host.daemons(), "Backup eth1");
+    assert!(matches!(second.sync_problem, Some(SyncProblem::Conflict(_))));
+
+    first.stop();
+    assert_eq!(host.daemons(), "Backup eth2");
+    second.read_kernel();
+    assert_eq!(second.sync_problem, None);
+}
+
+#[test]
+fn the_cleanup_of_a_killed_director_withdraws_only_its_claim() {
+    let host = Host::new();
+    drop(host.start_backup(1, "eth1"));
+    drop(host.start_backup(2, "eth1"));
+
+    for (name, remaining) in [("lvs1", "Backup eth1"), ("lvs2", "")] {
+        assert!(has_leftovers(host.place.path(), name));
+        clean(host.place.path(), name, host.kernel.clone()).unwrap();
+        assert_eq!(host.daemons(), remaining);
+    }
 }
 
 /// Ten thousand checks a minute. Says what they cost; run with `--ignored --nocapture`.

@@ -38,9 +38,6 @@ Without a command, crm opens a prompt on a terminal, or reads commands from stan
 Exit status: 0 success, 1 failure, 2 usage error.
 ";
 
-/// What `crm lvs` is for. It is a program of its own, not a command of the shell.
-const LVS: &str = "load balancing with ipvs (only as 'crm lvs', not at the prompt)";
-
 /// The help of a level: its commands, one a line.
 pub fn level(level: Level) -> String {
     let mut out = format!("{}\n\n", title(level));
@@ -112,7 +109,7 @@ pub fn topic(here: Level, words: &[String]) -> Option<String> {
         [one] | [_, one] if examples::topic(one).is_some() => examples::topic(one)
             .map(|t| format!("{}: {}\n\nExamples:\n{}", t.name, t.about, indented(t.examples, 2))),
         [first, ..] if first == "lvs" => {
-            Some(format!("lvs: {LVS}\n\n{}\n", crm_lvs::command::USAGE))
+            find(Level::Root, first).map(|found| command(Level::Root, found))
         }
         [one] => {
             if let Some(found) = find(here, one).filter(|c| !matches!(c.action, Action::Level(_))) {
@@ -141,7 +138,7 @@ pub fn topics() -> String {
     }
     let names: Vec<&str> = examples::TOPICS.iter().map(|t| t.name).collect();
     out.push_str(&format!("\nsyntax shared by several commands\n  {}\n", wrap(&names, 76)));
-    out + &format!("\nlvs: {LVS}\n")
+    out
 }
 
 fn indented(text: &str, columns: usize) -> String {
@@ -321,7 +318,7 @@ mod tests {
                 assert!(page.contains(&format!(".B {}\n", troff(c.usage))), "{}", c.name);
             }
         }
-        assert!(topic(Level::Root, &["lvs".into()]).unwrap().contains("crm lvs check FILE"));
+        assert!(topic(Level::Root, &["lvs".into(), "out".into()]).unwrap().contains("drain"));
         assert!(topic(Level::Root, &["nosuchtopic".into()]).is_none());
     }
 }

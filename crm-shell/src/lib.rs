@@ -21,6 +21,7 @@ mod incident;
 pub mod level;
 pub mod levels;
 mod lifecycle;
+mod lvs;
 pub mod metrics;
 pub mod overview;
 pub mod pacemaker_report;

@@ -63,13 +63,6 @@ const PROGRAMS: &[Program] = &[
         has_own_help: false,
     },
     Program {
-        name: "lvs",
-        arguments: "COMMAND [ARGUMENT ...]",
-        about: "inspect and configure the kernel's load balancer (ipvs)",
-        details: "It reads the configuration files of ldirectord and keepalived.",
-        has_own_help: true,
-    },
-    Program {
         name: "remoted",
         arguments: "[OPTION ...]",
         about: "run the daemon of a remote node",

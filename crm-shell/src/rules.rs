@@ -85,6 +85,9 @@ pub fn changes(level: Level, call: &Call<'_>) -> bool {
         // Help, navigation, and the status.
         return false;
     }
+    if level == Level::Root && command.name == "lvs" {
+        return crate::lvs::changes(call);
+    }
     let is_preview =
         takes(level, command, DRY_RUN) && call.arguments.iter().any(|it| it.text == DRY_RUN);
     let only_shows =

@@ -47,6 +47,8 @@ pub const TABLE: &[Try] = &[
     Try("assess", ANY, "failures simulated"),
     bad("assess --depth 3", "1 or 2"),
     good("lint", "fencing"),
+    good("lvs help", "drain"),
+    bad("-w lvs out 192.0.2.21", "no director runs on this node"),
     good("verify", ""),
     bad("import /nonexistent", "No such file"),
     good("report -d $HOME/all", "all"),

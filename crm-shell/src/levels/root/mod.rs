@@ -232,6 +232,15 @@ pub const COMMANDS: &[Command] = &[
     )
     .help(crate::import::HELP),
     Command::new(
+        "lvs",
+        "lvs [{out|in} <server> ... | check [--host <name>] [--table] <file> | save | restore <file> | reload]",
+        "inspect the load balancer (ipvs), and drain real servers",
+        (0, None),
+        &[Argument::OneOf(&["out", "in", "check", "save", "restore", "reload"]), Argument::File],
+        Action::Run(crate::lvs::lvs),
+    )
+    .help(crate::lvs::HELP),
+    Command::new(
         "metrics",
         "metrics [listen [<address>:]<port>]",
         "Prometheus metrics of the cluster and of this node's view of the ring",

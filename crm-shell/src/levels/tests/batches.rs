@@ -113,3 +113,19 @@ fn nothing_changes_after_the_first_error_of_a_random_batch() {
         assert_eq!(result(&lines), at_error, "{lines:?}");
     }
 }
+
+#[test]
+fn lvs_follows_the_rules_of_a_batch() {
+    let mut shell = Shell::new();
+    let file = shell.path("ldirectord.cf");
+    std::fs::write(&file, "virtual=192.0.2.100:80\n").unwrap();
+
+    let (status, output) = shell.batch(&format!("lvs check --table {file}"));
+    assert_eq!((status, output.as_str()), (0, "-A -t 192.0.2.100:80 -s wrr\n"));
+
+    let (status, output) = shell.batch("lvs out 192.0.2.21");
+    assert!(status == 1 && output.contains("cannot work on a file"), "{output}");
+
+    let (_, output) = shell.batch("lvs check /no/such/file\nlvs reload");
+    assert!(output.contains("not run, because an earlier command has failed"), "{output}");
+}

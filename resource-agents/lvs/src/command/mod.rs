@@ -29,32 +29,79 @@ Usage: crm lvs [--json]              show services, real servers, connections an
 /// What was wrong with the words of a command.
 const WRONG: u8 = 64;
 
-/// The command, with the words behind `lvs`.
+/// A parsed command line. The shell runs the same commands as the program `crm lvs`.
+pub enum Command<'a> {
+    /// Prints [`USAGE`].
+    Help,
+    /// Shows the [view](look).
+    Status,
+    /// `out` or `in`.
+    Drain {
+        /// As they were typed.
+        servers: &'a [&'a str],
+        /// False puts them back.
+        out: bool,
+    },
+    /// Explains a configuration file.
+    Check(CheckOptions<'a>),
+    /// Prints the kernel's table.
+    Save,
+    /// Loads a table into the kernel.
+    Restore(&'a Path),
+    /// Makes the directors read their files again.
+    Reload,
+}
+
+impl<'a> Command<'a> {
+    /// Parses the words behind `lvs`.
+    pub fn parse(words: &'a [&'a str]) -> Option<Self> {
+        Some(match words {
+            ["help"] | [.., "--help" | "-h"] => Self::Help,
+            [] | ["status"] => Self::Status,
+            ["out", servers @ ..] if !servers.is_empty() => Self::Drain { servers, out: true },
+            ["in", servers @ ..] if !servers.is_empty() => Self::Drain { servers, out: false },
+            ["check", rest @ ..] => Self::Check(CheckOptions::read(rest)?),
+            ["save"] => Self::Save,
+            ["restore", file] => Self::Restore(Path::new(*file)),
+            ["reload"] => Self::Reload,
+            _ => return None,
+        })
+    }
+
+    /// Whether it changes the cluster or this node.
+    pub fn changes(&self) -> bool {
+        matches!(self, Self::Drain { .. } | Self::Restore(_) | Self::Reload)
+    }
+
+    /// Carries it out, and returns its output.
+    pub fn run(&self) -> Result<String, String> {
+        match self {
+            Self::Help => Ok(format!("{USAGE}\n")),
+            Self::Status => Ok(look()?.to_string()),
+            Self::Drain { servers, out } => out::change(&selectors(servers)?, *out),
+            Self::Check(options) => check(options),
+            Self::Save => save(),
+            Self::Restore(file) => restore(file),
+            Self::Reload => reload(),
+        }
+    }
+}
+
+/// The program, with the words behind `lvs`.
 pub fn main(words: &[String]) -> ExitCode {
     let json = words.iter().any(|word| word == "--json");
     let words: Vec<&str> =
         words.iter().map(String::as_str).filter(|word| *word != "--json").collect();
-    let done = match words.as_slice() {
-        ["help"] | [.., "--help" | "-h"] => Ok(format!("{USAGE}\n")),
-        [] | ["status"] => status(json),
-        ["out", servers @ ..] if !servers.is_empty() => {
-            selectors(servers).and_then(|s| out::change(&s, true))
-        }
-        ["in", servers @ ..] if !servers.is_empty() => {
-            selectors(servers).and_then(|s| out::change(&s, false))
-        }
-        ["check", rest @ ..] if let Some(options) = CheckOptions::read(rest) => check(&options),
-        ["save"] => Kernel::find().map_err(text).and_then(|kernel| match kernel {
-            Some(mut kernel) => kernel.table().map(|table| table::write(&table)).map_err(text),
-            None => Ok(String::new()),
-        }),
-        ["restore", file] => restore(Path::new(file)),
-        ["reload"] => reload(),
-        _ => {
+
+    let done = match Command::parse(&words) {
+        Some(Command::Status) if json => status_as_json(),
+        Some(command) => command.run(),
+        None => {
             say_error(USAGE);
             return ExitCode::from(WRONG);
         }
     };
+
     match done {
         Ok(text) => {
             // Whoever closed the pipe has read enough.
@@ -65,6 +112,23 @@ pub fn main(words: &[String]) -> ExitCode {
             say_error(&format!("ERROR: {text}"));
             ExitCode::FAILURE
         }
+    }
+}
+
+/// Fails unless every director of this node has these servers out, or has them in.
+pub fn confirm_drain(servers: &[&str], out: bool) -> Result<(), String> {
+    let servers = selectors(servers)?;
+    let reports = reports()?;
+    if reports.is_empty() {
+        return Err(out::NOBODY.to_owned());
+    }
+
+    match reports.iter().find(|report| !out::is_applied(report, &servers, out)) {
+        Some(report) => Err(format!(
+            "the change is stored, but {} has not applied it: \"crm status\" shows whether it is in maintenance, and which ports are still drained",
+            report.name
+        )),
+        None => Ok(()),
     }
 }
 
@@ -110,17 +174,19 @@ pub fn look() -> Result<view::View, String> {
     Ok(view::View::new(&reports, &state))
 }
 
-fn status(json: bool) -> Result<String, String> {
-    let view = look()?;
-    if json {
-        let text = serde_json::to_string(&view).map_err(|error| error.to_string())?;
-        return Ok(text + "\n");
-    }
-    Ok(view.to_string())
+fn status_as_json() -> Result<String, String> {
+    let json = serde_json::to_string(&look()?).map_err(|error| error.to_string())?;
+    Ok(json + "\n")
 }
 
+fn save() -> Result<String, String> {
+    let Some(mut kernel) = Kernel::find().map_err(text)? else { return Ok(String::new()) };
+    Ok(table::write(&kernel.table().map_err(text)?))
+}
+
+/// The arguments of `crm lvs check`.
 #[derive(Default)]
-struct CheckOptions<'a> {
+pub struct CheckOptions<'a> {
     file: &'a str,
     host: Option<&'a str>,
     table: bool,

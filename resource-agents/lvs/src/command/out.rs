@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::director::Selector;
 use crate::director::report::State;
-use crate::run::control::{self, Answer, PLACE, Request};
+use crate::run::control::{self, Answer, PLACE, Report, Request};
 
 /// How long the cluster may take to tell a director.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -19,7 +19,6 @@ pub const NOBODY: &str = "no director runs on this node: \"crm status\" shows wh
 
 /// Changes the list of every director of this node that has such a server.
 pub fn change(servers: &[Selector], out: bool) -> Result<String, String> {
-    let mut said = String::new();
     let reports = super::reports()?;
     if reports.is_empty() {
         return Err(NOBODY.to_owned());
@@ -30,56 +29,136 @@ pub fn change(servers: &[Selector], out: bool) -> Result<String, String> {
             return Err(format!("{server} is not a real server here: \"crm lvs\" lists them"));
         }
     }
+
+    let mut directors = Vec::new();
     for report in &reports {
-        let mine = report.services.iter().flat_map(|service| &service.servers);
-        let mine: Vec<_> = mine.map(|known| known.server).collect();
-        let meant = servers.iter().filter(|server| mine.iter().any(|at| server.matches(*at)));
-        let meant: Vec<Selector> = meant.copied().collect();
-        if !meant.is_empty() {
-            said += &of_director(&report.name, &meant, out)?;
+        let is_known = |server: &&Selector| {
+            let mut all = report.services.iter().flat_map(|service| &service.servers);
+            all.any(|known| server.matches(known.server))
+        };
+        let servers: Vec<Selector> = servers.iter().filter(is_known).copied().collect();
+        if !servers.is_empty() {
+            let stored = resource(&report.name, &["--get-parameter", "out"]).ok();
+            directors.push(Director { name: &report.name, servers, stored });
+        }
+    }
+    if !out {
+        directors = to_restore(directors)?;
+    }
+
+    let mut said = String::new();
+    for director in &directors {
+        match director.change(out) {
+            Ok(line) => said += &line,
+            Err(error) => return Err(format!("{error}\n{said}").trim_end().to_owned()),
         }
     }
     Ok(said)
 }
 
+/// A director that has some of the named servers.
+struct Director<'a> {
+    name: &'a str,
+    servers: Vec<Selector>,
+    /// Its parameter `out`, if a cluster has it.
+    stored: Option<String>,
+}
+
+/// Selects the directors that `in` has to change. It is refused before any change if a server would stay out.
+fn to_restore(directors: Vec<Director<'_>>) -> Result<Vec<Director<'_>>, String> {
+    let mut selected = Vec::new();
+    let mut refusal = None;
+    for director in directors {
+        let Director { name, servers, stored: Some(before) } = &director else {
+            selected.push(director);
+            continue;
+        };
+
+        let after = changed(before, servers, false);
+        let mut remaining =
+            after.split_whitespace().filter_map(|word| word.parse::<Selector>().ok());
+        if let Some(entry) =
+            remaining.find(|entry| servers.iter().any(|server| entry.covers(server)))
+        {
+            return Err(format!(
+                "{name} has {entry} out on all its ports: run \"crm lvs in {entry}\""
+            ));
+        }
+
+        if after.split_whitespace().eq(before.split_whitespace()) {
+            refusal =
+                Some(format!("{} is not taken out: {name} has out=\"{before}\"", list(servers)));
+        } else {
+            selected.push(director);
+        }
+    }
+
+    match refusal {
+        Some(refusal) if selected.is_empty() => Err(refusal),
+        _ => Ok(selected),
+    }
+}
+
+fn list(servers: &[Selector]) -> String {
+    Vec::from_iter(servers.iter().map(ToString::to_string)).join(" ")
+}
+
 /// The list that was there with the change in it.
 fn changed(before: &str, servers: &[Selector], out: bool) -> String {
-    let same = |word: &str| word.parse().is_ok_and(|known: Selector| servers.contains(&known));
+    let entries: Vec<Selector> =
+        before.split_whitespace().filter_map(|word| word.parse().ok()).collect();
+    // A port that was drained separately stays out when the whole server goes out and comes back.
+    let replaces = |server: &Selector, entry: Selector| {
+        *server == entry || !out && !entries.contains(server) && server.covers(&entry)
+    };
+    let is_replaced = |word: &str| {
+        word.parse().is_ok_and(|entry| servers.iter().any(|server| replaces(server, entry)))
+    };
+
     let mut words: Vec<String> =
-        before.split_whitespace().filter(|word| !same(word)).map(str::to_owned).collect();
+        before.split_whitespace().filter(|word| !is_replaced(word)).map(str::to_owned).collect();
     if out {
         words.extend(servers.iter().map(ToString::to_string));
     }
     words.join(" ")
 }
 
-fn of_director(name: &str, servers: &[Selector], out: bool) -> Result<String, String> {
-    let what = if out { "out" } else { "in" };
-    let list: Vec<_> = servers.iter().map(ToString::to_string).collect();
-    let list = list.join(" ");
-    if let Ok(before) = resource(name, &["--get-parameter", "out"]) {
-        let wanted = changed(&before, servers, out);
-        if !out && wanted == before.split_whitespace().collect::<Vec<_>>().join(" ") {
-            return Err(format!("{list} is not taken out: {name} has out=\"{before}\""));
+impl Director<'_> {
+    fn change(&self, out: bool) -> Result<String, String> {
+        let Self { name, servers, stored } = self;
+        let what = if out { "out" } else { "in" };
+        let list = list(servers);
+
+        if let Some(before) = stored {
+            let wanted = changed(before, servers, out);
+            let change = match wanted.as_str() {
+                "" => vec!["--delete-parameter", "out"],
+                wanted => vec!["--set-parameter", "out", "--parameter-value", wanted],
+            };
+            resource(name, &change)?;
+
+            let when = if wait(name, servers, out) { "is" } else { "will soon be" };
+            return Ok(format!("{list} {when} {what}, for every node that {name} may run on\n"));
         }
-        let change = match wanted.as_str() {
-            "" => vec!["--delete-parameter", "out"],
-            wanted => vec!["--set-parameter", "out", "--parameter-value", wanted],
-        };
-        resource(name, &change)?;
-        let done = wait(name, servers, out);
-        let when = if done { "is" } else { "will soon be" };
-        return Ok(format!("{list} {when} {what}, for every node that {name} may run on\n"));
-    }
-    // Nobody has the director in a cluster's configuration.
-    let wanted = if out { servers.iter().map(ToString::to_string).collect() } else { Vec::new() };
-    match control::ask(Path::new(PLACE), name, &Request::Out(wanted)) {
-        Some(Ok(Answer::Done)) => {
-            Ok(format!("{list} is {what} until {name} exits: no cluster stores this setting\n"))
+
+        // Nobody has the director in a cluster's configuration.
+        let wanted =
+            if out { servers.iter().map(ToString::to_string).collect() } else { Vec::new() };
+        match control::ask(Path::new(PLACE), name, &Request::Out(wanted)) {
+            Some(Ok(Answer::Done)) => {
+                Ok(format!("{list} is {what} until {name} exits: no cluster stores this setting\n"))
+            }
+            Some(Ok(Answer::Refused(error)) | Err(error)) => Err(error),
+            _ => Err(format!("the director {name} has exited")),
         }
-        Some(Ok(Answer::Refused(error)) | Err(error)) => Err(error),
-        _ => Err(format!("the director {name} has exited")),
     }
+}
+
+/// Whether a director has all of these servers out, or all of them in.
+pub fn is_applied(report: &Report, servers: &[Selector], out: bool) -> bool {
+    let all = report.services.iter().flat_map(|service| &service.servers);
+    let mut meant = all.filter(|known| servers.iter().any(|server| server.matches(known.server)));
+    meant.all(|known| (known.state == State::Out) == out)
 }
 
 /// Until the cluster has told the director; whether it has.
@@ -88,13 +167,9 @@ fn wait(name: &str, servers: &[Selector], out: bool) -> bool {
     while Instant::now() < end {
         if let Some(Ok(Answer::Report(report))) =
             control::ask(Path::new(PLACE), name, &Request::Report)
+            && is_applied(&report, servers, out)
         {
-            let all = report.services.iter().flat_map(|service| &service.servers);
-            let mut meant =
-                all.filter(|known| servers.iter().any(|server| server.matches(known.server)));
-            if meant.all(|known| (known.state == State::Out) == out) {
-                return true;
-            }
+            return true;
         }
         std::thread::sleep(LOOK);
     }
@@ -118,11 +193,37 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_server_is_put_back_wherever_it_is_out() {
+        for (server, first, second, expected) in [
+            ("10.0.0.1", "10.0.0.1", "", "first"),
+            ("10.0.0.1", "", "10.0.0.1", "second"),
+            ("10.0.0.1", "10.0.0.1", "10.0.0.1:8080", "first second"),
+            ("10.0.0.1", "", "", "10.0.0.1 is not taken out"),
+            ("10.0.0.1:80", "10.0.0.1:80", "10.0.0.1", "second has 10.0.0.1 out on all its ports"),
+        ] {
+            let directors = [("first", first), ("second", second)].map(|(name, stored)| Director {
+                name,
+                servers: vec![server.parse().unwrap()],
+                stored: Some(stored.into()),
+            });
+
+            let found = match to_restore(directors.into()) {
+                Ok(selected) => {
+                    Vec::from_iter(selected.iter().map(|director| director.name)).join(" ")
+                }
+                Err(refusal) => refusal.split_once(": ").unwrap().0.to_owned(),
+            };
+            assert_eq!(found, expected);
+        }
+    }
+
+    #[test]
     fn the_list_keeps_what_others_took_out() {
         let server = |text: &str| text.parse::<Selector>().unwrap();
         let (one, two) = (server("10.0.0.1"), server("10.0.0.2:80"));
         assert_eq!(changed("", &[one, two], true), "10.0.0.1 10.0.0.2:80");
         assert_eq!(changed("10.0.0.3  10.0.0.1", &[one], true), "10.0.0.3 10.0.0.1");
         assert_eq!(changed("10.0.0.3 10.0.0.1", &[one, two], false), "10.0.0.3");
+        assert_eq!(changed("10.0.0.1:443 10.0.0.1", &[one], false), "10.0.0.1:443");
     }
 }

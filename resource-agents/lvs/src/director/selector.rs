@@ -17,6 +17,11 @@ impl Selector {
     pub fn matches(&self, at: SocketAddr) -> bool {
         at.ip() == self.ip && self.port.is_none_or(|port| port == at.port())
     }
+
+    /// Whether it names every server that the other one names.
+    pub fn covers(&self, other: &Self) -> bool {
+        self.ip == other.ip && (self.port.is_none() || self.port == other.port)
+    }
 }
 
 impl FromStr for Selector {

@@ -1,5 +1,7 @@
 //! Plans a virtual address with LVS directors.
 
+mod nat;
+
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
@@ -7,6 +9,8 @@ use std::num::NonZeroU16;
 use crm_api::task::Task;
 use crm_api::task::host::{HostFacts, HostTask};
 use crm_language::wizard::Expanded;
+use crm_lvs::config::from_parameters;
+use crm_lvs::config::names::Names;
 
 use super::plan::Plan;
 use super::request::{Request, require_available};
@@ -30,13 +34,23 @@ pub fn plan(session: &mut Session, mut request: Request) -> Result<(Plan, Expand
         Task::Host(HostTask::Inspect(UNITS.map(Into::into).into())),
     )?;
     let hosts = Vec::from_iter(nodes.iter().map(String::as_str).zip(&facts));
-    let plan = decide(&mut request, &hosts, service)?;
+
+    let mut warnings = Vec::new();
+    let plan = decide(&mut request, &hosts, service, &mut warnings)?;
     address::require_unused(session, &request, hosts[0], service.port())?;
+    nat::require_unused_gateway(session, &request, hosts[0].0, service.port())?;
+    warnings.into_iter().for_each(|warning| session.warn(warning));
+
     let mut made = request.expand()?;
     // An IPv6 address needs brackets before its port.
     let plain = format!("virtual={}:{}", request.text("ip"), request.text("port"));
     made.configuration = made.configuration.replace(&plain, &format!("virtual=\"{service}\""));
-    for part in ["carriers", "directors", "ip"] {
+
+    let mut parts = vec!["carriers", "directors", "ip"];
+    if request.get("gateway").is_some() {
+        parts.extend(["gateway", "gateway-carriers"]);
+    }
+    for part in parts {
         made.configuration +=
             &request.confinement(&format!("{}-{part}", request.text("id")), &nodes);
     }
@@ -47,6 +61,7 @@ fn decide(
     request: &mut Request,
     hosts: &[(&str, &HostFacts)],
     service: SocketAddr,
+    warnings: &mut Vec<String>,
 ) -> Result<Plan, String> {
     let (mut plan, mut interfaces) = (Plan::default(), BTreeSet::new());
     let (servers, forward) = (real_servers(request)?, request.text("forward").to_owned());
@@ -95,15 +110,43 @@ fn decide(
     };
     request.fill("nic", nic);
     request.fill("sync", nic);
+    if let Some(interface) = nat::gateway_interface(request, hosts, &servers)? {
+        request.fill("gateway_nic", interface);
+    }
+    for name in unused_parameters(request, service)? {
+        warnings.push(format!(
+            "the health check ignores '{name}'; choose another one with 'service' and 'checktype'"
+        ));
+    }
+
     let nodes = Vec::from_iter(hosts.iter().map(|(node, _)| *node)).join(" or ");
     plan.remarks.push(format!(
         "The cluster distributes {service} to {}, on {nodes}, wherever {nic} has a carrier.",
         request.text("real")
     ));
+
+    let commands = if forward == "masq" {
+        nat::routes(request, hosts, &servers, warnings)?
+    } else {
+        preparation(service.ip(), &forward)
+    };
     plan.remarks.push("Each real server needs the following, also after a reboot:".into());
-    plan.remarks
-        .extend(preparation(service.ip(), &forward).into_iter().map(|line| format!("    {line}")));
+    plan.remarks.extend(commands.into_iter().map(|line| format!("    {line}")));
     Ok(plan)
+}
+
+/// Reads the parameters of the health check as the director will, and returns those that it would ignore.
+fn unused_parameters(request: &Request, service: SocketAddr) -> Result<Vec<String>, String> {
+    let service = service.to_string();
+    let value = |name| match name {
+        "virtual" => Some(service.as_str()),
+        "real" | "forward" | "request" | "service" | "checktype" => request.get(name),
+        _ => None,
+    };
+
+    let (config, _) =
+        from_parameters(value, &Names::of_this_host()).map_err(|note| note.to_string())?;
+    Ok(config.unused_parameters)
 }
 
 fn real_servers(request: &Request) -> Result<Vec<IpAddr>, String> {
@@ -117,21 +160,91 @@ fn real_servers(request: &Request) -> Result<Vec<IpAddr>, String> {
     request.text("real").split_whitespace().map(read).collect()
 }
 
-/// The commands for a real server.
+/// The commands for a real server that replies to the clients directly.
 fn preparation(ip: IpAddr, forward: &str) -> Vec<String> {
     let silence =
         "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2".into();
     match forward {
         _ if ip.is_ipv6() => vec![format!("ip addr add {ip}/128 dev lo")],
-        "masq" => vec![
-            format!("ip route replace default via {ip}"),
-            "# In another network, use a second address that moves with the director.".into(),
-        ],
         "ipip" => vec![
             silence,
             format!("modprobe ipip; ip link set tunl0 up; ip addr add {ip}/32 dev tunl0"),
             "sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.tunl0.rp_filter=0".into(),
         ],
         _ => vec![silence, format!("ip addr add {ip}/32 dev lo")],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_api::task::host::Address;
+
+    use super::*;
+
+    /// The plan, the warnings and the statements, for two directors in 192.0.2.0/24 and 10.1.0.0/24.
+    fn planned(values: &str) -> Result<String, String> {
+        let wizard =
+            crm_language::wizard::read("vip-ipvs", include_str!("vip-ipvs.wizard")).unwrap();
+        let values = format!("directors=all ip=192.0.2.100 port=8080 {values}");
+        let pairs = values.split(' ').map(|pair| pair.split_once('=').unwrap());
+        let values = pairs.map(|(name, value)| (name.into(), value.into())).collect();
+        let mut request = Request::new(wizard, values).unwrap();
+
+        let facts = [11, 12].map(|host| HostFacts {
+            addresses: vec![
+                Address { interface: "eth0".into(), ip: [192, 0, 2, host].into(), prefix: 24 },
+                Address { interface: "eth1".into(), ip: [10, 1, 0, host].into(), prefix: 24 },
+            ],
+            has_ipvs: true,
+            ..HostFacts::default()
+        });
+        let hosts = [("n1", &facts[0]), ("n2", &facts[1])];
+
+        let mut warnings = Vec::new();
+        let plan =
+            decide(&mut request, &hosts, "192.0.2.100:8080".parse().unwrap(), &mut warnings)?;
+        Ok(format!("{plan}warnings: {warnings:?}\n{}", request.expand().unwrap().configuration))
+    }
+
+    #[test]
+    fn nat_prints_only_routes_that_a_real_server_can_use() {
+        let near = planned("forward=masq real=192.0.2.21").unwrap();
+        assert!(near.contains("default via 192.0.2.100\nwarnings: []"), "{near}");
+
+        let far = planned("forward=masq real=10.1.0.21").unwrap();
+        assert!(!far.contains("default via") && far.contains("gateway=ADDRESS"), "{far}");
+
+        let routed = planned("forward=masq real=10.1.0.21 gateway=10.1.0.1").unwrap();
+        assert!(routed.contains("default via 10.1.0.1\nwarnings: []"), "{routed}");
+        assert!(routed.contains("ip=10.1.0.1 nic=eth1 restore=true"), "{routed}");
+    }
+
+    #[test]
+    fn a_wrong_gateway_or_check_is_refused() {
+        for (values, expected) in [
+            ("gateway=10.1.0.1", "needs forward=masq"),
+            ("forward=masq gateway_nic=eth1", "needs gateway="),
+            ("forward=masq gateway=10.1.0.12", "is in use"),
+            ("forward=masq gateway=10.1.0.21", "is in use"),
+            ("forward=masq gateway=192.0.2.100", "is in use"),
+            ("forward=masq gateway=10.2.0.1", "n1 has no matching interface"),
+            ("service=htp", "\"htp\" is none of"),
+        ] {
+            let refusal = planned(&format!("real=10.1.0.21 {values}")).unwrap_err();
+            assert!(refusal.contains(expected), "{values}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn a_page_that_the_check_ignores_gets_a_warning() {
+        assert!(planned("real=192.0.2.21 request=/health").unwrap().contains("warnings: []"));
+
+        let ignored = planned("real=192.0.2.21 request=/health checktype=connect").unwrap();
+        assert!(ignored.contains("ignores 'request'"), "{ignored}");
+    }
+
+    #[test]
+    fn the_address_is_restored() {
+        assert!(planned("real=192.0.2.21").unwrap().contains("lvs_support=true restore=true"));
     }
 }

@@ -51,6 +51,10 @@ pub fn play(cluster: &Cluster) -> Result<(), String> {
     same("answers pass the director", answers_pass_the_director(cluster)?, true)?;
     director_dies(cluster)?;
     say(start, "the same through a tunnel and with NAT");
+
+    page.follow(cluster, "Add a port")?;
+    page.follow(cluster, "Remove the stack")?;
+    prints(cluster, "both", "ipvsadm --save -n; ipvsadm -L --daemon", "")?;
     page.finish()
 }
 

@@ -31,7 +31,7 @@ mod ipvs;
 mod launch;
 mod lvs_realserver;
 mod mailto;
-mod mysql;
+pub mod mysql;
 mod nginx;
 mod ping;
 mod placeholder;

@@ -1,13 +1,62 @@
 //! The options that a server gets from its configuration files and from `additional_parameters`.
 
+use std::path::Path;
+use std::process::{Command, Stdio};
+
 /// The words of a command line. Later ones override earlier ones.
 pub struct Options(pub String);
 
 impl Options {
+    /// The arguments with which a server prints the options in a configuration file and in those that it includes.
+    /// It opens no other file for that.
+    pub fn query(config: &str) -> [String; 2] {
+        [format!("--defaults-file={config}"), "--print-defaults".into()]
+    }
+
+    /// Runs that query.
+    ///
+    /// # Errors
+    /// Why the server has not printed its options.
+    pub fn read(server: &Path, config: &str) -> Result<Options, String> {
+        let failed = |reason: &str| format!("{} cannot read {config}: {reason}", server.display());
+        let output =
+            Command::new(server).args(Options::query(config)).stdin(Stdio::null()).output();
+        let output = output.map_err(|error| failed(&error.to_string()))?;
+
+        if !output.status.success() {
+            let complaint = String::from_utf8_lossy(&output.stderr);
+            return Err(failed(complaint.lines().next().unwrap_or("it gives no reason")));
+        }
+        Ok(Options(String::from_utf8_lossy(&output.stdout).into_owned()))
+    }
+
+    /// Adds options that override these.
+    #[must_use]
+    pub fn then(self, later: &str) -> Options {
+        Options(format!("{} {later}", self.0))
+    }
+
+    /// Only the named options. Others may contain passwords.
+    #[must_use]
+    pub fn only<'a>(&self, names: impl Iterator<Item = &'a str>) -> Options {
+        let words = names.filter_map(|name| Some(format!("--{name}={}", self.value(name)?)));
+        Options(Vec::from_iter(words).join(" "))
+    }
+
+    /// Each option with its value, the last one first. The server does not quote values that contain blanks.
+    fn latest_first(&self) -> impl Iterator<Item = &str> {
+        let text = self.0.as_str();
+        let hyphens = text.rmatch_indices('-').map(|(at, _)| at);
+        let starts = hyphens.filter(|&at| at == 0 || text[..at].ends_with(char::is_whitespace));
+
+        let mut end = text.len();
+        starts.map(move |start| text[start..std::mem::replace(&mut end, start)].trim_end())
+    }
+
     /// The value of an option, named with hyphens. It is empty if the option has none, and `0` if it is negated.
     pub fn value(&self, wanted: &str) -> Option<&str> {
-        self.0.split_whitespace().rev().find_map(|word| {
-            let (name, value) = word.split_once('=').unwrap_or((word, ""));
+        self.latest_first().find_map(|word| {
+            let (name, value) = word.split_once(['=', ' ']).unwrap_or((word, ""));
             let name = name.strip_prefix("--")?.replace('_', "-");
             match name.strip_prefix("loose-").unwrap_or(&name).strip_suffix(wanted)? {
                 "" | "enable-" => Some(value),
@@ -15,6 +64,16 @@ impl Options {
                 _ => None,
             }
         })
+    }
+
+    /// Whether an option is turned off, as with `--skip-log-bin`.
+    pub fn is_negated(&self, name: &str) -> bool {
+        self.value(name) == Some("0")
+    }
+
+    /// The file or directory that an option names.
+    pub fn path(&self, name: &str) -> Option<&str> {
+        self.value(name).filter(|value| !value.is_empty() && !self.is_negated(name))
     }
 
     /// Whether a switch is set that is off by default.

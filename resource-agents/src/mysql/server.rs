@@ -74,7 +74,20 @@ impl<'a> Server<'a> {
     pub fn new(context: &'a Context) -> Self {
         let path = |name| PathBuf::from(context.text(name).unwrap_or_default());
         let launch = Launch::new(context, &format!("mysql{}", path("pid").display()));
-        Self { context, pid: path("pid"), socket: path("socket"), data: path("datadir"), launch }
+
+        // The parameters override the configuration file, and additional_parameters overrides them.
+        let additional = Options(context.text("additional_parameters").unwrap_or_default().into());
+        let effective = |name| {
+            let overriding = additional.path(name).filter(|value| value.starts_with('/'));
+            overriding.map_or_else(|| path(name), PathBuf::from)
+        };
+        Self {
+            context,
+            pid: path("pid"),
+            socket: effective("socket"),
+            data: effective("datadir"),
+            launch,
+        }
     }
 
     /// The data directory.
@@ -357,18 +370,16 @@ impl<'a> Server<'a> {
 
     /// The administrator's options.
     pub fn options(&self) -> Result<Options, Failure> {
-        let file = format!("--defaults-file={}", self.config());
-        Ok(Options(format!(
-            "{} {} {}",
-            self.ask(&[&file, "--print-defaults"])?,
-            self.option("datadir", "datadir"),
-            self.additional()
-        )))
+        let configured = Options::read(&self.unwrapped()?, self.config())
+            .map_err(|reason| Failure::new(Code::Error, reason))?;
+        Ok(configured.then(&self.option("datadir", "datadir")).then(self.additional()))
     }
 
     /// Whether they start the event scheduler.
     fn starts_scheduler(&self) -> Result<bool, Failure> {
-        match scheduler::in_options(self.options()?.0.split_whitespace()) {
+        // An administrator's wrapper may start the server although it cannot print the options.
+        let options = self.options().unwrap_or_else(|_| Options(self.additional().into()));
+        match scheduler::in_options(options.0.split_whitespace()) {
             Some(is_on) => Ok(is_on),
             None => Ok(scheduler::is_on_by_default(&self.ask(&["--version"])?)),
         }

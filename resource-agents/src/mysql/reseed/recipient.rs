@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use super::backup::Backup;
 use super::channel::{self, Identity};
 use super::state::{Answer, State};
-use super::{Explain as _, Reseed, clone, failure, rules, workspace};
+use super::{Explain as _, Reseed, clone, failure, workspace};
 use crate::attribute;
 use crate::declare::Failure;
-use crate::mysql::{REPLICATED, pause, percent, record, space};
+use crate::mysql::{REPLICATED, pause, percent, places, record, space};
 
 /// How long the primary may take to answer, which it does in a monitor, and to connect.
 const ANSWER: Duration = Duration::from_secs(300);
@@ -42,7 +42,7 @@ impl Recipient<'_> {
     fn replace(&self) -> Result<(), Failure> {
         let Reseed { server, .. } = self.reseed;
         self.require_primary()?;
-        if let Some(option) = rules::misplaced(&server.options()?, server.data()) {
+        if let Some(option) = places::misplaced(&server.options()?) {
             return Err(failure(format!(
                 "the option {option} names another directory than datadir; reseed this server by hand"
             )));

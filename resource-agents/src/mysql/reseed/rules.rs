@@ -1,25 +1,12 @@
 //! When a server may be reseeded, and what it loses. It performs no I/O.
 
-use std::path::{Component, Path};
-
 use crate::mysql::gtid::Position;
-use crate::mysql::options::Options;
 use crate::mysql::primary::Primary;
 
 /// Seconds between a failed attempt and the next automatic one.
 const RETRY: u64 = 600;
 /// With this many old directories, something keeps breaking the replica, and further ones would fill the disk.
 const MOST_KEPT: usize = 3;
-/// Options that name a file, and those that name a directory, whose content must match the data.
-const FILES: [&str; 5] =
-    ["log-bin", "log-bin-index", "relay-log", "relay-log-index", "innodb-data-file-path"];
-const DIRECTORIES: [&str; 5] = [
-    "datadir",
-    "innodb-data-home-dir",
-    "innodb-log-group-home-dir",
-    "innodb-undo-directory",
-    "aria-log-dir-path",
-];
 
 /// The node to copy from, given the cluster's record of the last primary and the nodes whose servers run as the primary.
 ///
@@ -53,16 +40,6 @@ pub fn has_own_transactions(record: &str, primary: &str, replica: &str) -> Optio
 /// Whether a replica that needs a copy takes one by itself, so many seconds after its last failure.
 pub(super) fn is_automatic_due(since_failure: Option<u64>, kept: usize) -> bool {
     since_failure.is_none_or(|seconds| seconds >= RETRY) && kept < MOST_KEPT
-}
-
-/// An option that puts files elsewhere than directly into the data directory, where the copy would not replace them.
-pub(super) fn misplaced(options: &Options, data: &Path) -> Option<&'static str> {
-    let is_other =
-        |place: &Path| place != data && place.components().any(|it| it != Component::CurDir);
-    let path = |name: &str| options.value(name).map(Path::new);
-    let file =
-        FILES.into_iter().find(|name| path(name).and_then(Path::parent).is_some_and(is_other));
-    file.or_else(|| DIRECTORIES.into_iter().find(|name| path(name).is_some_and(is_other)))
 }
 
 #[cfg(test)]
@@ -99,16 +76,5 @@ mod tests {
     fn automatic_attempts_are_limited() {
         assert!(is_automatic_due(None, 2) && is_automatic_due(Some(600), 0));
         assert!(!is_automatic_due(None, 3) && !is_automatic_due(Some(599), 0));
-    }
-
-    #[test]
-    fn logs_must_be_in_the_data_directory() {
-        let find = |text: &str| misplaced(&Options(text.into()), Path::new("/db"));
-        assert_eq!(
-            find("--log_bin --relay_log=/db/relay --innodb_undo_directory=./ --datadir=/db/"),
-            None
-        );
-        assert_eq!(find("--log_bin=/var/log/bin"), Some("log-bin"));
-        assert_eq!(find("--aria_log_dir_path=logs"), Some("aria-log-dir-path"));
     }
 }

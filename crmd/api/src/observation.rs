@@ -53,6 +53,8 @@ pub enum Need {
     Interface,
     /// A block device.
     Disk,
+    /// The paths of the files that a database needs for a recovery. They must move with it, and be equal on all nodes.
+    DataFiles,
     /// The program of an alert. The resources of such a check are recipients.
     Alert,
     /// Something that only a newer release knows.

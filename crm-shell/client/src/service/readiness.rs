@@ -51,6 +51,9 @@ impl<'a> Readiness<'a> {
         let variants: Vec<(&str, &str)> = checks.iter().filter_map(present).collect();
         let differs = variants.iter().map(|it| it.1).collect::<BTreeSet<_>>().len() > 1;
         let Some(&(_, first)) = checks.first() else { return };
+        if first.need == Need::DataFiles {
+            return self.compare_data_files(cib, checks);
+        }
         // The files on shared storage have the IDs of the node that has written them.
         let owner = variants.iter().find(|it| {
             differs && first.need == Need::Owner && runs_any(cib, it.0, &first.resources)
@@ -78,6 +81,24 @@ impl<'a> Readiness<'a> {
             self.differences.push(Difference { check: first, variants });
         }
     }
+
+    /// A node can take a database over only if it finds the files that the active node writes.
+    fn compare_data_files(&mut self, cib: &Element, checks: &[(&'a str, &'a Check)]) {
+        let active = checks.iter().find(|(node, check)| runs_any(cib, node, &check.resources));
+        let active = active.map(|(node, check)| (node, &check.outcome));
+
+        for &(node, check) in checks {
+            let reason = match (&check.outcome, active) {
+                (Outcome::Failed(reason), _) => reason.clone(),
+                (_, Some((active, Outcome::Failed(reason)))) => format!("on {active}, {reason}"),
+                (Outcome::Present(own), Some((active, Outcome::Present(used)))) if own != used => {
+                    format!("the server has {own} there, but {used} on {active}")
+                }
+                _ => continue,
+            };
+            self.defects.push(Defect { node, check, reason });
+        }
+    }
 }
 
 fn runs_any(cib: &Element, node: &str, resources: &[String]) -> bool {
@@ -101,6 +122,7 @@ impl Defect<'_> {
             Need::Interface => {
                 format!("check the interface, the cable and the switch port of {node}")
             }
+            Need::DataFiles => "stop the database, move these files to the volume, and set the same paths on all nodes".into(),
             Need::Secret => "set the secret again".into(),
             Need::Disk | Need::Other => format!("repair that on {node}"),
         }

@@ -1,12 +1,15 @@
-//! Whether MariaDB or MySQL accepts its configuration, and which version it has.
+//! Whether MariaDB or MySQL accepts its configuration, which version it has, and whether all its files move with it.
 
 use std::path::Path;
 use std::time::Duration;
 
-use crm_api::observation::Outcome;
+use crm_api::observation::{Need, Outcome};
 use crm_lrm::process::Ending;
+use resource_agents::mysql::options::Options;
+use resource_agents::mysql::places;
 
 use super::host::Host;
+use super::storage::Storage;
 use crate::program;
 
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -52,8 +55,14 @@ fn is_shared(line: &str) -> bool {
 }
 
 impl Host<'_> {
-    /// The arguments are those that the resource names.
-    pub fn mysql(&mut self, binary: Option<&str>, config: Option<&str>) {
+    /// The arguments are those that the resource names. `moving` has the ID and the command line of a server that
+    /// runs on one node at a time.
+    pub fn mysql(
+        &mut self,
+        binary: Option<&str>,
+        config: Option<&str>,
+        moving: Option<(&str, &str)>,
+    ) {
         let mut server =
             self.program(&binary.map_or(vec!["mariadbd", "mysqld"], |name| vec![name]));
         // A wrapper such as mysqld_safe would start the server.
@@ -69,10 +78,47 @@ impl Host<'_> {
         };
         let config = config.unwrap_or(usual);
         let content = self.configuration(Path::new(config), is_shared);
-        if let Some(server) = server.filter(|_| content.is_whole()) {
+        let Some(server) = server else { return };
+        if content.is_whole() {
             self.syntax(&server, config, &content.lines, parse);
         }
+
+        if let Some((id, arguments)) = moving
+            && self.storage.has_managed()
+            && content.is_whole()
+            && let Some(configured) = read_options(&server, config)
+        {
+            let options = configured.then(arguments);
+            if let Some(outcome) = data_files(&options, &self.storage) {
+                self.add(Need::DataFiles, &format!("the file layout of {id}"), outcome);
+            }
+            if let Some(keys) = options.path("file-key-management-filename") {
+                self.path(Path::new(keys));
+            }
+        }
     }
+}
+
+fn read_options(server: &Path, config: &str) -> Option<Options> {
+    let [file, query] = Options::query(config);
+    let finished = program::run(server, &[&file, &query], "", TIMEOUT).ok()?;
+    matches!(finished.ending, Ending::Exited(0))
+        .then(|| Options(String::from_utf8_lossy(&finished.stdout).into_owned()))
+}
+
+/// None if the cluster mounts none of the server's files.
+fn data_files(options: &Options, storage: &Storage) -> Option<Outcome> {
+    let (moving, staying): (Vec<_>, Vec<_>) =
+        places::all(options).into_iter().partition(|place| storage.is_managed(&place.directory));
+    if moving.is_empty() && !storage.is_managed(places::data_directory(options)) {
+        return None;
+    }
+    if staying.is_empty() {
+        return Some(Outcome::Present(places::summary(options)));
+    }
+
+    let settings = Vec::from_iter(staying.iter().map(ToString::to_string)).join(", ");
+    Some(Outcome::Failed(format!("a recovery needs files outside the volume ({settings})")))
 }
 
 /// Even for its help the server opens files, so it gets an empty data directory and no logs.
@@ -114,5 +160,29 @@ fn complaint(log: &str) -> String {
     match error.unwrap_or("it gives no reason").trim() {
         text if text.contains('=') => text.split('=').next().unwrap_or_default().replace('\'', ""),
         text => text.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_files_of_a_database_on_a_volume_must_move_with_it() {
+        let storage = Storage::new("", ["/volume", "/second"].into_iter());
+        let judge = |text: &str| data_files(&Options(text.into()), &storage);
+
+        assert_eq!(judge("--datadir=/local --log_bin=/logs/bin"), None);
+        assert_eq!(
+            judge("--datadir=/volume/data --log_bin=/second/bin"),
+            Some(Outcome::Present("log_bin=/second/bin".into()))
+        );
+        for setting in ["log_bin=/logs/bin", "innodb_data_home_dir=../../local"] {
+            let reason = format!("a recovery needs files outside the volume ({setting})");
+            assert_eq!(
+                judge(&format!("--datadir=/volume/data --{setting}")),
+                Some(Outcome::Failed(reason))
+            );
+        }
     }
 }

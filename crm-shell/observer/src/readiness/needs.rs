@@ -156,12 +156,14 @@ impl<'a> Survey<'a> {
                 get("configfile").unwrap_or(apache_configuration()),
             ),
             "mysql" | "mariadb" => {
-                let is_shared = self
-                    .host
-                    .storage
-                    .is_managed(Path::new(get("datadir").unwrap_or("/var/lib/mysql")));
+                let data = get("datadir").unwrap_or("/var/lib/mysql");
+                let is_shared = self.host.storage.is_managed(Path::new(data));
                 self.host.user(get("user").unwrap_or("mysql"), is_shared);
-                self.host.mysql(get("binary"), get("config"));
+
+                let additional = get("additional_parameters").unwrap_or_default();
+                let line = format!("--datadir={data} {additional}");
+                let moving = self.id_unless_cloned(rsc).zip(Some(line.as_str()));
+                self.host.mysql(get("binary"), get("config"), moving);
             }
             _ => {
                 let paths = |names: &'static [&str]| {
@@ -174,6 +176,11 @@ impl<'a> Survey<'a> {
                 USERS.into_iter().filter_map(get).for_each(|name| self.host.user(name, is_shared));
             }
         }
+    }
+
+    fn id_unless_cloned(&self, rsc: RscIx) -> Option<&'a str> {
+        let cluster = self.cluster;
+        cluster[cluster.top_of(rsc)].clone_data().is_none().then_some(&*cluster[rsc].xml_id)
     }
 
     fn server(&mut self, programs: &[&str], configuration: &str) {
@@ -220,14 +227,14 @@ impl<'a> Survey<'a> {
             }
             Ok(Ok((Some(_), command))) => {
                 self.agent(name, true);
-                command.into_iter().for_each(|command| self.command(&command));
+                command.into_iter().for_each(|command| self.command(rsc, &command));
             }
             Ok(Ok((None, _)) | Err(SystemdError::NotFound(_))) => self.agent(name, false),
             Ok(Err(_)) | Err(_) => self.systemd = None,
         }
     }
 
-    fn command(&mut self, UnitCommand { program, arguments, user }: &UnitCommand) {
+    fn command(&mut self, rsc: RscIx, UnitCommand { program, arguments, user }: &UnitCommand) {
         let option = |flag: &str| {
             arguments
                 .iter()
@@ -253,7 +260,14 @@ impl<'a> Survey<'a> {
             {
                 owns_shared_files = self.host.storage.is_managed(Path::new("/var/lib/mysql"));
                 let config = arguments.iter().find_map(|it| it.strip_prefix("--defaults-file="));
-                self.host.mysql(Some(program.as_str()).filter(|it| !it.ends_with("/sh")), config);
+                let options = arguments.iter().filter(|word| word.starts_with("--"));
+                let line = Vec::from_iter(options.map(String::as_str)).join(" ");
+                let moving = self.id_unless_cloned(rsc).zip(Some(line.as_str()));
+                self.host.mysql(
+                    Some(program.as_str()).filter(|it| !it.ends_with("/sh")),
+                    config,
+                    moving,
+                );
             }
             _ => drop(self.host.program(&[program])),
         }

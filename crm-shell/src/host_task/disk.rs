@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind, Seek as _, SeekFrom};
 use std::os::unix::fs::{FileExt as _, FileTypeExt as _, OpenOptionsExt as _};
 
 use crm_api::task::host::DiskFacts;
-use nix::fcntl::OFlag;
+use nix::fcntl::{OFlag, PosixFadviseAdvice, posix_fadvise};
 
 use super::Result;
 use super::program::{about, run};
@@ -17,6 +17,8 @@ const SAMPLES: u64 = 256;
 const SAMPLE: usize = 64 << 10;
 /// DRBD's superblock is the last whole block of this size.
 const BLOCK: u64 = 4096;
+const FLAGS_OFFSET: u64 = 56;
+const FLAG_CONSISTENT: u32 = 1;
 const MAGIC_OFFSET: u64 = 60;
 /// Those of versions 8 and 9, clean or not.
 const MAGICS: std::ops::RangeInclusive<u32> = 0x8374_026b..=0x8374_026d;
@@ -40,6 +42,12 @@ pub(super) fn signatures(path: &str) -> Result<Vec<String>> {
     {
         return Err(format!("there is no block device {path}; 'lsblk' lists the disks"));
     }
+
+    // DRBD's writes bypass the page cache of its backing device.
+    let device = File::open(path).map_err(about(path))?;
+    posix_fadvise(&device, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)
+        .map_err(|errno| about(path)(errno.into()))?;
+
     let mut names = Vec::from_iter(
         run("wipefs", &["--noheadings", "--output=TYPE", path])?
             .split_whitespace()
@@ -56,13 +64,24 @@ fn examine(mut file: File) -> io::Result<DiskFacts> {
     for number in 1..SAMPLES {
         is_blank = is_blank && is_zero(&file, last / SAMPLES * number, SAMPLE)?;
     }
-    let mut magic = [0; 4];
-    file.read_exact_at(&mut magic, bytes / BLOCK * BLOCK - BLOCK + MAGIC_OFFSET)?;
-    let (content, has_metadata) = (
-        (!is_blank).then(|| "an unknown format".into()),
-        MAGICS.contains(&u32::from_be_bytes(magic)),
-    );
+
+    let content = (!is_blank).then(|| "an unknown format".into());
+    let has_metadata = MAGICS.contains(&superblock_field(&file, MAGIC_OFFSET)?);
     Ok(DiskFacts { bytes, content, has_metadata, ..DiskFacts::default() })
+}
+
+fn superblock_field(mut file: &File, offset: u64) -> io::Result<u32> {
+    let last_block = (file.seek(SeekFrom::End(0))? / BLOCK).saturating_sub(1);
+    let mut field = [0; 4];
+    file.read_exact_at(&mut field, last_block * BLOCK + offset)?;
+    Ok(u32::from_be_bytes(field))
+}
+
+/// Whether DRBD's metadata marks the data as complete. It may still be outdated.
+pub(super) fn is_consistent_copy(path: &str) -> Result<bool> {
+    let file = File::open(path).map_err(about(path))?;
+    let field = |offset| superblock_field(&file, offset).map_err(about(path));
+    Ok(MAGICS.contains(&field(MAGIC_OFFSET)?) && field(FLAGS_OFFSET)? & FLAG_CONSISTENT != 0)
 }
 
 fn is_zero(file: &File, offset: u64, length: usize) -> io::Result<bool> {

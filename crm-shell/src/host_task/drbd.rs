@@ -11,7 +11,7 @@ use crm_drbd::{Disk, MODULE, Peer, Status};
 use serde_json::{Value, json};
 
 use super::program::{about, find, run};
-use super::{Result, disk};
+use super::{Result, disk, first_sync};
 
 const DIRECTORY: &str = "/etc/drbd.d";
 const HANDLERS: &str = "/usr/lib/drbd";
@@ -29,7 +29,8 @@ pub(super) fn perform(name: &str, task: DrbdTask) -> Result<Value> {
         DrbdTask::CreateMetadata => create_metadata(name)?,
         DrbdTask::Adjust => load_module().and_then(|()| adm(&["adjust"], name)).map(drop)?,
         DrbdTask::AwaitPeers => await_peers(name)?,
-        DrbdTask::SkipFirstSync => skip_first_sync(name)?,
+        DrbdTask::SkipFirstSync => first_sync::skip(name)?,
+        DrbdTask::StartFirstSync => first_sync::start(name)?,
         DrbdTask::DiscardChanges => discard_changes(name)?,
         DrbdTask::Accept => accept(name)?,
         DrbdTask::Down if status(name)?.is_up() => drop(adm(&["down"], name)?),
@@ -90,7 +91,7 @@ fn inspect(name: &str) -> Result<DrbdFacts> {
     })
 }
 
-fn status(name: &str) -> Result<Status> {
+pub(super) fn status(name: &str) -> Result<Status> {
     let text = if Path::new(MODULE).exists() {
         run("drbdsetup", &crm_drbd::QUERY)?
     } else {
@@ -100,7 +101,7 @@ fn status(name: &str) -> Result<Status> {
 }
 
 /// Returns whether that has happened in time.
-fn wait_until(name: &str, is_done: impl Fn(&Status) -> bool) -> Result<bool> {
+pub(super) fn wait_until(name: &str, is_done: impl Fn(&Status) -> bool) -> Result<bool> {
     let begin = Instant::now();
     while !is_done(&status(name)?) {
         if begin.elapsed() >= TIMEOUT {
@@ -173,18 +174,6 @@ fn await_peers(name: &str) -> Result {
         TIMEOUT.as_secs(),
         addresses.join(" and ")
     ))
-}
-
-fn skip_first_sync(name: &str) -> Result {
-    let now = status(name)?;
-    if now.disk() == Disk::Inconsistent
-        && now.storage_peers().all(|peer| peer.disk() == Disk::Inconsistent)
-    {
-        adm(&["new-current-uuid", "--clear-bitmap"], &format!("{name}/0"))?;
-    }
-    wait_until(name, Status::has_good_data)?
-        .then_some(())
-        .ok_or_else(|| format!("no copy of {name} is up to date; see 'drbdadm status {name}'"))
 }
 
 fn discard_changes(name: &str) -> Result {

@@ -1,10 +1,13 @@
 //! `crm host-task`: carries out one [`Task`] on this machine, for the daemon.
 
+mod data_directory;
 mod database;
 mod disk;
 mod drbd;
+mod first_sync;
 mod host;
 mod program;
+mod volume;
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};

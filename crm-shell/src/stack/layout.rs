@@ -8,6 +8,8 @@ use crm_drbd::definition::Host;
 pub const HEADER: &str = "# Created by the wizard mysql-drbd. Keep this file equal on all nodes.";
 /// By default, DRBD throttles a resynchronization to 250 kB/s while the database writes.
 const RATES: &str = "c-plan-ahead 0; c-min-rate 0; resync-rate 50M;";
+/// `drbdadm verify` needs an algorithm. DRBD itself depends on this one, so the kernel has it.
+const NET: &str = "protocol C; verify-alg crc32c;";
 
 /// The status 7 tells DRBD that the peer is fenced.
 const SHORTCUT: &str = "crm drbd-ban-peer && exit 7";
@@ -17,7 +19,7 @@ pub fn file(name: &str, minor: u32, hosts: &[Host], drbd: &DrbdFacts) -> String 
     let handlers = drbd.handlers.as_deref().unwrap_or_default();
     let mut lines = vec![format!("device /dev/drbd{minor}; meta-disk internal;")];
     if drbd.version < 9 {
-        lines.push("net { protocol C; }".into());
+        lines.push(format!("net {{ {NET} }}"));
         lines.push(format!("disk {{ fencing resource-and-stonith; {RATES} }}"));
         lines.push(format!(r#"handlers {{ fence-peer "{SHORTCUT}; {handlers}/crm-fence-peer.sh"; after-resync-target "{handlers}/crm-unfence-peer.sh"; }}"#));
         lines.extend(hosts.iter().map(|host| format!("{} }}", section(host))));
@@ -27,10 +29,10 @@ pub fn file(name: &str, minor: u32, hosts: &[Host], drbd: &DrbdFacts) -> String 
             lines.push(
                 "options { auto-promote no; quorum majority; on-no-quorum io-error; }".into(),
             );
-            lines.push("net { protocol C; }".into());
+            lines.push(format!("net {{ {NET} }}"));
         } else {
             lines.push("options { auto-promote no; }".into());
-            lines.push("net { protocol C; fencing resource-and-stonith; }".into());
+            lines.push(format!("net {{ {NET} fencing resource-and-stonith; }}"));
             lines.push(format!(r#"handlers {{ fence-peer "{handlers}/crm-fence-peer.9.sh"; unfence-peer "{handlers}/crm-unfence-peer.9.sh"; }}"#));
         }
         lines.push(format!("disk {{ {RATES} }}"));
@@ -49,6 +51,18 @@ pub fn file(name: &str, minor: u32, hosts: &[Host], drbd: &DrbdFacts) -> String 
 }
 
 const MESH: &str = "connection-mesh { hosts";
+
+/// Whether a node's file describes this device and these hosts for the installed version, whatever else was added to it.
+pub fn is_defined(name: &str, minor: u32, hosts: &[Host], drbd: &DrbdFacts) -> bool {
+    let Some(found) = drbd.definitions.iter().find(|found| found.name == name) else {
+        return false;
+    };
+
+    found.minors.contains(&minor)
+        && found.hosts.len() == hosts.len()
+        && hosts.iter().all(|host| found.hosts.contains(host))
+        && drbd.text.as_ref().is_some_and(|text| text.contains(MESH) == (drbd.version >= 9))
+}
 
 /// Without its end.
 fn section(host: &Host) -> String {

@@ -1,8 +1,9 @@
 //! The wizards that build a whole stack: they examine the nodes, plan tasks for them, and wait for the service.
 //!
-//! They keep no record. Every task leaves alone what exists already, so the same command continues after an interruption.
+//! They keep no record. A plan follows from what the nodes and their disks contain, so the same command continues after an interruption.
 
 mod address;
+mod existing;
 pub mod layout;
 mod mysql_drbd;
 pub mod plan;
@@ -85,6 +86,7 @@ impl Stack {
         let work = match configuration.value(&address, "instance_attributes", "ip") {
             None => Some((self.planner)(session, request)?),
             Some(ip) if ip == request.text("ip") && configuration.find(&promotable).is_some() => {
+                require_same_values(session, &request, &configuration, &promotable)?;
                 None
             }
             Some(ip) => {
@@ -98,6 +100,32 @@ impl Stack {
         };
         Ok(Setup { resources: [address, promotable], work })
     }
+}
+
+/// A wizard does not change a stack that exists, so it can succeed only if the stack has the requested values.
+fn require_same_values(
+    session: &mut Session,
+    request: &Request,
+    configuration: &Configuration,
+    promotable: &str,
+) -> Result<(), Failure> {
+    let mut differences = existing::differences(request, configuration)?;
+    if let Some(resource) =
+        configuration.value(promotable, "instance_attributes", crm_drbd::PARAMETER)
+    {
+        differences.extend(mysql_drbd::differences(session, request, resource)?);
+    }
+    if differences.is_empty() {
+        return Ok(());
+    }
+
+    let text = format!(
+        "the cluster has this stack already, with other values: {}",
+        differences.join("; ")
+    );
+    let help =
+        "no value was applied; change the stack with 'crm configure edit', or remove it first";
+    Err(Message::error(text).help(help).into())
 }
 
 /// For the plain wizard, which expects DRBD to be configured.

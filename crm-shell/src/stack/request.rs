@@ -21,6 +21,46 @@ impl Request {
         request.expand().map(|_| request)
     }
 
+    /// From the text of a wizard, and values as on the command line.
+    #[cfg(test)]
+    pub fn parse(wizard: &str, values: &str) -> Request {
+        let pairs = values.split(' ').filter_map(|word| word.split_once('='));
+        let values = pairs.map(|(name, value)| (name.into(), value.into())).collect();
+        Request::new(wizard::read("test", wizard).unwrap(), values).ok().unwrap()
+    }
+
+    /// A value, without regard to its default.
+    pub fn given(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(String::as_str).filter(|value| !value.is_empty())
+    }
+
+    /// The attributes of primitives that depend on a given value: the resource, the name and the value of each.
+    pub fn given_attributes(&self) -> Vec<(String, String, String)> {
+        let names = || self.wizard.parameters.iter().map(|parameter| parameter.name.as_str());
+        let blank = |name: &str| format!("%{{{name}}}");
+        let is_given = |template: &str| {
+            names().any(|name| self.given(name).is_some() && template.contains(&blank(name)))
+        };
+        let fill = |template: &str| {
+            names()
+                .fold(template.to_owned(), |text, name| text.replace(&blank(name), self.text(name)))
+        };
+
+        let mut attributes = Vec::new();
+        for line in &self.wizard.configure {
+            let line = line.replace("%[", "").replace("%]", "");
+            let mut words = line.split(' ').skip_while(|word| *word != "primitive");
+            let Some(resource) = words.nth(1) else { continue };
+
+            for (name, template) in words.filter_map(|word| word.split_once('=')) {
+                if is_given(template) {
+                    attributes.push((fill(resource), name.to_owned(), fill(template)));
+                }
+            }
+        }
+        attributes
+    }
+
     pub fn get(&self, name: &str) -> Option<&str> {
         let default = || self.wizard.parameters.iter().find(|it| it.name == name)?.default.as_ref();
         self.values.get(name).or_else(default).map(String::as_str).filter(|value| !value.is_empty())
@@ -43,6 +83,16 @@ impl Request {
         if self.get(name).is_none() {
             self.values.insert(name.into(), value.into());
         }
+    }
+
+    /// Sets a value in place of its default.
+    pub fn set(&mut self, name: &str, value: impl Into<String>) {
+        self.values.insert(name.into(), value.into());
+    }
+
+    /// Adds a word to a value.
+    pub fn append(&mut self, name: &str, word: &str) {
+        self.set(name, format!("{} {word}", self.text(name)));
     }
 
     /// The members that a parameter names, in the cluster's order.

@@ -71,6 +71,8 @@ pub fn on_drbd(cluster: &Cluster) -> Result<(), String> {
     let mut page = Page::new(include_str!("../../../docs/guide/mysql-drbd.md"))?;
     // tests/hosts/stacks.py follows that one, with the package.
     page.take("The short way")?;
+    // tests/hosts/drbd_wizard.py follows that one.
+    page.take("Remove the stack")?;
     for title in ["The disk", "The cluster", "Try it"] {
         page.follow(cluster, title)?;
     }

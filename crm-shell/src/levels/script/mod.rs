@@ -265,7 +265,7 @@ fn build(
 ) -> Result<Expanded, Failure> {
     let made = match work {
         None => {
-            session.note("the cluster has this stack already, so no value is applied; 'crm configure edit' changes it");
+            session.note("the cluster has this stack already, so its configuration and its data stay as they are");
             Expanded { configuration: String::new(), after: String::new() }
         }
         Some((plan, made)) => {

@@ -4,12 +4,16 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
 use crm_api::task::Task;
-use crm_api::task::database::{DatabaseFacts, DatabaseTask, Storage};
+use crm_api::task::database::{
+    DATA, DatabaseFacts, DatabaseTask, FileSystem, LocalServer, Storage, VolumeCopy,
+};
 use crm_api::task::drbd::{DrbdFacts, DrbdTask};
 use crm_api::task::host::{Address, DiskFacts, HostFacts};
 use crm_drbd::definition::{Definition, Host};
 use crm_language::vocabulary::boolean;
 
+use super::data::{self, Origin, Volume};
+use super::{disk_of, server_options};
 use crate::stack::plan::{Plan, size};
 use crate::stack::request::Request;
 use crate::stack::{address, layout};
@@ -31,84 +35,217 @@ pub struct Node {
 pub struct Store {
     pub path: String,
     pub disk: DiskFacts,
+    /// None if the disk lacks DRBD's metadata.
+    pub copy: Option<VolumeCopy>,
     pub database: DatabaseFacts,
+    pub server: LocalServer,
 }
 
-type Stores<'a> = [(&'a str, &'a Store)];
+pub type Stores<'a> = [(&'a str, &'a Store)];
 
 pub fn storage(request: &Request) -> Storage {
     let [resource, fstype, directory, config, local] =
         ["drbd_resource", "fstype", "directory", "config", "source"]
             .map(|name| request.text(name).into());
-    Storage { resource, fstype, directory, config, local }
+    Storage {
+        resource,
+        fstype,
+        directory,
+        config,
+        local,
+        options: request.text("options").into(),
+        set_aside: None,
+    }
 }
 
 /// Also fills in the values that were left open. There are at least two nodes with a disk. The error has a line for each mistake.
-pub fn plan(request: &mut Request, nodes: &[Node]) -> Result<Plan, String> {
-    let (storage, mut plan) = (storage(request), Plan::default());
-    let (name, may_erase) = (&storage.resource, boolean(request.text("erase")) == Some(true));
-    let drbd = |task| Task::Drbd(name.clone(), task);
+/// `now` is in seconds of the epoch, and names what is set aside.
+pub fn plan(request: &mut Request, nodes: &[Node], now: i64) -> Result<Plan, String> {
+    let mut plan = Plan::default();
+    let name = request.text("drbd_resource").to_owned();
     let stores =
-        Vec::from_iter(nodes.iter().filter_map(|it| Some((&*it.name, it.store.as_ref()?))));
+        Vec::from_iter(nodes.iter().filter_map(|node| Some((&*node.name, node.store.as_ref()?))));
     let (minor, hosts) = layout(request, nodes)?;
-    let text = layout::file(name, minor, &hosts, &nodes[0].drbd);
-    let (kept, new): (Vec<_>, Vec<_>) = stores
-        .iter()
-        .copied()
-        .partition(|(_, it)| it.disk.has_metadata && it.disk.drbd_resource.as_ref() == Some(name));
+    let (kept, new): (Vec<_>, Vec<_>) =
+        stores.iter().copied().partition(|(_, store)| is_kept(request, store));
 
     let mut errors =
         Vec::from_iter(nodes.iter().filter_map(|node| check_node(request, node, nodes).err()));
     errors.extend(stores.iter().filter_map(|store| check_server(*store, stores[0]).err()));
-    errors.extend(new.iter().filter_map(|(node, it)| {
-        plan.claim_disk(node, (&it.path, &it.disk), name, may_erase).err()
-    }));
-    let source = source(request, &stores).map_err(|error| errors.push(error)).unwrap_or_default();
+    errors.extend(
+        new.iter().filter_map(|(node, store)| claim(&mut plan, request, node, store).err()),
+    );
     errors.dedup();
     if !errors.is_empty() {
         return Err(errors.join("\n"));
     }
 
-    let changed = || nodes.iter().filter(|node| node.drbd.text.as_ref() != Some(&text));
-    changed()
-        .filter(|node| node.drbd.text.is_some())
-        .for_each(|node| plan.add(&node.name, drbd(DrbdTask::Down)));
-    let define = DrbdTask::Define { file: format!("/etc/drbd.d/{name}.res"), text: text.clone() };
-    changed().for_each(|node| plan.add(&node.name, drbd(define.clone())));
+    let volume = Volume::of(&name, &kept)?;
+    let origin = data::origin(request, &volume, &stores)?;
+    adopt_file_system(request, &volume)?;
+    plan.remarks.extend(data::remarks(origin, &volume, &stores));
+    plan.remarks.extend(server_options::choose(request, origin, &stores)?);
+    request.fill("device", format!("/dev/drbd{minor}"));
+
+    let drbd = |task| Task::Drbd(name.clone(), task);
+    define(&mut plan, &name, minor, &hosts, nodes, now);
     new.iter().for_each(|(node, _)| plan.add(node, drbd(DrbdTask::CreateMetadata)));
     nodes.iter().for_each(|node| plan.add(&node.name, drbd(DrbdTask::Adjust)));
     nodes.iter().for_each(|node| plan.add(&node.name, drbd(DrbdTask::AwaitPeers)));
-    let first = source.unwrap_or(stores[0].0);
-    plan.add(first, drbd(DrbdTask::SkipFirstSync));
-    plan.add(first, Task::Database(DatabaseTask::Format(storage.clone())));
+
+    let first = match origin {
+        Origin::Node(node, _) => node,
+        Origin::Volume | Origin::Empty => volume.holders.first().copied().unwrap_or(stores[0].0),
+    };
+    if volume.holders.is_empty() {
+        // Erasing leaves most blocks as they are, and `drbdadm verify` would report those.
+        let are_equal = stores.iter().all(|(_, store)| store.disk.content.is_none());
+        plan.add(
+            first,
+            drbd(if are_equal { DrbdTask::SkipFirstSync } else { DrbdTask::StartFirstSync }),
+        );
+    }
+    if volume.file_system.is_none() {
+        plan.add(first, Task::Database(DatabaseTask::Format(storage(request))));
+    }
+
     // A database that is moved in serves its clients up to here.
     plan.take_over_units(&Vec::from_iter(nodes.iter().map(|node| (&*node.name, &node.host))));
-    let fill = if source.is_some() { DatabaseTask::MoveIn } else { DatabaseTask::Initialize };
-    plan.add(first, Task::Database(fill(storage.clone())));
+    let set_aside = volume.database().map(|_| format!("{DATA}.before-{now}"));
+    if let Some(task) = filling(origin, Storage { set_aside, ..storage(request) }) {
+        plan.add(first, Task::Database(task));
+    }
 
-    // Existing accounts may have host names.
-    let names = if source.is_some() { "" } else { " --skip-name-resolve" };
-    let any = if request.parsed::<IpAddr>("ip")?.is_ipv6() { "::" } else { "0.0.0.0" };
-    request.fill("options", format!("--bind-address={any}{names}"));
-    request.fill("device", format!("/dev/drbd{minor}"));
-    plan.remarks.extend(kept.iter().map(|(node, it)| {
-        format!("{} of {node} belongs to {name} already, and its data is kept.", it.path)
-    }));
-    plan.remarks.extend(remarks(request, &hosts, &stores, source));
+    plan.remarks.extend(remarks(request, &hosts, &stores));
     Ok(plan)
 }
 
-fn remarks(
-    request: &Request,
-    hosts: &[Host],
-    stores: &Stores<'_>,
-    source: Option<&str>,
-) -> Vec<String> {
+/// Whether a disk stays a copy of the resource. The metadata has no name, so one that no file mentions is used only on request.
+fn is_kept(request: &Request, Store { disk, .. }: &Store) -> bool {
+    disk.has_metadata
+        && match &disk.drbd_resource {
+            Some(resource) => resource == request.text("drbd_resource"),
+            None => request.get("data").is_some() && !disk.is_busy,
+        }
+}
+
+fn claim(plan: &mut Plan, request: &Request, node: &str, store: &Store) -> Result<(), String> {
+    let may_erase = boolean(request.text("erase")) == Some(true);
+    let path = &store.path;
+    let mut disk = store.disk.clone();
+
+    if let Some(copy) = &store.copy {
+        let content = match copy {
+            VolumeCopy::Formatted(FileSystem { database: Some(database), .. }) => {
+                format!("a DRBD volume with a database: {}", data::listed(&database.schemas))
+            }
+            _ => "a DRBD volume".into(),
+        };
+        if !may_erase && !disk.is_busy && disk.drbd_resource.is_none() {
+            return Err(format!(
+                "{node}: {path} has data ({content}); add data=keep to use it again, or erase=true to destroy it"
+            ));
+        }
+        disk.content = Some(content);
+    }
+    plan.claim_disk(node, (path, &disk), request.text("drbd_resource"), may_erase)
+}
+
+fn adopt_file_system(request: &mut Request, volume: &Volume<'_>) -> Result<(), String> {
+    let Some(FileSystem { fstype, .. }) = volume.file_system else { return Ok(()) };
+    if let Some(other) = request.given("fstype").filter(|given| given != fstype) {
+        return Err(format!("the volume has {fstype}, not {other}; omit fstype to use it"));
+    }
+
+    request.set("fstype", fstype);
+    Ok(())
+}
+
+/// Writes DRBD's file where it is missing or describes another layout. A file that fits keeps the administrator's additions.
+fn define(plan: &mut Plan, name: &str, minor: u32, hosts: &[Host], nodes: &[Node], now: i64) {
+    let drbd = |task| Task::Drbd(name.into(), task);
+    let file = format!("/etc/drbd.d/{name}.res");
+    let (fitting, others): (Vec<_>, Vec<_>) =
+        nodes.iter().partition(|node| layout::is_defined(name, minor, hosts, &node.drbd));
+
+    for node in &others {
+        let Some(text) = node.drbd.text.clone() else { continue };
+        let backup = format!("{file}.before-{now}");
+        plan.remarks.push(format!(
+            "{file} of {} is replaced; options that were added to it remain only in {backup}.",
+            node.name
+        ));
+        plan.add(&node.name, drbd(DrbdTask::Define { file: backup, text }));
+        plan.add(&node.name, drbd(DrbdTask::Down));
+    }
+
+    let text = fitting.iter().find_map(|node| node.drbd.text.clone());
+    let text = text.unwrap_or_else(|| layout::file(name, minor, hosts, &nodes[0].drbd));
+    let task = drbd(DrbdTask::Define { file, text });
+    others.iter().for_each(|node| plan.add(&node.name, task.clone()));
+}
+
+/// The task that puts the database on the volume.
+fn filling(origin: Origin<'_>, storage: Storage) -> Option<DatabaseTask> {
+    match origin {
+        Origin::Volume => None,
+        Origin::Empty => Some(DatabaseTask::Initialize(storage)),
+        Origin::Node(_, Store { server, .. }) => Some(DatabaseTask::MoveIn(Storage {
+            local: server.directory.clone(),
+            options: server.in_use.clone(),
+            ..storage
+        })),
+    }
+}
+
+/// The given values that the DRBD resource of an existing stack does not have.
+pub fn differences(request: &Request, definition: &Definition) -> Result<Vec<String>, String> {
+    let Definition { name, hosts, .. } = definition;
+    let network = request.get("network").map(parse_network).transpose()?;
+    let port = request.get("drbd_port").map(|_| request.parsed::<u16>("drbd_port")).transpose()?;
+    let mut differences = Vec::new();
+
+    for host in hosts {
+        if let Some(disk) = host.disks.first()
+            && disk_of(request, &host.name).as_ref() != Ok(disk)
+        {
+            differences.push(format!("{name} uses {disk} on {}", host.name));
+        }
+        if let Some(address) = host.address
+            && (network.as_ref().is_some_and(|network| !network.is_near(address.ip()))
+                || port.is_some_and(|port| port != address.port()))
+        {
+            differences.push(format!("{name} uses {address} on {}", host.name));
+        }
+    }
+
+    let stores = request.nodes("nodes")?;
+    let voters = request.nodes("diskless")?;
+    for node in &request.members {
+        let has_disk = definition.host(node).map(|host| !host.disks.is_empty());
+        if voters.contains(node) {
+            if has_disk != Some(false) {
+                differences.push(format!("{node} is no diskless node of {name}"));
+            }
+        } else if !stores.is_empty() && stores.contains(node) != (has_disk == Some(true)) {
+            let amount = if stores.contains(node) { "no" } else { "a" };
+            differences.push(format!("{node} has {amount} copy of {name}"));
+        }
+    }
+
+    if request.get("data") == Some("replace") {
+        differences
+            .push("data=replace does not apply to a database that the cluster manages".into());
+    }
+    Ok(differences)
+}
+
+fn remarks(request: &Request, hosts: &[Host], stores: &Stores<'_>) -> Vec<String> {
     let disks = Vec::from_iter(
         stores.iter().map(|(node, it)| format!("{} of {node} ({})", it.path, size(it.disk.bytes))),
     );
     let addresses = Vec::from_iter(hosts.iter().filter_map(|host| Some(host.address?.to_string())));
-    let mut all = vec![
+    vec![
         format!(
             "{} mirrors {}, over {}.",
             request.text("device"),
@@ -120,13 +257,7 @@ fn remarks(
             request.text("options"),
             request.text("ip")
         ),
-    ];
-    match source {
-        Some(node) => all.push(format!("The database of {node} is down from the stop of its unit until the cluster has started it.")),
-        None if !stores[0].1.database.is_mariadb => all.push("MySQL's account root@localhost has no password until you set one.".into()),
-        None => {}
-    }
-    all
+    ]
 }
 
 fn check_node(request: &Request, node: &Node, all: &[Node]) -> Result<(), String> {
@@ -173,41 +304,6 @@ fn check_server(
     })
 }
 
-/// The node whose database is moved in.
-fn source<'a>(request: &Request, stores: &Stores<'a>) -> Result<Option<&'a str>, String> {
-    let directory = request.text("source");
-    let from = match (
-        request.get("from"),
-        stores.iter().find(|(_, it)| !it.database.local_schemas.is_empty()),
-    ) {
-        (None, Some((node, it))) => {
-            let schemas = it.database.local_schemas.join(", ");
-            return Err(format!(
-                "{node} has a database in {directory} ({schemas}); add from={node} to move it in, or from=none to stop it and begin with an empty one"
-            ));
-        }
-        (None | Some("none"), _) => return Ok(None),
-        (Some(from), _) => from,
-    };
-    let (node, store) = stores
-        .iter()
-        .find(|(node, _)| *node == from)
-        .ok_or_else(|| format!("from: {from} is none of the nodes with a disk"))?;
-    let bytes = store.database.local_bytes.ok_or_else(|| {
-        format!("{node} has no database in {directory}; name its data directory with source=PATH")
-    })?;
-    // The file system needs some space for itself.
-    match stores.iter().find(|(_, it)| it.disk.bytes / 10 * 9 < bytes) {
-        Some((small, it)) => Err(format!(
-            "the database has {}, which does not fit on {} of {small} ({})",
-            size(bytes),
-            it.path,
-            size(it.disk.bytes)
-        )),
-        None => Ok(Some(node)),
-    }
-}
-
 /// The minor number of the device, and the hosts.
 fn layout(request: &Request, nodes: &[Node]) -> Result<(u32, Vec<Host>), String> {
     let all = nodes.iter().flat_map(|node| &node.drbd.definitions);
@@ -251,6 +347,12 @@ fn replication_address(network: Option<&str>, node: &Node) -> Result<IpAddr, Str
             format!("{} has no address for the replication; add network=ADDRESS/LENGTH", node.name)
         });
     };
+    let network = parse_network(text)?;
+    own.find(|ip| network.is_near(*ip))
+        .ok_or_else(|| format!("{} has no address in {text}", node.name))
+}
+
+fn parse_network(text: &str) -> Result<Address, String> {
     let read = |(ip, prefix): (&str, &str)| {
         Some(Address {
             interface: String::new(),
@@ -258,10 +360,7 @@ fn replication_address(network: Option<&str>, node: &Node) -> Result<IpAddr, Str
             prefix: prefix.parse().ok()?,
         })
     };
-    let network = text
-        .split_once('/')
+    text.split_once('/')
         .and_then(read)
-        .ok_or_else(|| format!("network: expected ADDRESS/LENGTH, not '{text}'"))?;
-    own.find(|ip| network.is_near(*ip))
-        .ok_or_else(|| format!("{} has no address in {text}", node.name))
+        .ok_or_else(|| format!("network: expected ADDRESS/LENGTH, not '{text}'"))
 }

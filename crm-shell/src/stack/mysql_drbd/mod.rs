@@ -1,15 +1,17 @@
 //! Gathers what the plan for MariaDB or MySQL on DRBD depends on.
 
+mod data;
 mod decide;
+mod server_options;
 #[cfg(test)]
 mod tests;
 
 use std::net::ToSocketAddrs as _;
 
 use crm_api::task::Task;
-use crm_api::task::database::DatabaseTask;
-use crm_api::task::drbd::DrbdTask;
-use crm_api::task::host::HostTask;
+use crm_api::task::database::{DatabaseFacts, DatabaseTask};
+use crm_api::task::drbd::{DrbdFacts, DrbdTask};
+use crm_api::task::host::{DiskFacts, HostTask};
 use crm_client::problems::{Assessment, Code};
 use crm_core::model::properties::Properties;
 use crm_language::wizard::Expanded;
@@ -35,7 +37,7 @@ pub fn plan(session: &mut Session, mut request: Request) -> Result<(Plan, Expand
     require_cluster(&it, request.text("drbd_resource"))?;
     session.note(format!("checking {}", all.join(", ")));
     let nodes = examine(session, &request, &all, &stores)?;
-    let plan = decide::plan(&mut request, &nodes)?;
+    let plan = decide::plan(&mut request, &nodes, jiff::Timestamp::now().as_second())?;
     address::require_unused(session, &request, (&nodes[0].name, &nodes[0].host), PORT)?;
     let (id, mut made) = (request.text("id"), request.expand()?);
     let (clone, group) = (format!("{id}-drbd-clone"), format!("{id}-stack"));
@@ -51,6 +53,30 @@ pub fn plan(session: &mut Session, mut request: Request) -> Result<(Plan, Expand
         format!("location {id}-only-votes-on-{node} {clone} role=Promoted -inf: {node}\n")
     }));
     Ok((plan, made))
+}
+
+/// The given values that an existing stack does not have, among those that are not in the cluster's configuration.
+pub fn differences(
+    session: &mut Session,
+    request: &Request,
+    resource: &str,
+) -> Result<Vec<String>, Failure> {
+    let members = session.access.state(None)?.members;
+    let mut failure = Failure::from(format!("no online node has the DRBD resource {resource}"));
+
+    // Members outside the stack need not have DRBD.
+    for member in members.iter().filter(|member| member.online) {
+        let inspection = Task::Drbd(resource.into(), DrbdTask::Inspect);
+        match tasks::on::<DrbdFacts>(session, &member.name, inspection) {
+            Ok(facts) => {
+                if let Some(found) = facts.definitions.iter().find(|found| found.name == resource) {
+                    return Ok(decide::differences(request, found)?);
+                }
+            }
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
 }
 
 fn require_cluster(it: &Assessment, resource: &str) -> Result<(), String> {
@@ -86,6 +112,23 @@ fn disk_of(request: &Request, node: &str) -> Result<String, String> {
     layout::require_plain(path).map(|()| path.into())
 }
 
+fn examine_store(
+    session: &mut Session,
+    node: &str,
+    path: String,
+    mut database: DatabaseFacts,
+) -> Result<Store, Failure> {
+    let server = database.server.take().ok_or_else(|| {
+        format!("{node} runs an older release, which cannot report where the database has its files; upgrade it first")
+    })?;
+
+    let disk: DiskFacts =
+        tasks::on(session, node, Task::Host(HostTask::InspectDisk(path.clone())))?;
+    let inspection = Task::Database(DatabaseTask::InspectCopy(path.clone()));
+    let copy = disk.has_metadata.then(|| tasks::on(session, node, inspection)).transpose()?;
+    Ok(Store { path, disk, copy, database, server })
+}
+
 /// `all` begins with the `stores`, which have a disk.
 fn examine(
     session: &mut Session,
@@ -102,12 +145,7 @@ fn examine(
     for (name, drbd) in all.iter().zip(installations) {
         let mut store = None;
         if let Some(database) = databases.next() {
-            let path = disk_of(request, name)?;
-            store = Some(Store {
-                disk: tasks::on(session, name, Task::Host(HostTask::InspectDisk(path.clone())))?,
-                path,
-                database,
-            });
+            store = Some(examine_store(session, name, disk_of(request, name)?, database)?);
         }
         let links = conf
             .nodes

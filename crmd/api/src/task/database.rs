@@ -11,26 +11,35 @@ pub const DATA: &str = "data";
 pub enum DatabaseTask {
     /// Returns [`DatabaseFacts`], or fails if the node lacks something.
     Inspect(Storage),
-    /// Creates the file system, unless it exists.
+    /// Returns the [`VolumeCopy`] on this backing device, which has DRBD's metadata.
+    InspectCopy(String),
+    /// Creates the file system on a blank volume.
     Format(Storage),
-    /// Creates an empty database in it, unless it has one.
+    /// Creates an empty database in it.
     Initialize(Storage),
-    /// Copies the local database into it, unless it has a newer one.
+    /// Copies the local database into it.
     MoveIn(Storage),
 }
 
 impl DatabaseTask {
     pub(super) fn change(&self) -> Option<String> {
+        let target = |Storage { directory, set_aside, .. }: &Storage| match set_aside {
+            Some(name) => {
+                format!("{directory}/{DATA}, REPLACING the database there (renamed to {name})")
+            }
+            None => format!("{directory}/{DATA}"),
+        };
+
         Some(match self {
-            DatabaseTask::Inspect(_) => return None,
-            DatabaseTask::Format(it) => {
-                format!("create the {} file system, unless {} has one", it.fstype, it.resource)
+            DatabaseTask::Inspect(_) | DatabaseTask::InspectCopy(_) => return None,
+            DatabaseTask::Format(storage) => {
+                format!("create the {} file system on {}", storage.fstype, storage.resource)
             }
-            DatabaseTask::Initialize(it) => {
-                format!("create an empty database in {}/{DATA}, unless there is one", it.directory)
+            DatabaseTask::Initialize(storage) => {
+                format!("create an empty database in {}", target(storage))
             }
-            DatabaseTask::MoveIn(it) => {
-                format!("copy {} to {}/{DATA}, and keep the original", it.local, it.directory)
+            DatabaseTask::MoveIn(storage) => {
+                format!("copy {} to {}, and keep the original", storage.local, target(storage))
             }
         })
     }
@@ -47,8 +56,13 @@ pub struct Storage {
     pub directory: String,
     /// The server's configuration file.
     pub config: String,
-    /// The data directory of the distribution's own server.
+    /// The data directory of the distribution's own server. If it is empty, an inspection asks the server.
     pub local: String,
+    /// The options beyond the configuration file: those of the new database, or of the one that is moved in.
+    #[serde(default)]
+    pub options: String,
+    /// The new name for the data directory that the volume has. Without one, a task that finds such a directory fails.
+    pub set_aside: Option<String>,
 }
 
 /// The installation of the server on a node.
@@ -64,4 +78,61 @@ pub struct DatabaseFacts {
     pub local_bytes: Option<u64>,
     /// Some of the schemas in it, without the server's own.
     pub local_schemas: Vec<String>,
+    /// None from release 0.4.
+    pub server: Option<LocalServer>,
+}
+
+/// The settings of a node's own server.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LocalServer {
+    /// The options in the configuration file that concern paths and durability, as a command line.
+    pub configured: String,
+    /// The same for the local database, including the command line of its server if that runs.
+    pub in_use: String,
+    /// The local data directory.
+    pub directory: String,
+    /// A server runs on it.
+    pub is_running: bool,
+    /// Otherwise, the data directory of a server that does run.
+    pub other_directory: Option<String>,
+    /// A file that refers to a table outside the data directory.
+    pub external_table: Option<String>,
+}
+
+/// What a backing device with DRBD's metadata contains.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum VolumeCopy {
+    /// It is blank, and has not been synchronized.
+    New,
+    /// It has data, but its synchronization has not finished.
+    Inconsistent,
+    /// It is consistent and blank.
+    Blank,
+    /// It is consistent, and has a file system.
+    Formatted(FileSystem),
+    /// It is consistent, but its content is unknown, for this reason.
+    Unreadable(String),
+}
+
+/// The file system on a volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileSystem {
+    /// Its type.
+    pub fstype: String,
+    /// The space that is left.
+    pub free_bytes: u64,
+    /// The content of its directory [`DATA`].
+    pub database: Option<StoredDatabase>,
+    /// The name of something else in its root.
+    pub other_file: Option<String>,
+}
+
+/// The database on a volume.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredDatabase {
+    /// Some of its schemas, without the server's own.
+    pub schemas: Vec<String>,
+    /// The user ID of its files.
+    pub owner: u32,
 }

@@ -28,6 +28,8 @@ pub enum DrbdTask {
     AwaitPeers,
     /// If all copies are new, declares them equal.
     SkipFirstSync,
+    /// Makes this copy the source of a full synchronization. Fails unless all copies are new.
+    StartFirstSync,
     /// Connects a secondary, and lets the peer's data win a split brain.
     DiscardChanges,
     /// Marks a consistent copy as up to date.
@@ -45,8 +47,9 @@ impl DrbdTask {
             DrbdTask::CreateMetadata => format!("create DRBD's metadata for {resource}"),
             DrbdTask::Adjust => format!("attach and connect {resource}"),
             DrbdTask::SkipFirstSync => {
-                format!("skip the first synchronization of {resource}, if all copies are new")
+                format!("skip the first synchronization of {resource}, whose disks are blank")
             }
+            DrbdTask::StartFirstSync => format!("start the first synchronization of {resource}"),
             DrbdTask::DiscardChanges => {
                 format!("DISCARD the changes to {resource} since the split brain")
             }

@@ -10,7 +10,7 @@ from guest_lab import GUEST_DEADLINE, GuestLab
 from lab import CURRENT, Host
 from trials.clients import Client, Probe
 from trials.clusters import LAYOUTS, Crm
-from trials.stacks import Drbd, Ipvs, Stack, outlasting_wait
+from trials.stacks import CustomDrbd, CustomIpvs, Ipvs, Stack, outlasting_wait
 
 BEGAN = time.monotonic()
 
@@ -47,6 +47,17 @@ def require_condition(node: Host, code: str) -> None:
     report(f"{node} reports {code}")
 
 
+def lose_real_server(director: Host, ipvs: Ipvs) -> None:
+    dead = ipvs.real_servers[0]
+    dead.run("ip link set eth0 down")
+    director.wait_for(f"crm lvs | grep -E '[.]21:{ipvs.port} +down'", GUEST_DEADLINE)
+
+    pages = ipvs.run("client", f"for i in $(seq 16); do curl -sS {ipvs.address}:{ipvs.port}; done").split()
+    require("the servers that answer", set(pages), {"web2", "web3"})
+    report(f"{director} has found the dead real server")
+    dead.run("ip link set eth0 up")
+
+
 def lose_redundancy(active: Host, standby: Host, ipvs: Ipvs) -> None:
     """Each fault has to be reported, and to end without a cleanup."""
     standby.run("drbdadm detach r0")
@@ -79,7 +90,8 @@ def play(lab: GuestLab, cleanup: ExitStack) -> None:
     manager.form()
     report("the package is installed, and the cluster has formed")
 
-    ipvs, drbd = Ipvs(lab, lab.hosts), Drbd(lab, lab.hosts)
+    ipvs = CustomIpvs(lab, lab.hosts)
+    drbd = CustomDrbd(lab, lab.hosts)
     clients: dict[Stack, Client] = {}
     for stack in (drbd, ipvs):
         clients[stack] = cleanup.enter_context(closing(stack.start(manager.configure)))
@@ -96,11 +108,14 @@ def play(lab: GuestLab, cleanup: ExitStack) -> None:
     second.crash(lasting=True)
     report(f"{second} has lost its power")
     require_served_by(first, clients)
+    settings = first.run("mariadb earlier -Ne 'select @@log_bin_basename, @@sync_binlog'").split()
+    require("the binary log of the database that was moved in", settings, ["/srv/database/data/mysql-bin", "1"])
     fencing = [f"{action} {second}, asked by {first}" for action in ("off", "on")]
     require("requests to the power switch", [line.split(maxsplit=1)[1] for line in lab.power_log()], fencing)
 
     second.power_on(wait=False)
     ipvs.follow("Look at it")
+    lose_real_server(first, ipvs)
     second.wait_for_boot()
     require(f"mariadb.service is active on {second}", second.is_active("mariadb"), False)
     wait_until_redundant(second)

@@ -29,16 +29,18 @@ def outlasting_wait(command: str) -> str:
 class Stack(Service):
     lab_type = GuestLab
     page: ClassVar[str]
+    # Regular expressions in the guide, and what takes their place.
+    replacements: ClassVar[dict[str, str]] = REPLACEMENTS
 
     def follow(self, *titles: str) -> None:
         """Runs the commands of sections of the guide, and requires the output that it shows."""
         for title in titles:
-            for command in commands(self.page, title, REPLACEMENTS):
+            for command in commands(self.page, title, self.replacements):
                 if " script run " in command.text:
                     self.build(command)
                 elif command.shown:
                     self.expect(command)
-                elif command.text.startswith("crm -w node "):
+                elif command.text.startswith(("crm -w node ", "crm -w resource stop ")):
                     self.run(command.prompt, outlasting_wait(command.text))
                 else:
                     self.run(command.prompt, command.text)
@@ -118,6 +120,23 @@ class Drbd(Stack):
         return DrbdByHand
 
 
+class CustomDrbd(Drbd):
+    """Moves in a server that has Debian's binary log and another data directory. The package's unused one still exists."""
+
+    replacements = REPLACEMENTS | {"run mysql-drbd": "run mysql-drbd from=node1 directory=/srv/database"}
+
+    def start(self, configure: Callable[[str], None]) -> Client:
+        self.run(
+            "both",
+            "install -d -o mysql /var/log/mysql\n"
+            "sed -i 's/^#log_bin/log_bin/; s/^#skip-name-resolve/skip-name-resolve/' /etc/mysql/mariadb.conf.d/50-server.cnf\n"
+            "printf '[mysqld]\\ndatadir = /data/mysql\\n' > /etc/mysql/mariadb.conf.d/90-data.cnf",
+        )
+        self.run("node1", "systemctl stop mariadb; mkdir -p /data; cp -a /var/lib/mysql /data; systemctl start mariadb")
+        self.run("node1", "mariadb -e 'create database earlier'")
+        return super().start(configure)
+
+
 class DrbdByHand(Drbd):
     wrapper = "mysqld_safe"
 
@@ -132,13 +151,13 @@ class DrbdByHand(Drbd):
 class RealServer:
     """A web server that responds with its name. It runs in a network namespace on this machine, and ends with the lab."""
 
-    def __init__(self, lab: Lab, number: int) -> None:
+    def __init__(self, lab: Lab, number: int, port: int = 80) -> None:
         self.lab = lab
         name = f"web{number}"
         root = lab.directory / name
         root.mkdir()
         (root / "index.html").write_text(f"{name}\n")
-        server = ["unshare", "--net", sys.executable, "-um", "http.server", "--protocol", "HTTP/1.1", "--directory", str(root), "80"]
+        server = ["unshare", "--net", sys.executable, "-um", "http.server", "--protocol", "HTTP/1.1", "--directory", str(root), str(port)]
         self.process = lab.spawn_client(server, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
         # Until it prints its greeting, the process may still be in this machine's own network.
         if not (self.process.stdout and self.process.stdout.readline()):
@@ -154,17 +173,18 @@ class RealServer:
 class Ipvs(Stack):
     page = "lvs.md"
     address = f"{GuestLab.network}.100"
+    port = 80
     resource = "lvs-ip"
     checking_interval = 20
     failover_limit = 180
 
     def start(self, configure: Callable[[str], None]) -> Client:
-        self.real_servers = [RealServer(self.lab, number) for number in (1, 2, 3)]
+        self.real_servers = [RealServer(self.lab, number, self.port) for number in (1, 2, 3)]
         # The directors' nginx is the fallback server. Without a page it returns an error, so the client does not count as served.
         self.run("both", "rm /var/www/html/index.*")
         self.set_up_directors(configure)
         self.follow("The real servers")
-        return WebClient(self.lab, self.address)
+        return WebClient(self.lab, f"{self.address}:{self.port}")
 
     def set_up_directors(self, configure: Callable[[str], None]) -> None:
         self.follow("The short way")
@@ -177,6 +197,13 @@ class Ipvs(Stack):
         if prompt == "web":
             return "".join(server.run(command) for server in self.real_servers)
         return super().run(prompt, command)
+
+
+class CustomIpvs(Ipvs):
+    """Uses a port that does not imply a protocol for the health checks."""
+
+    port = 8080
+    replacements = REPLACEMENTS | {r"(?<=[:=])80\b": str(port), r"curl -s [\d.]+": rf"\g<0>:{port}"}
 
 
 class StaticIpvs(Ipvs):

@@ -27,7 +27,7 @@ fn ban(resource: &str, peer: &str) -> Option<()> {
     let constraint = constraint(&cib, resource, &node, peer)?;
     let output = Command::new("drbdsetup").args(crm_drbd::QUERY).output().ok()?;
     let status = crm_drbd::read_one(&String::from_utf8_lossy(&output.stdout), resource);
-    if status.disk() != crm_drbd::Disk::UpToDate
+    if !status.currency(false).has_all_data()
         || status.peers.iter().any(crm_drbd::Peer::is_connected)
     {
         return None;
@@ -47,6 +47,13 @@ fn constraint(cib: &Element, resource: &str, node: &str, peer: &str) -> Option<E
     let clone = all()
         .find(|it| matches!(it.name(), "clone" | "master") && it.descendants().any(names_it))?
         .id()?;
+
+    let ban = promotion_only_on(node, resource, clone);
+    all().all(|element| element.id() != ban.id()).then_some(ban)
+}
+
+/// The constraint of DRBD's fence handlers, which its unfence handlers remove after a resynchronization.
+pub(crate) fn promotion_only_on(node: &str, resource: &str, clone: &str) -> Element {
     let [id, rule, expression] =
         ["", "rule-", "expr-"].map(|part| format!("{DRBD_CONSTRAINT}-{resource}-{part}{clone}"));
     let expression = Element::new("expression")
@@ -59,9 +66,7 @@ fn constraint(cib: &Element, resource: &str, node: &str, peer: &str) -> Option<E
         .with("score", "-INFINITY")
         .with("id", rule)
         .with_child(expression);
-    all()
-        .all(|it| it.id() != Some(&id))
-        .then(|| Element::new("rsc_location").with("rsc", clone).with("id", &id).with_child(rule))
+    Element::new("rsc_location").with("rsc", clone).with("id", id).with_child(rule)
 }
 
 #[cfg(test)]

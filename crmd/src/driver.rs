@@ -15,6 +15,7 @@ mod drbd;
 mod events;
 mod fencer;
 mod group;
+mod lone_writers;
 mod machine;
 mod node_queries;
 mod observer;
@@ -51,6 +52,7 @@ pub use events::{Beginning, EventLog};
 pub use fencer::Fencer;
 pub use group::Group;
 use group::GroupInput;
+pub use lone_writers::LoneWriters;
 pub use node_queries::NodeQueries;
 pub use observer::Observer;
 pub use output::AgentOutput;
@@ -92,6 +94,8 @@ pub struct Parts {
     pub running: Running,
     /// The runtime file from which agents read their promotion scores.
     pub scores: ScoreFile,
+    /// The runtime file from which the DRBD agent learns that its copy misses writes.
+    pub lone_writers: LoneWriters,
     /// Requests of local clients.
     pub clients: Clients,
     /// Requests of other members about this machine.
@@ -238,6 +242,7 @@ impl Driver {
 
     fn every_second(&mut self) -> Result<Option<Input>, End> {
         self.parts.scores.follow(self.controller.replica().cib());
+        self.parts.lone_writers.every_second(&self.controller);
         self.parts.configuration.poll_peers();
         if let Some(error) = self.parts.disk_probe.every_second() {
             self.step(Input::Stored(Err(error)))?;

@@ -71,8 +71,12 @@ fn find<'a>(all: &'a [Status], name: &str) -> Option<&'a Status> {
 fn is_news(before: &[Status], after: &[Status], name: &str) -> bool {
     let essence = |all| {
         let mut status = find(all, name)?.clone().rounded(u16::MAX);
-        status.peers.iter_mut().for_each(|peer| peer.primary = false);
-        Some((status.volumes, status.peers))
+        let differs = status.differing_kib().is_some();
+        for peer in &mut status.peers {
+            peer.primary = false;
+            peer.volumes.iter_mut().for_each(|volume| volume.out_of_sync_kib = None);
+        }
+        Some((status.volumes, status.peers, differs))
     };
     essence(before) != essence(after)
 }

@@ -115,7 +115,7 @@ impl Baseline {
                 assumptions.push(format!("Every node has full connectivity: {values}."));
             }
         }
-        let obstacles = obstacles::apply(&mut cib, &cluster, &settings.obstacles);
+        let obstacles = obstacles::apply(&mut cib, &cluster, settings);
         let rules = Rules::new(&cib, &cluster, settings)?;
         if settings.conf.is_none() {
             let votes = if rules.voting.is_two_node() { "two_node" } else { "one vote per node" };

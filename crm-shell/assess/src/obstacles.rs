@@ -5,9 +5,21 @@
 use crm_core::Score;
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, Node, Role, RscIx, View as _};
+use crm_drbd::Currency;
+use crm_drbd::score::{self, Scores};
 
-/// The promotion score with which DRBD's agents report that only a peer has current data.
-const DRBD_REMOTE_SCORE: i64 = 10;
+use crate::rules::Settings;
+
+/// A copy of a DRBD resource that lacks data, according to the members' reports.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StaleCopy {
+    /// The name of the resource in DRBD.
+    pub name: String,
+    /// The node.
+    pub node: String,
+    /// Its state.
+    pub currency: Currency,
+}
 
 /// A reason for which a node cannot take over a primitive.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,13 +48,13 @@ pub struct FailedTest {
 }
 
 /// Adds a ban for each obstacle that applies, and returns those. An instance that already runs is not affected.
-pub fn apply(cib: &mut Element, cluster: &Cluster, reported: &[Obstacle]) -> Vec<Obstacle> {
+pub fn apply(cib: &mut Element, cluster: &Cluster, settings: &Settings) -> Vec<Obstacle> {
     let applies = |it: &&Obstacle| {
         let Some(node) = cluster.node_named(&it.node) else { return false };
         cluster[node].running.iter().all(|&rsc| *cluster[rsc].xml_id != *it.resource)
     };
     let mut all: Vec<(Obstacle, Element)> = Vec::new();
-    for obstacle in reported.iter().filter(applies) {
+    for obstacle in settings.obstacles.iter().filter(applies) {
         let Some(rsc) =
             cluster.all_resources().find(|&rsc| *cluster[rsc].xml_id == *obstacle.resource)
         else {
@@ -53,7 +65,9 @@ pub fn apply(cib: &mut Element, cluster: &Cluster, reported: &[Obstacle]) -> Vec
         let subject = if top.variant.is_many() { &*top.xml_id } else { &obstacle.resource };
         all.push((obstacle.clone(), ban(subject, &obstacle.node)));
     }
-    all.extend(cluster.top.iter().flat_map(|&top| stale_copies(cluster, top)));
+    all.extend(
+        cluster.top.iter().flat_map(|&top| stale_copies(cluster, top, &settings.stale_copies)),
+    );
     for (number, (_, ban)) in all.iter().enumerate() {
         let constraints = cib.child_or_insert("configuration").child_or_insert("constraints");
         constraints.push(ban.clone().with("id", format!("crm-not-ready-{number}")));
@@ -66,29 +80,44 @@ fn ban(resource: &str, node: &str) -> Element {
 }
 
 /// The secondaries of a DRBD clone that depend on the data of its primary.
-fn stale_copies(cluster: &Cluster, top: RscIx) -> Vec<(Obstacle, Element)> {
+fn stale_copies(cluster: &Cluster, top: RscIx, reported: &[StaleCopy]) -> Vec<(Obstacle, Element)> {
     let mut leaves = if cluster[top].promotable { cluster.leaves(top) } else { Vec::new() };
-    leaves.retain(|&leaf| &*cluster[leaf].agent.kind == "drbd");
+    leaves.retain(|&leaf| &*cluster[leaf].agent.kind == crm_drbd::AGENT);
     let Some(&primary) = leaves.iter().find(|&&leaf| cluster[leaf].role == Role::Promoted) else {
         return Vec::new();
     };
-    let (id, params) = (&cluster[primary].xml_id, cluster.params(primary, None));
-    let scores = params.get("adjust_master_score").into_iter().flat_map(str::split_whitespace);
-    let limit =
-        Score::new(match scores.filter_map(|word| word.parse().ok()).collect::<Vec<i64>>()[..] {
-            [_, remote, current, _] => remote.min(current.saturating_sub(1)),
-            _ => DRBD_REMOTE_SCORE,
-        });
-    let attribute = format!("master-{id}");
-    let is_stale =
-        |node: &&Node| node.attr(&attribute).is_some_and(|it| cluster.options.score(it) <= limit);
+
+    let id = &cluster[primary].xml_id;
+    let params = cluster.params(primary, None);
+    let name = params.get(crm_drbd::PARAMETER).unwrap_or_default();
+
+    // A CIB file and a node of an older release have only the score that the agent has derived.
+    let limit = Score::new(Scores::read(params.get(score::PARAMETER)).highest_without_data());
+    let has_low_score = |node: &Node| {
+        node.attr(&format!("master-{id}"))
+            .is_some_and(|score| cluster.options.score(score) <= limit)
+    };
+
+    let obstacle = |host: &Node| {
+        let node = &*host.name;
+        let copy = reported.iter().find(|copy| copy.name == name && copy.node == node);
+        let (reason, remedy) = match copy.map(|copy| copy.currency) {
+            None if !has_low_score(host) => return None,
+            Some(Currency::Differs) => (
+                format!("the copy of {name} on {node} differs from the primary's"),
+                format!("crm repair rebuild {name} {node}"),
+            ),
+            _ => (
+                format!("{id} has no up-to-date copy of the data on {node}"),
+                format!("let DRBD resynchronize {node}, after any repair that the status names"),
+            ),
+        };
+
+        let ban = ban(&cluster[top].xml_id, node).with("role", "Master");
+        Some((Obstacle { resource: id.to_string(), node: node.into(), reason, remedy }, ban))
+    };
+
     let secondaries = leaves.iter().filter(|&&leaf| cluster[leaf].role != Role::Promoted);
     let nodes = secondaries.flat_map(|&leaf| &cluster[leaf].active_on).map(|&node| &cluster[node]);
-    let obstacle = |Node { name: node, .. }: &Node| {
-        let reason = format!("{id} has no up-to-date copy of the data on {node}");
-        let remedy = format!("let DRBD resynchronize, or repair the disk of {node}");
-        let ban = ban(&cluster[top].xml_id, node).with("role", "Master");
-        (Obstacle { resource: id.to_string(), node: node.to_string(), reason, remedy }, ban)
-    };
-    nodes.filter(is_stale).map(obstacle).collect()
+    nodes.filter_map(obstacle).collect()
 }

@@ -17,7 +17,7 @@ use crmd_core::controller::rules::{self as daemon, Situation};
 use crate::agents::Agents;
 use crate::durations::Durations;
 use crate::fencing::Fencing;
-use crate::obstacles::{FailedTest, Obstacle};
+use crate::obstacles::{FailedTest, Obstacle, StaleCopy};
 use crate::quorum::Voting;
 use crate::{Error, Ms, Nodes, ms};
 
@@ -34,6 +34,8 @@ pub struct Settings {
     pub without_witness: Vec<String>,
     /// What the members' readiness checks have found.
     pub obstacles: Vec<Obstacle>,
+    /// The DRBD copies that cannot take over without a loss.
+    pub stale_copies: Vec<StaleCopy>,
     /// What the last tests of the fence devices have found.
     pub failed_tests: Vec<FailedTest>,
     /// The daemon has started alone, and starts nothing before it has met the absent nodes.

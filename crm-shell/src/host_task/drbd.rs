@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crm_api::task::drbd::{DrbdFacts, DrbdTask};
+use crm_api::task::drbd::{COMMON_FILE, DrbdFacts, DrbdTask};
 use crm_client::files::replace;
 use crm_drbd::definition::{self, Definition};
 use crm_drbd::{Disk, MODULE, Peer, Status};
@@ -87,6 +87,7 @@ fn inspect(name: &str) -> Result<DrbdFacts> {
             .iter()
             .any(|directory| Path::new(directory).join("cibadmin").exists()),
         text: fs::read(file).ok().map(|bytes| String::from_utf8_lossy(&bytes).into()),
+        common: fs::read(COMMON_FILE).ok().map(|bytes| String::from_utf8_lossy(&bytes).into()),
         definitions,
     })
 }
@@ -188,9 +189,9 @@ fn discard_changes(name: &str) -> Result {
 }
 
 fn accept(name: &str) -> Result {
-    let disk = status(name)?.disk();
-    if disk < Disk::Outdated {
-        return Err(format!("the copy of {name} has become {disk}"));
+    let status = status(name)?;
+    if !status.is_complete() {
+        return Err(format!("the copy of {name} has become {}", status.disk()));
     }
     adm(&["primary", "--force"], name)?;
     adm(&["secondary"], name).map(drop)

@@ -7,7 +7,7 @@ use super::prometheus::Page;
 pub fn text(copies: &[DrbdCopy]) -> String {
     let mut page = Page(String::new());
     type Pick = fn(&DrbdCopy) -> Option<f64>;
-    let all: [(&str, &str, Pick); 4] = [
+    let all: [(&str, &str, Pick); 5] = [
         ("crm_drbd_primary", "Whether a DRBD resource is primary on a node.", |it| {
             Some(it.primary.into())
         }),
@@ -21,6 +21,11 @@ pub fn text(copies: &[DrbdCopy]) -> String {
             "crm_drbd_resync_ratio",
             "How much of the copy is in sync; absent unless it is being resynchronized.",
             |it| Some(f64::from(it.progress?) / 100.0),
+        ),
+        (
+            "crm_drbd_out_of_sync_bytes",
+            "How much a resynchronization has yet to copy, or a verification has found to differ; otherwise absent.",
+            |copy| Some(copy.out_of_sync_kib? as f64 * 1024.0),
         ),
     ];
     for (name, help, pick) in all.into_iter().filter(|_| !copies.is_empty()) {

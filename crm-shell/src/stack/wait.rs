@@ -48,7 +48,10 @@ pub fn until(
         else {
             return Ok(());
         };
-        if resync.is_some() || state.quorate && !state.idle {
+        // A paused resynchronization may be waiting for that of another resource.
+        let mut copies = it.replicated.iter().flat_map(|data| &data.copies);
+        let is_copying = copies.any(|copy| copy.resync.is_some() && !copy.is_paused());
+        if resync.is_some() && is_copying || state.quorate && !state.idle {
             hopeful = Instant::now();
         }
         if crm_client::sys::interrupted() {

@@ -1,6 +1,7 @@
 //! What each member has found out about its own machine, and how a daemon talks to its observer (`crm observe`).
 //!
-//! All of it travels as JSON. None of it enters the CIB, so it causes no plan and cannot delay a recovery.
+//! All of it travels as JSON. None of it enters the CIB, so it causes no plan and cannot delay a recovery. Only the DRBD
+//! agent acts on a part of it: see [`crm_drbd::LONE_WRITERS`].
 
 use std::collections::BTreeMap;
 

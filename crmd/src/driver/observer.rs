@@ -110,6 +110,10 @@ impl Observer {
             self.task(Duty::Readiness).schedule.note_change(now);
             self.has_new_configuration = true;
         }
+        // Its repair may have changed a file that the nodes compare.
+        if event.code() == Some(Code::ConditionEnded) {
+            self.task(Duty::Readiness).schedule.note_change(now);
+        }
         if event.code() == Some(Code::Cleanup) {
             self.devices.retry(now);
         }

@@ -1,23 +1,73 @@
 //! The states of DRBD in which a resource runs with fewer good copies than it should have.
 
+use std::net::SocketAddr;
+
 use crm_scalar::condition::{Condition, PEER_UNREACHABLE, RESYNC, Severity};
 
-use crate::status::{Connection, Disk, Peer, Status};
+use crate::amount;
+use crate::status::{Connection, Disk, Peer, Status, Volume};
 
 /// The code of [`unknown`].
 pub const STATE_UNKNOWN: &str = "state-unknown";
 
 /// Every node reports its own disk and its links. The primary also reports the disks of its peers, which may have no monitor.
 pub fn of(status: &Status) -> Vec<Condition> {
+    let mut all = of_volumes_with_data(&status.without(&new_volumes(status)));
+    all.extend(uninitialized(status));
+    all.extend(status.differing_kib().map(|kib| differences(&status.name, kib)));
+    all
+}
+
+/// A disconnected peer may have the data of an empty volume, and one without a disk is a failure.
+fn new_volumes(status: &Status) -> Vec<&Volume> {
+    let is_connected = !status.peers.is_empty() && status.peers.iter().all(Peer::is_connected);
+    let has_lost_disk =
+        status.storage_peers().flat_map(|peer| &peer.volumes).any(|volume| volume.disk.is_lost());
+
+    let mut volumes = status.empty_volumes();
+    volumes.retain(|volume| is_connected && !has_lost_disk && volume.disk == Disk::Inconsistent);
+    volumes
+}
+
+/// For a resource with a volume that has been added, and is not synchronized yet.
+pub fn uninitialized(status: &Status) -> Option<Condition> {
     let resource = &status.name;
-    let own =
-        status.disks().min().and_then(|disk| copy(resource, "this node", disk, status.progress()));
-    let mut all = Vec::from_iter(own);
+    let number = new_volumes(status).first()?.number;
+
+    let text = format!(
+        "volume {number} of {resource} has no data on any node, so DRBD refuses every promotion"
+    );
+    let advice = format!(
+        "if the volume is new and blank, attach it on all nodes, and run 'drbdadm new-current-uuid --clear-bitmap {resource}/{number}' on one"
+    );
+    Some(warning("volume-uninitialized", text, advice))
+}
+
+fn differences(resource: &str, kib: u64) -> Condition {
+    let text = format!(
+        "a verification has found that {} of {resource} on this node differ from the primary",
+        amount(kib)
+    );
+    let advice = format!(
+        "'crm repair rebuild {resource}' overwrites this copy with the primary's. If the primary's disk is the faulty one, move the service first"
+    );
+    warning("copies-differ", text, advice)
+}
+
+fn of_volumes_with_data(status: &Status) -> Vec<Condition> {
+    let resource = &status.name;
+    let disks = status.volumes.iter().filter(|volume| !volume.is_client);
+    let disks = Vec::from_iter(disks.map(|volume| (volume.disk, volume.number)));
+
+    let mut all = Vec::from_iter(copy(resource, "this node", &disks, status.resync_source()));
     for peer in &status.peers {
         if !peer.is_connected() {
             all.push(link(resource, peer));
         } else if status.primary && !peer.is_client() {
-            all.extend(copy(resource, name(peer), peer.disk(), peer.progress()));
+            let disks =
+                Vec::from_iter(peer.volumes.iter().map(|volume| (volume.disk, volume.number)));
+            let resync = peer.progress().is_some().then_some(peer);
+            all.extend(copy(resource, name(peer), &disks, resync));
         }
     }
     if status.primary && !(status.has_quorum() && status.has_good_data()) {
@@ -51,13 +101,31 @@ pub fn unknown(resource: &str, reason: &str) -> Condition {
 /// For a primary that `drbdadm` does not know.
 pub fn undefined(resource: &str) -> Condition {
     let text = format!(
-        "the definition of {resource} is missing or invalid, so its writes may hang when the peer is lost"
+        "the definition of {resource} is missing or invalid, so DRBD cannot run its handlers"
     );
     warning(
         "no-definition",
         text,
         format!("restore the file from the peer; 'drbdadm dump {resource}' shows what is wrong"),
     )
+}
+
+/// For a resource that uses an address which its definition no longer has.
+pub fn readdressed(resource: &str, file: &str, address: SocketAddr) -> Condition {
+    let text = format!(
+        "{resource} replicates over {address}, but {file} has another address or port, so it may not connect after its next start"
+    );
+    let advice = format!(
+        "correct the file. If the change is intended, make it on all nodes, and run 'drbdadm adjust {resource}' on each"
+    );
+    warning("definition-differs", text, advice)
+}
+
+/// What remains of a resynchronization with a peer, as the end of a sentence. It is empty if nothing is known.
+pub fn remainder(peer: &Peer) -> String {
+    let left = peer.out_of_sync_kib().map(|kib| format!(", {} left", amount(kib)));
+    let pause = if peer.is_paused() { ", paused" } else { "" };
+    left.unwrap_or_default() + pause
 }
 
 fn name(peer: &Peer) -> &str {
@@ -86,24 +154,38 @@ fn link(resource: &str, peer: &Peer) -> Condition {
     }
 }
 
-fn copy(resource: &str, place: &str, disk: Disk, progress: Option<u8>) -> Option<Condition> {
-    let text = format!("the copy of {resource} on {place} is {disk}");
-    Some(match (disk, progress) {
+/// `disks` has the state and the number of each volume. `resync` is the connection over which they are being resynchronized.
+fn copy(
+    resource: &str,
+    place: &str,
+    disks: &[(Disk, u32)],
+    resync: Option<&Peer>,
+) -> Option<Condition> {
+    let &(disk, number) = disks.iter().min()?;
+    let is_uniform = disks.iter().all(|&(other, _)| other == disk);
+    let subject =
+        if is_uniform { resource.into() } else { format!("volume {number} of {resource}") };
+
+    let text = format!("the copy of {subject} on {place} is {disk}");
+    Some(match (disk, resync) {
         (Disk::UpToDate, _) => return None,
         _ if disk.is_lost() => warning(
             "disk-failed",
-            format!("{resource} has no disk on {place}: it is {disk}"),
+            format!("{subject} has no disk on {place}: it is {disk}"),
             format!(
                 "see 'dmesg' there. If the disk works again, run 'drbdadm attach {resource}' there; after replacing it, run 'crm repair rebuild {resource}'"
             ),
         ),
-        (_, Some(_)) => {
-            let advice =
-                "keep the node with the up-to-date copy running until that has finished".into();
-            Condition {
-                progress,
-                ..warning(RESYNC, format!("{text}, and is being resynchronized"), advice)
-            }
+        (_, Some(peer)) => {
+            let text = format!("{text}, and is being resynchronized{}", remainder(peer));
+            let advice = if peer.is_paused() {
+                format!(
+                    "unless it waits for another resource, run 'drbdadm resume-sync {resource}' on both nodes"
+                )
+            } else {
+                "keep the node with the up-to-date copy running until that has finished".into()
+            };
+            Condition { progress: peer.progress(), ..warning(RESYNC, text, advice) }
         }
         (_, None) => {
             let advice = format!(
@@ -155,5 +237,33 @@ mod tests {
         assert_eq!(codes("peer-client:yes", "peer-client:no"), "disk-failed");
         assert_eq!(codes("role:Primary", "role:Primary suspended:user,fencing"), "io-suspended");
         assert_eq!(codes("quorum:yes", "quorum:no"), "no-data");
+    }
+
+    #[test]
+    fn differences_are_reported() {
+        let text = example("Secondary Connected Primary UpToDate UpToDate");
+        assert_eq!(codes(&text.replace("out-of-sync:0", "out-of-sync:64")), "copies-differ");
+    }
+
+    #[test]
+    fn a_resynchronization_shows_what_is_left() {
+        let text = example("Secondary PausedSyncT Primary Inconsistent UpToDate");
+        let status = read_one(&text.replace(":600", ":16400"), "r0").rounded(100);
+        assert_eq!(
+            of(&status)[0].text,
+            "the copy of r0 on this node is Inconsistent, and is being resynchronized, 16 MiB left, paused"
+        );
+    }
+
+    #[test]
+    fn a_new_volume_is_named_and_is_no_outage() {
+        let text = example("Primary Connected Secondary UpToDate UpToDate")
+            + "exists device name:r0 volume:1 disk:Inconsistent
+            exists peer-device name:r0 peer-node-id:0 volume:1 peer-disk:Inconsistent";
+        assert_eq!(codes(&text), "volume-uninitialized");
+        assert!(of(&read_one(&text, "r0"))[0].advice.contains("--clear-bitmap r0/1"));
+
+        let lost_source = text.replace("peer-disk:Inconsistent", "peer-disk:Diskless");
+        assert_eq!(codes(&lost_source), "copy-outdated disk-failed no-data");
     }
 }

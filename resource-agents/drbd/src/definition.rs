@@ -37,6 +37,18 @@ impl Definition {
     pub fn host(&self, name: &str) -> Option<&Host> {
         self.hosts.iter().find(|host| host.name.eq_ignore_ascii_case(name))
     }
+
+    /// An address in the output of `drbdsetup show` that no host has. Definitions with further addresses, as for a proxy or in
+    /// `connection` sections, are not compared.
+    pub fn unknown_address(&self, shown: &str) -> Option<SocketAddr> {
+        let defined: Vec<_> = self.hosts.iter().map(|host| host.address).collect::<Option<_>>()?;
+        if defined.len() != self.ports.len() {
+            return None;
+        }
+
+        let words = shown.split_whitespace().map(|word| word.trim_end_matches(';'));
+        words.filter_map(|word| word.parse().ok()).find(|address| !defined.contains(address))
+    }
 }
 
 /// All resources in a dump.
@@ -63,6 +75,7 @@ pub fn read(dump: &str) -> Vec<Definition> {
             }
             (["on" | "floating" | "stacked-on-top-of" | "connection", ..], _) => is_in_host = false,
             (["device", .., "minor", minor], _) => resource.minors.extend(minor.parse::<u32>()),
+            (["host", _, "port", port], _) => resource.ports.extend(port.parse::<u16>()),
             (["meta-disk", "internal"], _) => resource.has_internal_metadata = true,
             (["disk", path], Some(host)) if path.starts_with('/') => {
                 host.disks.push((*path).into())
@@ -108,5 +121,16 @@ mod tests {
                 has_internal_metadata: false
             }]
         );
+    }
+
+    #[test]
+    fn a_changed_port_is_found() {
+        let dump = "resource t {\n on a {\n address ipv4 192.0.2.1:7789;\n }\n}\n";
+        let unknown = |dump: &str| read(dump)[0].unknown_address("address\tipv4 192.0.2.1:7789;");
+        assert_eq!(unknown(dump), None);
+
+        let changed = dump.replace("7789", "7790");
+        assert_eq!(unknown(&changed), "192.0.2.1:7789".parse().ok());
+        assert_eq!(unknown(&format!("{changed} connection {{\n host a port 7789;\n")), None);
     }
 }

@@ -1,10 +1,13 @@
 //! The one reader of DRBD's state and configuration, for versions 8.4.6 and 9. It only interprets text; its callers run the tools.
 
 pub mod conditions;
+mod currency;
 pub mod definition;
 mod events;
+pub mod score;
 mod status;
 
+pub use currency::Currency;
 pub use events::{example, read, read_one};
 pub use status::{Connection, Disk, Peer, PeerVolume, Status, Volume};
 
@@ -18,6 +21,18 @@ pub const AGENT: &str = "drbd";
 pub const PARAMETER: &str = "drbd_resource";
 /// The meta attribute in which the daemon passes them the nodes that a device has fenced, and that have not returned.
 pub const FENCED_NODES: &str = "fenced_uname";
+/// The file in the daemon's run directory with a line `RESOURCE NODE` for each other member that
+/// [writes alone](Status::writes_alone).
+pub const LONE_WRITERS: &str = "drbd-lone-writers";
+
+/// An amount of data for a message.
+pub fn amount(kib: u64) -> String {
+    match kib {
+        ..10_240 => format!("{kib} KiB"),
+        10_240..10_485_760 => format!("{} MiB", kib >> 10),
+        _ => format!("{} GiB", kib >> 20),
+    }
+}
 
 /// Reads a version like 8.4.11, as `modinfo` prints it or as [`MODULE`] begins.
 pub fn version(text: &str) -> Option<[u32; 3]> {

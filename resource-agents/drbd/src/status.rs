@@ -117,7 +117,7 @@ pub struct PeerVolume {
     pub disk: Disk,
     /// It is diskless on purpose.
     pub is_client: bool,
-    /// DRBD's name for the phase of the replication, for display.
+    /// DRBD's name for the phase of the replication.
     pub replication: String,
     /// During a resynchronization in either direction: how much is in sync, in hundredths of a percent.
     pub in_sync: Option<u16>,
@@ -144,6 +144,18 @@ impl Peer {
     /// The progress of the slowest resynchronization with it, in percent.
     pub fn progress(&self) -> Option<u8> {
         u8::try_from(self.volumes.iter().filter_map(|it| it.in_sync).min()? / 100).ok()
+    }
+
+    /// Whether no resynchronization with it advances, although one has begun.
+    pub fn is_paused(&self) -> bool {
+        let mut resyncs = self.volumes.iter().filter(|volume| volume.in_sync.is_some());
+        self.progress().is_some()
+            && resyncs.all(|volume| volume.replication.starts_with("PausedSync"))
+    }
+
+    /// How much of its volumes differs from this node's copy, if that is known.
+    pub fn out_of_sync_kib(&self) -> Option<u64> {
+        self.volumes.iter().filter_map(|volume| volume.out_of_sync_kib).reduce(u64::saturating_add)
     }
 }
 
@@ -208,9 +220,34 @@ impl Status {
         self.peers.iter().any(|peer| peer.primary)
     }
 
-    /// Whether this copy has every write of a primary. A disconnected secondary stays `UpToDate` although it has not.
-    pub fn is_current(&self) -> bool {
-        self.disk() == Disk::UpToDate && (self.primary || self.has_primary_peer())
+    /// The volumes that have no data on this node or on any connected one, while another volume is up to date. That is the state
+    /// of a volume that is being added.
+    pub fn empty_volumes(&self) -> Vec<&Volume> {
+        if !self.disks().any(|disk| disk == Disk::UpToDate) {
+            return Vec::new();
+        }
+
+        let is_empty = |volume: &&Volume| {
+            let remote = self.peers.iter().flat_map(|peer| &peer.volumes);
+            let remote = remote.filter(|other| other.number == volume.number);
+            remote
+                .map(|other| other.disk)
+                .chain([volume.disk])
+                .all(|disk| disk <= Disk::Inconsistent)
+        };
+        self.volumes.iter().filter(|volume| !volume.is_client).filter(is_empty).collect()
+    }
+
+    /// The state as it would be without these volumes.
+    pub(crate) fn without(&self, volumes: &[&Volume]) -> Status {
+        let stays = |number| volumes.iter().all(|volume| volume.number != number);
+
+        let mut rest = self.clone();
+        rest.volumes.retain(|volume| stays(volume.number));
+        for peer in &mut rest.peers {
+            peer.volumes.retain(|volume| stays(volume.number));
+        }
+        rest
     }
 
     /// A peer to which DRBD no longer tries to connect.
@@ -223,13 +260,32 @@ impl Status {
         self.peers.iter().filter_map(Peer::progress).min().filter(|_| self.disk() != Disk::UpToDate)
     }
 
-    /// Without the figures that change with every write, and with the progress rounded down to multiples of `step`.
+    /// The peer from which this node's copy is being resynchronized.
+    pub fn resync_source(&self) -> Option<&Peer> {
+        self.progress()?;
+        self.peers
+            .iter()
+            .filter(|peer| peer.progress().is_some())
+            .min_by_key(|peer| peer.is_paused())
+    }
+
+    /// Without the figures that change with every write. The progress is rounded down to multiples of `step`, and amounts by
+    /// less than 2 %.
     #[must_use]
     pub fn rounded(mut self, step: u16) -> Status {
+        let has_good_disk = self.disk() == Disk::UpToDate;
         for volume in self.peers.iter_mut().flat_map(|peer| &mut peer.volumes) {
-            volume.out_of_sync_kib = None;
+            let is_replicated =
+                volume.in_sync.is_some() || has_good_disk && volume.disk == Disk::UpToDate;
+            volume.out_of_sync_kib = volume.out_of_sync_kib.filter(|_| is_replicated).map(coarse);
             volume.in_sync = volume.in_sync.map(|done| done - done % step.max(1));
         }
         self
     }
+}
+
+/// Keeps the seven most significant bits.
+fn coarse(number: u64) -> u64 {
+    let dropped = number.checked_ilog2().unwrap_or(0).saturating_sub(6);
+    number >> dropped << dropped
 }

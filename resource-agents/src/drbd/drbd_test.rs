@@ -12,12 +12,17 @@ const ADM: &str = r#"#!/bin/sh
 state=$(dirname "$0")/state
 echo "$*" >> "${state%/*}/calls"
 case "$*" in --stacked*) [ -e "$state.stacked" ] ;; *) [ ! -e "$state.stacked" ] ;; esac || exit 1
-[ ! -e "$state.undefined" ] || exit 1
+case "$*" in *drbd-r0.conf*) ;; *) [ ! -e "$state.undefined" ] || exit 1 ;; esac
 for last; do :; done
 case "$*" in *sh-dev*) [ "$last" = r0 ] && echo /dev/drbd0; exit ;; esac
 [ -e "$state" ] && read -r role connection peer disk other < "$state"
 case "$*" in
-*adjust*) [ -e "$state" ] || echo Secondary Connected Secondary UpToDate UpToDate > "$state" ;;
+*fence-peer*) exit "$(cat "$state.handler")" ;;
+*resume-io*) rm "$state.suspended" ;;
+*outdate*) echo $role $connection $peer Outdated $other > "$state" ;;
+*adjust*)
+    if rm "$state.slow"; then sleep 1; exit 20; fi
+    [ -e "$state" ] || echo Secondary Connected Secondary UpToDate UpToDate > "$state" ;;
 *primary*)
     [ "$disk" = UpToDate ] || [ "$other" = UpToDate ] || { echo 'State change failed' >&2; exit 17; }
     echo Primary $connection $peer $disk $other > "$state" ;;
@@ -28,7 +33,7 @@ esac
 "#;
 const SETUP: &str = r#"#!/bin/sh
 read -r role connection peer disk other < "$(dirname "$0")/state" || exit 10
-echo "exists resource name:r0 role:$role
+echo "exists resource name:r0 role:$role suspended:$(cat "${0%/*}/state.suspended")
 exists connection name:r0 connection:$connection role:$peer
 exists device name:r0 disk:$disk
 exists peer-device name:r0 peer-disk:$other"
@@ -52,7 +57,11 @@ impl Stand {
     }
 
     fn state(&self, text: &str) {
-        fs::write(self.place.path().join("state"), text).unwrap();
+        self.write("state", text);
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.place.path().join(name), text).unwrap();
     }
 
     fn call(&self, action: &str, pairs: &[(&str, &str)]) -> Outcome {
@@ -235,4 +244,49 @@ fn a_notification_sets_the_score_unless_the_daemon_and_the_agent_agree_on_it() {
         assert_eq!(stand.call("notify", &notification), Ok(Code::Ok));
         assert_eq!(stand.last_score(), told, "{before} {published}");
     }
+}
+
+#[test]
+fn a_copy_that_the_primary_has_left_behind_has_no_score_even_after_that_node_fails() {
+    let disconnected = "Secondary Connecting Unknown UpToDate DUnknown\n";
+    for (state, writers, expected) in [
+        (disconnected, "r0 n2\n", "-D"),
+        ("Secondary Connecting Unknown UpToDate Outdated\n", "r0 n2\n", "-D"),
+        (disconnected, "", "-v 1000"),
+        (disconnected, "r1 n2\nr0 n3\n", "-v 1000"),
+        ("Secondary Connected Primary UpToDate UpToDate\n", "r0 n2\n", "-v 10000"),
+    ] {
+        let stand = Stand::new();
+        stand.state(state);
+
+        for listed in [writers, ""] {
+            stand.write(crm_drbd::LONE_WRITERS, listed);
+            assert_eq!(stand.call("monitor", &[("CRM_meta_on_node", "n1")]), Ok(Code::Ok));
+            assert_eq!(stand.last_score(), format!("-Q -l reboot {expected}"), "{state} {writers}");
+        }
+    }
+}
+
+#[test]
+fn a_primary_without_its_definition_resumes_only_after_its_handler_has_succeeded() {
+    let stand = Stand::new();
+    stand.state("Primary Connected Secondary UpToDate UpToDate\n");
+    assert_eq!(stand.call("monitor", &[]), Ok(Code::RunningPromoted));
+
+    stand.write("state.undefined", "");
+    stand.write("state.suspended", "fencing");
+    stand.state("Primary Connecting Unknown UpToDate DUnknown\n");
+    for (exit_status, is_suspended) in [("0", true), ("1", true), ("6", true), ("7", false)] {
+        stand.write("state.handler", exit_status);
+        assert_eq!(stand.call("monitor", &[]), Ok(Code::RunningPromoted));
+        assert_eq!(stand.place.path().join("state.suspended").exists(), is_suspended);
+    }
+}
+
+#[test]
+fn the_time_limit_of_drbdadm_does_not_fail_a_start() {
+    let stand = Stand::new();
+    stand.write("state.slow", "");
+    assert_eq!(stand.call("start", &[("CRM_meta_timeout", "240000")]), Ok(Code::Ok));
+    assert_eq!(stand.last_score(), "-Q -l reboot -v 10000");
 }

@@ -32,7 +32,7 @@ impl Device<'_> {
         has_tried
     }
 
-    fn only_peer(&self) -> Option<String> {
+    pub(super) fn only_peer(&self) -> Option<String> {
         let mut hosts = definition::read(&self.adm_as(false, &["dump"]).ok()?.out).pop()?.hosts;
         hosts.retain(|host| !host.name.eq_ignore_ascii_case(&self.context.node()));
         <[_; 1]>::try_from(hosts).ok().map(|[host]| host.name)

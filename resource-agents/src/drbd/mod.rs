@@ -10,17 +10,16 @@ use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use crm_drbd::score::{self, Score, Scores};
 use crm_drbd::{Connection, Disk, Peer, Status, version};
-use crm_scalar::condition::Condition;
 
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 use crate::web::daemon::is_program;
 
+mod behind;
+mod definition;
 mod fenced;
-mod score;
-
-use score::Score;
 
 const LOOK: Duration = Duration::from_millis(200);
 /// What `drbdadm primary` says when there is no good data.
@@ -29,7 +28,10 @@ const NO_GOOD_DATA: i32 = 17;
 const UNKNOWN_RESOURCE: i32 = 10;
 /// The minimum duration of a failed promotion, so that the cluster does not retry in a tight loop.
 const FAILED_PROMOTION: Duration = Duration::from_secs(15);
-const SCORES: [u32; 4] = [0, 10, 1000, 10_000];
+/// What `drbdadm` returns if it cannot run a helper, or has stopped waiting for one.
+const HELPER_UNFINISHED: i32 = 20;
+/// Its limits for that are whole seconds.
+const SHORTEST_HELPER_LIMIT: Duration = Duration::from_secs(1);
 
 const fn text(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
     Parameter { name, short, long, ..Parameter::OPTIONAL }
@@ -264,7 +266,25 @@ impl<'a> Device<'a> {
 
     /// The same where it has to work.
     fn must(&self, arguments: &[&str]) -> Result<(), Failure> {
-        let said = self.adm(arguments)?;
+        self.require_success(arguments, self.adm(arguments)?)
+    }
+
+    /// Runs `drbdadm adjust`, which gives some of its helpers only 5 s. Such a helper keeps running and can make the next
+    /// attempt fail too, so from then on only the operation's timeout ends the attempts.
+    fn adjust(&self, options: &[&str]) -> Result<(), Failure> {
+        let arguments = [&["adjust"], options].concat();
+        let began = Instant::now();
+        let mut said = self.adm(&arguments)?;
+
+        let is_slow = said.code == HELPER_UNFINISHED && began.elapsed() >= SHORTEST_HELPER_LIMIT;
+        while is_slow && said.code != 0 && self.may_go_on() {
+            sleep(LOOK);
+            said = self.adm(&arguments)?;
+        }
+        self.require_success(&arguments, said)
+    }
+
+    fn require_success(&self, arguments: &[&str], said: Said) -> Result<(), Failure> {
         if said.code == 0 {
             return Ok(());
         }
@@ -292,7 +312,8 @@ impl<'a> Device<'a> {
         if !self.module.exists() {
             return Ok(Status::default());
         }
-        let said = run_program("drbdsetup", &["events2", "--now", self.resource], self.context)?;
+        let query = ["events2", "--now", "--statistics", self.resource];
+        let said = run_program("drbdsetup", &query, self.context)?;
         // A query that fails must not be mistaken for a resource that is down.
         if ![0, UNKNOWN_RESOURCE].contains(&said.code) {
             let why = format!("drbdsetup events2 failed with status {}: {}", said.code, said.err);
@@ -383,11 +404,8 @@ impl<'a> Device<'a> {
         Ok(())
     }
 
-    fn scores(&self) -> [u32; 4] {
-        let words = self.context.text("adjust_master_score").unwrap_or_default().split_whitespace();
-        let numbers: Vec<u32> = words.filter_map(|word| word.parse().ok()).collect();
-        let given = <[u32; 4]>::try_from(numbers).ok().filter(|numbers| numbers.is_sorted());
-        given.unwrap_or(SCORES)
+    fn scores(&self) -> Scores {
+        Scores::read(self.context.text(score::PARAMETER))
     }
 
     /// Whether DRBD has a primary peer that the cluster has not promoted, and allows no second one.
@@ -414,9 +432,15 @@ impl<'a> Device<'a> {
         {
             crate::warn(&failure.reason);
         }
+
+        let is_superseded = !status.primary && self.peer_writes_alone();
+        if is_superseded {
+            self.outdate_if_behind(status);
+        }
+
         // A move waits for its notifications, which seldom change the score.
         let is_notification = self.context.meta("notify_type").is_some();
-        match score::of(status, self.scores()) {
+        match self.scores().of(status, is_superseded) {
             Score::Set(score)
                 if is_notification && attribute::has_promotion_score(self.context, score) => {}
             Score::Set(score) => attribute::promotion(self.context, Some(score)),
@@ -445,7 +469,7 @@ impl<'a> Device<'a> {
     /// Brings the resource up without its connections.
     fn attach(&self, status: &Status) -> Result<(), Failure> {
         if self.is_9() {
-            return self.must(&["adjust", "--skip-net"]);
+            return self.adjust(&["--skip-net"]);
         }
         if !status.is_up() {
             self.must(&["new-resource"])?;
@@ -471,8 +495,7 @@ impl<'a> Device<'a> {
             self.adm(&["check-resize"])?;
         }
         let lonely = self.context.is_true("connect_only_after_promote");
-        if let Err(mut failure) = if lonely { self.attach(&status) } else { self.must(&["adjust"]) }
-        {
+        if let Err(mut failure) = if lonely { self.attach(&status) } else { self.adjust(&[]) } {
             if self.status().is_ok_and(|status| status.disks().any(Disk::is_lost)) {
                 failure.reason = format!(
                     "the disk cannot be attached; {}. {}",
@@ -510,18 +533,9 @@ impl<'a> Device<'a> {
         if !self.status()?.is_up() {
             return Ok(Code::NotRunning);
         }
-        self.must(&["adjust"])?;
+        self.adjust(&[])?;
         self.tell(&self.status()?);
         Ok(Code::Ok)
-    }
-
-    /// A secondary without its definition cannot take over. Once it is stopped, the primary can return alone after a crash.
-    /// A primary still serves, but the kernel cannot run its handlers.
-    fn check_definition(&self, status: &Status) -> Result<Option<Condition>, Failure> {
-        match self.require_definition() {
-            Err(_) if status.primary => Ok(Some(crm_drbd::conditions::undefined(self.resource))),
-            checked => checked.map(|()| None),
-        }
     }
 
     fn monitor(&self) -> Outcome {
@@ -564,7 +578,7 @@ impl<'a> Device<'a> {
             }
             if status.primary {
                 if self.context.is_true("connect_only_after_promote") {
-                    self.must(&["adjust"])?;
+                    self.adjust(&[])?;
                 }
                 return Ok(Code::Ok);
             }
@@ -634,7 +648,7 @@ impl<'a> Device<'a> {
                 done?;
                 return Err(Failure::new(Code::Error, format!("{} is still up", self.resource)));
             }
-            if status == before {
+            if status.is_up() && status.primary == before.primary {
                 sleep(LOOK);
             }
         }

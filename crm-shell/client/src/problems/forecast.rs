@@ -50,6 +50,7 @@ fn digest(it: &Assessment, settings: &Settings) -> u64 {
         is_witness_down,
         without_witness,
         obstacles,
+        stale_copies,
         failed_tests,
         is_outdated,
         now,
@@ -57,6 +58,7 @@ fn digest(it: &Assessment, settings: &Settings) -> u64 {
     } = settings;
     let votes = conf.as_ref().map(|it| (&it.quorum, &it.quorum_options, it.nodes.len()));
     format!("{votes:?} {obstacles:?} {failed_tests:?}").hash(state);
+    stale_copies.iter().for_each(|copy| format!("{copy:?}").hash(state));
     (version.admin_epoch, version.epoch, it.quorate, is_witness_down, without_witness, is_outdated)
         .hash(state);
     let decisive = Decisive::of(&it.cib);

@@ -1,6 +1,6 @@
 //! DRBD resources that cannot be promoted, because no copy that is up has the newest data.
 
-use crm_drbd::Disk;
+use crm_drbd::conditions;
 
 use super::{Assessment, Code, Problem};
 use crate::replicas::{Presence, Replica, Replicated};
@@ -23,8 +23,13 @@ fn problem(data: &Replicated) -> Option<Problem> {
         return None;
     }
     let (up, down): (Vec<&Replica>, Vec<_>) = data.copies.iter().partition(|it| it.drbd.is_some());
-    let (disk, best) =
-        up.iter().filter_map(|it| Some((it.drbd.as_ref()?.disk(), &it.node))).max()?;
+    let statuses = up.iter().filter_map(|copy| Some((copy.drbd.as_ref()?, &copy.node)));
+    let (status, best) = statuses.max_by_key(|(status, node)| (status.disk(), *node))?;
+    if let Some(volume) = conditions::uninitialized(status) {
+        let text = format!("{} is not promoted: {}", data.id, volume.text);
+        return Some(Problem::new(Code::DataOutdated, &data.id, text, volume.advice));
+    }
+
     let (name, states) = (data.name(), Vec::from_iter(up.iter().map(|copy| data.describe(copy))));
     let step = |copy: &&Replica| match copy.presence {
         Presence::Resting => format!("run 'crm node online {}'", copy.node),
@@ -37,7 +42,7 @@ fn problem(data: &Replicated) -> Option<Problem> {
         ),
         down => Vec::from_iter(down.iter().map(step)).join(", and "),
     };
-    let last = match disk >= Disk::Outdated {
+    let last = match status.is_complete() {
         true => format!("'crm repair accept {name} {best}' starts the service without it"),
         false => "restore a backup; 'crm help repair accept' explains why".into(),
     };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crm_api::observation::{FenceDefect, Need};
 use crm_api::proto::StateReply;
 use crm_api::trouble::Trouble;
-use crm_assess::{FailedTest, Obstacle, Settings};
+use crm_assess::{FailedTest, Obstacle, Settings, StaleCopy};
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_messaging::config::ClusterConf;
@@ -27,6 +27,24 @@ fn obstacles(cib: &Element, observed: &Observed) -> Vec<Obstacle> {
         }));
     }
     all
+}
+
+fn stale_copies(observed: &Observed) -> Vec<StaleCopy> {
+    let copies = || {
+        let reports = observed.reports.iter();
+        reports.flat_map(|(node, report)| report.drbd.iter().map(move |copy| (node, copy)))
+    };
+
+    let mut stale = Vec::new();
+    for (node, copy) in copies().filter(|(_, copy)| !copy.primary && !copy.is_client()) {
+        let is_superseded =
+            copies().any(|(_, other)| other.name == copy.name && other.accepts_writes());
+        let currency = copy.currency(is_superseded);
+        if !currency.has_all_data() {
+            stale.push(StaleCopy { name: copy.name.clone(), node: node.clone(), currency });
+        }
+    }
+    stale
 }
 
 /// The quorum settings, and what the daemon and the members have reported. A report names what is assumed instead.
@@ -66,6 +84,7 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
         },
         without_witness,
         obstacles: daemon.map(|it| obstacles(cib, &it.observed)).unwrap_or_default(),
+        stale_copies: daemon.map(|daemon| stale_copies(&daemon.observed)).unwrap_or_default(),
         failed_tests: failed_tests.collect(),
         is_outdated: state.is_some_and(|state| state.quorate && has_started_alone(state)),
         fence_time: None,

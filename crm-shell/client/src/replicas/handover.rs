@@ -100,7 +100,7 @@ mod tests {
     fn work_waits_only_if_it_needs_a_copy_that_catches_up() {
         let data = Replicated::example(&[SOURCE, TARGET]);
         let waits = Some(Hindrance::CatchingUp(
-            "the copy of r0 on n2 is Inconsistent, catching up (40% done)".into(),
+            "the copy of r0 on n2 is Inconsistent, catching up (40% done, 600 KiB left)".into(),
         ));
         assert_eq!([standby(&data, "n1"), standby(&data, "n2")], [waits.clone(), None]);
         for departure in [

@@ -99,6 +99,8 @@ pub struct DrbdCopy {
     pub up_to_date: bool,
     /// While it is being resynchronized: the progress in percent.
     pub progress: Option<u8>,
+    /// How much a resynchronization has yet to copy to it, or a verification has found to differ.
+    pub out_of_sync_kib: Option<u64>,
     /// All of that in a few words.
     pub state: String,
 }
@@ -106,9 +108,12 @@ pub struct DrbdCopy {
 impl Replica {
     /// Whether its DRBD disk has the newest data, as far as anybody knows.
     pub fn is_up_to_date(&self) -> bool {
-        self.drbd.as_ref().is_some_and(|it| {
-            it.disk() == Disk::UpToDate && (!self.is_banned || it.is_fully_replicated())
-        })
+        self.drbd.as_ref().is_some_and(|status| status.currency(self.is_banned).has_all_data())
+    }
+
+    /// Whether DRBD has paused its resynchronization.
+    pub fn is_paused(&self) -> bool {
+        self.drbd.as_ref().and_then(Status::resync_source).is_some_and(crm_drbd::Peer::is_paused)
     }
 }
 
@@ -124,6 +129,7 @@ impl fmt::Display for Replica {
                 {
                     "possibly diverged".into()
                 }
+                _ if status.differing_kib().is_some() => "different from the primary's".into(),
                 Disk::UpToDate if !self.is_up_to_date() => "outdated".into(),
                 disk => disk.to_string(),
             });
@@ -135,8 +141,11 @@ impl fmt::Display for Replica {
                 parts.push("still banned by DRBD's fence handler".into());
             }
         }
+
+        let source = self.drbd.as_ref().and_then(Status::resync_source);
+        let left = source.map(crm_drbd::conditions::remainder).unwrap_or_default();
         match self.resync {
-            Some(Some(percent)) => parts.push(format!("catching up ({percent}% done)")),
+            Some(Some(percent)) => parts.push(format!("catching up ({percent}% done{left})")),
             Some(None) => parts.push("catching up".into()),
             None if parts.is_empty() => parts
                 .push(if self.is_active { "in an unknown state" } else { "not running" }.into()),
@@ -187,6 +196,10 @@ impl Replicated {
     pub fn drbd_copies(&self) -> impl Iterator<Item = DrbdCopy> {
         self.copies.iter().filter_map(|copy| {
             let status = copy.drbd.as_ref()?;
+            let is_superseded = copy.is_banned
+                || !status.primary && self.copies.iter().any(|other| other.is_promoted);
+            let remaining = status.resync_source().and_then(crm_drbd::Peer::out_of_sync_kib);
+
             Some(DrbdCopy {
                 resource: self.id.clone(),
                 name: status.name.clone(),
@@ -195,8 +208,8 @@ impl Replicated {
                 disk: status.disk().to_string(),
                 connected: !status.peers.is_empty()
                     && status.peers.iter().all(|peer| peer.is_connected()),
-                up_to_date: copy.is_up_to_date()
-                    && (status.is_current() || !self.copies.iter().any(|it| it.is_promoted)),
+                up_to_date: status.currency(is_superseded).has_all_data(),
+                out_of_sync_kib: remaining.or(status.differing_kib()),
                 progress: status.progress(),
                 state: copy.to_string(),
             })

@@ -4,13 +4,16 @@ use crm_api::task::drbd::DrbdTask;
 use crm_client::describe::ctime;
 use crm_client::replicas::{Presence, Replica, Replicated};
 use crm_client::service::Serving;
-use crm_client::{Action as Request, ValueSet};
-use crm_drbd::Disk;
+use crm_client::sys::{Hangups, Interrupts};
+use crm_core::cib::Element;
+use crm_drbd::{Currency, Status};
 use crm_language::message::Message;
 
 use super::subject::{self, has};
 use crate::command::{Action, Argument, Call, Command};
+use crate::drbd_handler::promotion_only_on;
 use crate::failure::Outcome;
+use crate::lifecycle::commit;
 use crate::session::Session;
 use crate::stack::plan::Plan;
 use crate::stack::wait;
@@ -30,11 +33,14 @@ pub const COMMAND: Command = Command::new(
 );
 
 fn accept(session: &mut Session, call: &Call<'_>) -> Outcome {
+    // An earlier run may have been killed.
+    let clone = subject::named(session, call)?.clone;
+    commit(session, |cib| set_maintenance(cib, &clone, false))?;
+
     let data = &subject::find(session, call)?;
     let copy = choose(data, call.get(1))?;
     let (name, node, mut plan) = (data.name(), &copy.node, Plan::default());
-    let needs_force = has(copy, |it| it.disk() != Disk::UpToDate);
-    if needs_force {
+    if needs_force(copy) {
         plan.add(node, subject::task(data, DrbdTask::Accept));
     }
     let since =
@@ -43,10 +49,10 @@ fn accept(session: &mut Session, call: &Call<'_>) -> Outcome {
         format!("The cluster starts the service from the copy of {name} on {node}."),
         format!("Everything that another node has written to {name} since {since} is LOST."),
         format!(
-            "If that node returns with its disk, DRBD reports a split brain; 'crm repair split-brain {name}' resolves it."
+            "If that node returns with its disk, it is not promoted until it has the accepted data; 'crm repair split-brain {name}' does that."
         ),
     ];
-    if !copy.is_banned && has(copy, |it| it.disk() == Disk::Consistent) {
+    if has(copy, |status| status.currency(copy.is_banned) == Currency::Unconfirmed) {
         plan.remarks.insert(
             2,
             "No such write is known. If the nodes have lost their power together, there is none."
@@ -54,18 +60,15 @@ fn accept(session: &mut Session, call: &Call<'_>) -> Outcome {
         );
     }
     subject::confirm(session, call, (&plan, data), |now| {
-        choose(now, Some(node)).map(|it| it.is_banned)
+        choose(now, Some(node)).map(|copy| (copy.is_banned, needs_force(copy)))
     })?;
-    if needs_force {
-        // A monitor would take the forced promotion for a failure.
-        let outcome = set_maintenance(session, data, Some("true"))
-            .and_then(|()| crate::daemon::wait_idle(session))
-            .and_then(|()| plan.run(session));
-        outcome.and(set_maintenance(session, data, None))?;
+
+    if needs_force(copy) {
+        force(session, data, node, plan)?;
+    } else {
+        commit(session, |cib| ban_other_copies(cib, data, node))?;
     }
-    if copy.is_banned {
-        subject::delete_constraints(session, |id| subject::is_handler_ban(data, id))?;
-    }
+
     subject::clean_up(session, data)?;
     wait::until(session, &data.id, |it| {
         let down = it
@@ -80,6 +83,34 @@ fn accept(session: &mut Session, call: &Call<'_>) -> Outcome {
     Ok(())
 }
 
+/// Whether DRBD itself refuses the promotion, and not only a constraint.
+fn needs_force(copy: &Replica) -> bool {
+    has(copy, |status| !status.currency(false).has_all_data())
+}
+
+/// Runs the plan in maintenance, because a monitor would take the forced promotion for a failure.
+fn force(session: &mut Session, data: &Replicated, node: &str, plan: Plan) -> Outcome {
+    let _hangups = Hangups::ignored();
+    let _interrupts = Interrupts::noted(false);
+
+    let prepared = commit(session, |cib| {
+        ban_other_copies(cib, data, node);
+        set_maintenance(cib, &data.clone, true);
+    });
+    let outcome =
+        prepared.and_then(|()| crate::daemon::wait_idle(session)).and_then(|()| plan.run(session));
+
+    outcome.and(commit(session, |cib| set_maintenance(cib, &data.clone, false)))
+}
+
+/// DRBD calls no fence handler after a forced promotion, and the abandoned copy still regards itself as the newest.
+fn ban_other_copies(cib: &mut Element, data: &Replicated, node: &str) {
+    let ban = promotion_only_on(node, data.name(), &data.clone);
+    let constraints = subject::constraints(cib);
+    constraints.retain(|constraint| constraint.id() != ban.id());
+    constraints.push(ban);
+}
+
 fn choose<'a>(data: &'a Replicated, node: Option<&str>) -> Result<&'a Replica, String> {
     if let Some(good) = data
         .copies
@@ -92,7 +123,7 @@ fn choose<'a>(data: &'a Replicated, node: Option<&str>) -> Result<&'a Replica, S
             data.clone
         ));
     }
-    let is_usable = |copy: &Replica| has(copy, |it| it.disk() >= Disk::Outdated);
+    let is_usable = |copy: &Replica| has(copy, Status::is_complete);
     let copy = subject::choose(data, node, |it| has(it, |it| !it.disk().is_lost()))?;
     // An instance that is not assigned although its node is available has failed to start.
     let may_be_newer = |it: &&Replica| {
@@ -129,15 +160,27 @@ fn behind_since(session: &mut Session, data: &Replicated, copy: &Replica) -> Opt
     banned.into_iter().chain(copy.drbd.as_ref()?.isolated_since).min()
 }
 
-fn set_maintenance(session: &mut Session, data: &Replicated, value: Option<&str>) -> Outcome {
-    let request = Request::SetValue {
-        resource: data.clone.clone(),
-        set: ValueSet::Meta,
-        name: "maintenance".into(),
-        value: value.map(Into::into),
+/// The attribute is in a set of its own, so that it is never confused with an administrator's.
+fn set_maintenance(cib: &mut Element, clone: &str, is_on: bool) {
+    let resources = cib.at_mut(&["configuration", "resources"]);
+    let Some(element) = resources.and_then(|resources| resources.find_id_mut(clone)) else {
+        return;
     };
-    crate::request::attempt(session, &request)??;
-    Ok(())
+
+    let id = format!("{clone}-repair-accept");
+    element.retain(|child| child.id() != Some(&id));
+    if is_on {
+        let pair = Element::new("nvpair")
+            .with("id", format!("{id}-maintenance"))
+            .with("name", "maintenance")
+            .with("value", "true");
+        element.push(
+            Element::new("meta_attributes")
+                .with("id", id)
+                .with("score", "INFINITY")
+                .with_child(pair),
+        );
+    }
 }
 
 #[cfg(test)]
@@ -174,5 +217,29 @@ mod tests {
             let found = choose(&data, Some("n2")).map_or_else(|error| error, |it| it.node.clone());
             assert!(found.starts_with(expected), "{first}, {disk}: {found}");
         }
+    }
+
+    #[test]
+    fn the_ban_turns_against_the_abandoned_copy() {
+        let data = Replicated::example(&["", ""]);
+        let mut cib = Element::new("cib");
+        ban_other_copies(&mut cib, &data, "n1");
+        ban_other_copies(&mut cib, &data, "n2");
+
+        let allowed = Vec::from_iter(cib.descendants().filter_map(|element| element.attr("value")));
+        assert_eq!(allowed, ["n2"]);
+    }
+
+    #[test]
+    fn only_its_own_maintenance_is_ended() {
+        let text = "<cib><configuration><resources><clone id='c'><meta_attributes id='m'>\
+            <nvpair id='p' name='maintenance' value='true'/></meta_attributes></clone></resources></configuration></cib>";
+        let before = crm_core::cib::parse(text).unwrap();
+
+        let mut cib = before.clone();
+        set_maintenance(&mut cib, "c", true);
+        assert_ne!(cib, before);
+        set_maintenance(&mut cib, "c", false);
+        assert_eq!(cib, before);
     }
 }

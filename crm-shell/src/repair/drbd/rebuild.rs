@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crm_api::task::Task;
-use crm_api::task::drbd::{DrbdFacts, DrbdTask};
+use crm_api::task::drbd::{COMMON_FILE, DrbdFacts, DrbdTask};
 use crm_api::task::host::{DiskFacts, HostFacts, HostTask};
 use crm_client::replicas::{Presence, Replica, Replicated};
 use crm_drbd::Status;
@@ -31,8 +31,8 @@ pub const COMMAND: Command = Command::new(
     Action::Run(rebuild),
 )
 .help(
-    "The copy on <node>, by default the one that has lost its disk, is ERASED after a question, and the service keeps\n\
-     running. Another node must have the current data. A new node gets DRBD's configuration from that node, and takes\n\
+    "The copy on <node>, by default the one that has lost its disk or differs, is ERASED after a question, and the service\n\
+     keeps running. Another node must have the current data. A new node gets DRBD's configuration from that node, and takes\n\
      the place of one that was removed from the cluster. Add disk if the path has changed, and erase=true if the disk\n\
      has other data.",
 );
@@ -80,8 +80,10 @@ fn choose<'a>(
     data: &'a Replicated,
     node: Option<&str>,
 ) -> Result<(&'a Replica, &'a Replica), String> {
-    let target = subject::choose(data, node, |it| {
-        it.resync.is_some() || !has(it, |it| !it.disk().is_lost())
+    let target = subject::choose(data, node, |copy| {
+        let is_intact =
+            |status: &Status| !status.disk().is_lost() && status.differing_kib().is_none();
+        copy.resync.is_some() || !has(copy, is_intact)
     })?;
     let node = &target.node;
     let source = data.copies.iter().find(|it| it.node != *node && has(it, Status::is_current)).ok_or_else(|| {
@@ -119,7 +121,7 @@ fn plan(
     let model: DrbdFacts = tasks::on(session, &source.node, task(DrbdTask::Inspect))?;
     let find = |facts: &DrbdFacts| facts.definitions.iter().find(|it| it.name == name).cloned();
     let (definition, text) = find(&model)
-        .zip(model.text)
+        .zip(model.text.clone())
         .ok_or_else(|| format!("{} no longer has the configuration of {name}", source.node))?;
     let (old, new) = section(data, &definition, &host, options.disk)?;
     let is_defined = find(&own).is_some_and(|it| it.host(&new.name) == Some(&new));
@@ -178,6 +180,9 @@ fn plan(
     } else if !is_defined {
         plan.add(node, task(DrbdTask::Define { file, text }));
     }
+    if find(&own).is_none() {
+        copy_common_settings(&mut plan, data, node, &own, &model);
+    }
     if !new.disks.is_empty() {
         plan.add(node, task(DrbdTask::CreateMetadata));
     }
@@ -191,6 +196,28 @@ fn plan(
         source.node
     ));
     Ok(Some(plan))
+}
+
+/// A new node needs the settings that the resource inherits. They are not replaced under other resources that the source lacks.
+fn copy_common_settings(
+    plan: &mut Plan,
+    data: &Replicated,
+    node: &str,
+    own: &DrbdFacts,
+    model: &DrbdFacts,
+) {
+    let is_shared =
+        |resource: &Definition| model.definitions.iter().any(|other| other.name == resource.name);
+    match &model.common {
+        Some(text) if own.common.as_ref() == Some(text) => {}
+        Some(text) if own.definitions.iter().all(is_shared) => {
+            let define = DrbdTask::Define { file: COMMON_FILE.into(), text: text.clone() };
+            plan.add(node, subject::task(data, define));
+        }
+        _ => plan
+            .remarks
+            .push(format!("{COMMON_FILE} is not copied to {node}; compare it yourself.")),
+    }
 }
 
 /// A node's section as it is configured, and as it has to be.
@@ -301,5 +328,22 @@ mod tests {
         };
         assert_eq!(new(&["", ""]), Ok(host("n2", "192.0.2.9:7789")));
         assert!(new(&["", "", ""]).unwrap_err().contains("no place for n2"));
+    }
+
+    #[test]
+    fn the_common_settings_are_copied_unless_a_foreign_resource_uses_them() {
+        let model = DrbdFacts { common: Some("common {}".into()), ..DrbdFacts::default() };
+        let is_copied = |own: &DrbdFacts| {
+            let mut plan = Plan::default();
+            copy_common_settings(&mut plan, &Replicated::example(&[]), "n2", own, &model);
+            plan.to_string().contains("n2: write /etc/drbd.d/global_common.conf")
+        };
+
+        assert!(is_copied(&DrbdFacts::default()));
+        assert!(!is_copied(&model));
+        assert!(!is_copied(&DrbdFacts {
+            definitions: vec![Definition::default()],
+            ..DrbdFacts::default()
+        }));
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crm_api::task::drbd::DrbdTask;
 use crm_client::replicas::{Replica, Replicated};
 use crm_client::resources::moves::{ban_id, constraint};
-use crm_drbd::{Disk, Status};
+use crm_drbd::Status;
 
 use super::subject::{self, has};
 use crate::command::{Action, Argument, Call, Command};
@@ -27,7 +27,8 @@ pub const COMMAND: Command = Command::new(
 )
 .help(
     "It first tries to connect without a loss. If both nodes have written while they were separated, it asks, and then\n\
-     DISCARDS the changes of <node>. That is by default the node that does not serve the clients.",
+     DISCARDS the changes of <node>. That is by default the node that does not serve the clients, and never the one\n\
+     whose copy was accepted.",
 );
 
 fn split_brain(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -83,9 +84,14 @@ fn reconnect(session: &mut Session, data: &mut Replicated) -> Result<bool, Failu
 }
 
 fn victim<'a>(data: &'a Replicated, node: Option<&str>) -> Result<&'a Replica, String> {
-    let victim =
-        subject::choose(data, node, |it| has(it, |it| !it.primary && !it.has_primary_peer()))?;
-    match up(data).any(|it| it.node != victim.node && has(it, |it| it.disk() >= Disk::Outdated)) {
+    // A ban spares the copy that was accepted or has served last, even while the service is down.
+    let has_ban = data.copies.iter().any(|copy| copy.is_banned);
+    let victim = subject::choose(data, node, |copy| {
+        (copy.is_banned || !has_ban)
+            && has(copy, |status| !status.primary && !status.has_primary_peer())
+    })?;
+
+    match up(data).any(|copy| copy.node != victim.node && has(copy, Status::is_complete)) {
         true => Ok(victim),
         false => Err(format!(
             "{} has the only usable copy, so nothing is discarded: {}",
@@ -157,5 +163,12 @@ mod tests {
             chosen("Primary", "Inconsistent", Some("n1")).unwrap_err().contains("only usable copy")
         );
         assert!(chosen("Secondary", "UpToDate", None).unwrap_err().starts_with("add the node"));
+    }
+
+    #[test]
+    fn the_accepted_copy_is_kept_while_the_service_is_down() {
+        let mut data = Replicated::example(&["Secondary StandAlone Unknown UpToDate Outdated"; 2]);
+        data.copies[0].is_banned = true;
+        assert_eq!(victim(&data, None).unwrap().node, "n1");
     }
 }

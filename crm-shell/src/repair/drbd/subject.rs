@@ -18,7 +18,7 @@ use crate::stack::wait;
 use crate::tasks;
 
 /// The first argument names it in DRBD or in the cluster, or names something that runs on it.
-pub fn find(session: &mut Session, call: &Call<'_>) -> Result<Replicated, Failure> {
+pub fn named(session: &mut Session, call: &Call<'_>) -> Result<Replicated, Failure> {
     quorate_state(session)?;
     let (word, mut all) = (&call.arguments[0].text, wait::assess(session)?.replicated);
     all.retain(|it| it.drbd.is_some());
@@ -26,7 +26,7 @@ pub fn find(session: &mut Session, call: &Call<'_>) -> Result<Replicated, Failur
     let is_named = |it: &Replicated| it.name() == word || it.id == *word;
     let is_exact = all.iter().any(is_named);
     all.retain(|it| if is_exact { is_named(it) } else { it.users.contains(word) });
-    let Ok([mut data]) = <[Replicated; 1]>::try_from(all) else {
+    let Ok([data]) = <[Replicated; 1]>::try_from(all) else {
         let help = if names.is_empty() {
             "the cluster manages none".into()
         } else {
@@ -37,6 +37,12 @@ pub fn find(session: &mut Session, call: &Call<'_>) -> Result<Replicated, Failur
             .at(call.place(0))
             .into());
     };
+    Ok(data)
+}
+
+/// The [`named`] resource with its current state, if it can be repaired now.
+pub fn find(session: &mut Session, call: &Call<'_>) -> Result<Replicated, Failure> {
+    let mut data = named(session, call)?;
     if !data.is_managed {
         let help = format!(
             "end that first, for example with 'crm resource maintenance {} off'",
@@ -169,16 +175,33 @@ pub fn wait_for(
             Some(copy) => data.describe(copy),
             None => format!("{} may no longer run on {node}", data.id),
         };
-        Some(Message::error(text).help(format!("see 'crm status', and 'dmesg' on {node}")))
+        let help = if now.is_some_and(Replica::is_paused) {
+            format!("run 'drbdadm resume-sync {}' on both nodes", data.name())
+        } else {
+            format!("see 'crm status', and 'dmesg' on {node}")
+        };
+        Some(Message::error(text).help(help))
     })
 }
 
+/// Does the work of DRBD's unfence handler, which a resource may lack.
+fn lift_obsolete_ban(session: &mut Session, data: &Replicated) -> Outcome {
+    let mut now = data.clone();
+    refresh(session, &mut now)?;
+
+    let is_obsolete = now.copies.iter().any(|copy| has(copy, Status::is_fully_replicated));
+    delete_constraints(session, |id| is_obsolete && is_handler_ban(data, id))
+}
+
 pub fn wait_until_synchronized(session: &mut Session, data: &Replicated, node: &str) -> Outcome {
-    wait_for(session, data, node, |copy| {
-        copy.is_active
-            && !copy.is_banned
-            && has(copy, |it| it.has_good_peer() && (it.is_client() || copy.is_up_to_date()))
-    })?;
+    let is_synchronized = |status: &Status| {
+        status.has_good_peer() && (status.is_client() || status.currency(false).has_all_data())
+    };
+    wait_for(session, data, node, |copy| copy.is_active && has(copy, is_synchronized))?;
+
+    lift_obsolete_ban(session, data)?;
+    wait_for(session, data, node, |copy| !copy.is_banned && has(copy, is_synchronized))?;
+
     session.note(format!("the copy of {} on {node} is up to date", data.name()));
     Ok(())
 }

@@ -3,6 +3,9 @@
 use crm_drbd::definition::Definition;
 use serde::{Deserialize, Serialize};
 
+/// The file with the settings that all resources inherit.
+pub const COMMON_FILE: &str = "/etc/drbd.d/global_common.conf";
+
 /// Those that change something have no result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -68,6 +71,8 @@ pub struct DrbdFacts {
     pub handlers: Option<String>,
     /// The handlers find the cluster's commands.
     pub has_links: bool,
+    /// The content of [`COMMON_FILE`]; none if it cannot be read, or the node has an older release.
+    pub common: Option<String>,
     /// All configured resources.
     pub definitions: Vec<Definition>,
     /// The content of the file that defines this resource, or else of the one that has its name.

@@ -26,6 +26,8 @@ impl Pair {
             [("disk", "drbd"), ("ip", "IPaddr2"), ("db", "mysql")].map(|(id, kind)| {
                 format!("<primitive id='{id}' class='ocf' provider='crm' type='{kind}'/>")
             });
+        let name = "<instance_attributes id='a'><nvpair id='r' name='drbd_resource' value='r0'/></instance_attributes>";
+        let disk = disk.replace("/>", &format!(">{name}</primitive>"));
         let text = format!(
             "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1'><configuration><crm_config/>\
              <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources>\
@@ -118,6 +120,27 @@ fn one_copy_of_the_data_is_no_protection() {
         problems[0].text,
         "disks, web would not survive if n1 fails: disk has no up-to-date copy of the data on n2"
     );
+}
+
+#[test]
+fn a_copy_that_is_not_current_is_no_protection_whatever_its_score() {
+    let pair = |first: &str, second: &str| {
+        Pair::new()
+            .report("n1", |report| report.drbd = crm_drbd::read(first))
+            .report("n2", |report| report.drbd = crm_drbd::read(second))
+    };
+
+    let primary = crm_drbd::example("Primary Connected Secondary UpToDate UpToDate");
+    let secondary = crm_drbd::example("Secondary Connected Primary UpToDate UpToDate");
+    pair(&primary, &secondary).expect("up, protected", "");
+
+    let differing = secondary.replace("out-of-sync:0", "out-of-sync:64");
+    let problems = pair(&primary, &differing).expect(EXPOSED, "protection-lost");
+    assert_eq!(problems[0].commands(), ["crm repair rebuild r0 n2", "crm assess"]);
+
+    let accepted = crm_drbd::example("Primary StandAlone Unknown UpToDate Outdated");
+    let abandoned = crm_drbd::example("Secondary StandAlone Unknown UpToDate Outdated");
+    pair(&accepted, &abandoned).expect(EXPOSED, "protection-lost");
 }
 
 #[test]

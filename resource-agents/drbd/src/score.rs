@@ -1,0 +1,163 @@
+//! How much a node wants to be promoted.
+
+use crate::{Currency, Disk, Peer, Status};
+
+/// What to do with the promotion score.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Score {
+    /// This much.
+    Set(u32),
+    /// It must not be promoted.
+    Remove,
+    /// It is between two states: what was said before holds.
+    Keep,
+}
+
+/// The agents' parameter with the [`Scores`].
+pub const PARAMETER: &str = "adjust_master_score";
+
+/// The score for each state of a copy.
+#[derive(Clone, Copy, Debug)]
+pub struct Scores {
+    consistent: u32,
+    remote: u32,
+    alone: u32,
+    best: u32,
+}
+
+impl Scores {
+    /// Anything but four non-decreasing numbers gives the defaults.
+    pub fn read(parameter: Option<&str>) -> Scores {
+        let words = parameter.unwrap_or_default().split_whitespace();
+        let numbers: Vec<u32> = words.filter_map(|word| word.parse().ok()).collect();
+        let given = <[u32; 4]>::try_from(numbers).ok().filter(|numbers| numbers.is_sorted());
+
+        let [consistent, remote, alone, best] = given.unwrap_or([0, 10, 1000, 10_000]);
+        Scores { consistent, remote, alone, best }
+    }
+
+    /// The highest score that only a copy without all data gets.
+    pub fn highest_without_data(self) -> i64 {
+        i64::from(self.remote).min(i64::from(self.alone) - 1)
+    }
+
+    /// The score of a copy. `is_superseded` is as for [`Status::currency`].
+    pub fn of(self, status: &Status, is_superseded: bool) -> Score {
+        let Scores { consistent, remote, alone, best } = self;
+        let set = |score| if score == 0 { Score::Remove } else { Score::Set(score) };
+        if !status.is_up() || !status.has_quorum() {
+            return Score::Remove;
+        }
+
+        if status.is_client() {
+            return match status.has_good_peer() {
+                true if status.primary || status.has_only_good_peers() => {
+                    set(best.saturating_sub(1))
+                }
+                true => set(alone.saturating_sub(1)),
+                false => Score::Remove,
+            };
+        }
+
+        // No other node could serve a volume that none has, so a demotion would only stop the other volumes.
+        let empty = status.empty_volumes();
+        if status.primary && !empty.is_empty() && status.peers.iter().all(Peer::is_connected) {
+            return self.of(&status.without(&empty), is_superseded);
+        }
+
+        let is_attaching = |disk| matches!(disk, Disk::Attaching | Disk::Negotiating);
+        match status.currency(is_superseded) {
+            Currency::Current | Currency::Latest => {
+                set(if !status.primary && status.has_unknown_peer() { alone } else { best })
+            }
+            _ if status.has_good_peer() => set(remote),
+            _ if status.disks().any(is_attaching) => Score::Keep,
+            // It serves its other volumes, unless a disconnected peer has all of them.
+            _ if status.primary && status.disks().any(|disk| disk == Disk::UpToDate) => set(remote),
+            Currency::Unconfirmed => set(consistent),
+            Currency::Differs | Currency::Behind | Currency::Incomplete => Score::Remove,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn score(text: &str) -> Score {
+        Scores::read(None).of(&crate::read_one(text, "r0"), false)
+    }
+
+    /// The states through which a pair of nodes goes.
+    #[test]
+    fn only_good_data_wants_to_be_promoted() {
+        for (state, wanted) in [
+            ("Secondary Connected Secondary UpToDate UpToDate", Score::Set(10_000)),
+            ("Secondary Connected Primary UpToDate UpToDate", Score::Set(10_000)),
+            ("Secondary Connecting Unknown UpToDate DUnknown", Score::Set(1000)),
+            ("Primary Connecting Unknown UpToDate DUnknown", Score::Set(10_000)),
+            ("Secondary SyncTarget Primary Inconsistent UpToDate", Score::Set(10)),
+            ("Secondary Connecting Unknown Inconsistent DUnknown", Score::Remove),
+            ("Secondary Connecting Unknown Outdated DUnknown", Score::Remove),
+            ("Secondary Connecting Unknown Consistent DUnknown", Score::Remove),
+            ("Secondary Connecting Unknown Diskless DUnknown", Score::Remove),
+            ("Secondary Connected Unknown Negotiating DUnknown", Score::Keep),
+        ] {
+            assert_eq!(score(&crate::example(state)), wanted, "{state}");
+        }
+        assert_eq!(score(""), Score::Remove);
+    }
+
+    const NINE: &str = "\
+exists resource name:r0 role:Secondary suspended:no
+exists connection name:r0 peer-node-id:1 conn-name:b connection:Connected role:Primary
+exists connection name:r0 peer-node-id:2 conn-name:c connection:StandAlone role:Unknown
+exists device name:r0 volume:0 minor:0 backing_dev:/dev/x disk:UpToDate client:no quorum:yes
+exists peer-device name:r0 peer-node-id:1 conn-name:b volume:0 replication:Established peer-disk:UpToDate peer-client:no
+exists peer-device name:r0 peer-node-id:2 conn-name:c volume:0 replication:Off peer-disk:DUnknown peer-client:no
+exists resource name:r1 role:Primary suspended:no
+exists -
+";
+
+    #[test]
+    fn three_nodes_of_drbd_9() {
+        assert_eq!(score(NINE), Score::Set(1000));
+        assert_eq!(score(&NINE.replace("quorum:yes", "quorum:no")), Score::Remove);
+    }
+
+    #[test]
+    fn a_diskless_tie_breaker_scores_below_a_disk() {
+        let tie_breaker = NINE
+            .replace("StandAlone role:Unknown", "Connected role:Secondary")
+            .replace("DUnknown peer-client:no", "Diskless peer-client:yes");
+        assert_eq!(score(&tie_breaker), Score::Set(10_000));
+        let itself = NINE.replace("disk:UpToDate client:no", "disk:Diskless client:yes");
+        assert_eq!(score(&itself), Score::Set(999));
+        assert_eq!(score(&itself.replace("DUnknown", "UpToDate")), Score::Set(9999));
+    }
+
+    #[test]
+    fn a_copy_that_differs_is_the_last_choice() {
+        let text = crate::example("Secondary Connected Primary UpToDate UpToDate");
+        assert_eq!(score(&text.replace("out-of-sync:0", "out-of-sync:64")), Score::Set(10));
+    }
+
+    #[test]
+    fn a_new_volume_does_not_demote_the_primary() {
+        let connected = "Primary Connected Secondary UpToDate UpToDate";
+        for (state, disk, peer_disk, expected) in [
+            (connected, "Diskless", "DUnknown", 10_000),
+            (connected, "Inconsistent", "DUnknown", 10_000),
+            (connected, "Inconsistent", "Inconsistent", 10_000),
+            (connected, "Diskless", "UpToDate", 10),
+            ("Primary Connecting Unknown UpToDate Outdated", "Inconsistent", "DUnknown", 10),
+        ] {
+            let text = format!(
+                "{}exists device name:r0 volume:1 disk:{disk}
+                exists peer-device name:r0 peer-node-id:0 volume:1 peer-disk:{peer_disk}",
+                crate::example(state)
+            );
+            assert_eq!(score(&text), Score::Set(expected), "{text}");
+        }
+    }
+}

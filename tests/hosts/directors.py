@@ -1,0 +1,150 @@
+#!/usr/bin/env python3
+"""Runs two IPVS stacks on one pair of guests, whose kernels have only one sync daemon of each kind. See ../guests/README.md."""
+
+import argparse
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from guest_lab import GUEST_DEADLINE, GuestLab, on_each
+from lab import CURRENT, Host
+from stacks import report, require
+from trials.stacks import Ipvs, RealServer, outlasting_wait
+
+NAT_VIP = f"{GuestLab.network}.101"
+GATEWAY = f"{GuestLab.replication_network}.101"
+NAT_SERVER = f"{GuestLab.replication_network}.24"
+DEAD_SERVER = f"{GuestLab.replication_network}.29"
+CONNECTIONS = 8
+
+# Keeps its connections busy until its input ends, and then uses each once more. A reset makes it fail.
+CLIENT = """
+import http.client, select, sys
+connections = [http.client.HTTPConnection(sys.argv[1], timeout=300) for _ in range(int(sys.argv[2]))]
+for connection in connections:
+    connection.connect()
+    connection.auto_open = 0
+is_last = False
+while not is_last:
+    is_last = bool(select.select([sys.stdin], [], [], 0.5)[0])
+    for connection in connections:
+        connection.request("GET", "/")
+        assert connection.getresponse().read().startswith(b"web")
+"""
+
+
+def require_daemons(node: Host, expected: str) -> None:
+    node.wait_for(f"echo daemons: $(ipvsadm -L --daemon | cut -d' ' -f1 | sort) | tee /dev/stderr | grep -x 'daemons: *{expected}'")
+
+
+def move(address: str, node: Host) -> None:
+    node.run(outlasting_wait(f"crm -F -w resource move {address} {node}"))
+
+
+@contextmanager
+def surviving_connections(lab: GuestLab, service: str, backup: Host) -> Iterator[None]:
+    """Opens connections and waits until the backup has learned them. They must still work after the block."""
+    client = lab.spawn_client([sys.executable, "-c", CLIENT, service, str(CONNECTIONS)], stdin=subprocess.PIPE)
+    backup.wait_for(f"[ $(ipvsadm -Lnc | grep -c 'ESTABLISHED .* {service} ') -ge {CONNECTIONS} ]", GUEST_DEADLINE)
+
+    yield
+
+    client.communicate(timeout=GUEST_DEADLINE)
+    require(f"the exit status of the client of {service}", client.returncode, 0)
+    report(f"{CONNECTIONS} connections to {service} have survived")
+
+
+def add_nat_stack(lab: GuestLab, node: Host) -> None:
+    """Its port is no well-known one, its servers are in another network, and one of them does not exist."""
+    server = RealServer(lab, 4)
+    lab.control("net", "ip", "link", "set", "web4", "master", "br2")
+    server.run(f"ip address flush dev eth0; ip address add {NAT_SERVER}/24 dev eth0")
+
+    values = f"id=two directors=all ip={NAT_VIP} port=8080 real='{NAT_SERVER}:80 {DEAD_SERVER}:80' forward=masq gateway={GATEWAY}"
+    output = node.run(f"crm -y script run vip-ipvs {values} 2>&1")
+    server.run(next(line for line in output.splitlines() if "ip route" in line))
+
+    node.wait_for(f"crm lvs | grep '{DEAD_SERVER}:80 *down'")
+    node.wait_for("crm --json status | grep real-server-down")
+    report("the second stack is up, without its dead server")
+
+
+def drain(node: Host) -> None:
+    shared = f"{GuestLab.network}.21"
+    node.run(f"crm -w lvs out {shared}; crm lvs | grep '{shared}:80 *out'")
+
+    # The second director gets the server while only the first has it out.
+    batch = f"resource param two-director set real {shared}:80\nlvs in {shared}\nlvs\n"
+    output = node.run("crm -w -f -", batch)
+    require(f"the server is back ({output})", f"{shared} is in" in output and " out  " not in output, True)
+
+    node.run("crm -w resource maintenance lvs-directors on")
+    refused = node.attempt(f"crm -w lvs out {GuestLab.network}.22")
+    require(f"a drain in maintenance ({refused.output})", (refused.status, "has not applied" in refused.output), (1, True))
+    node.run("crm -w resource maintenance lvs-directors off")
+    report("servers are drained with -w and in a batch")
+
+
+def play(lab: GuestLab) -> None:
+    first, second = lab.hosts
+    on_each(lab.hosts, lambda host: host.run("systemctl stop mariadb"))
+    lab.install()
+    lab.form_cluster()
+    lab.add_fencing()
+
+    guide = Ipvs(lab, lab.hosts)
+    guide.real_servers = [RealServer(lab, number) for number in (1, 2, 3)]
+    guide.follow("The short way", "The real servers")
+    add_nat_stack(lab, first)
+
+    move("lvs-ip", first)
+    move("two-ip", second)
+    on_each(lab.hosts, lambda host: require_daemons(host, "backup master"))
+    with surviving_connections(lab, f"{guide.address}:80", second):
+        move("lvs-ip", second)
+    require_daemons(first, "backup")
+    require_daemons(second, "master")
+    with surviving_connections(lab, f"{NAT_VIP}:8080", first):
+        move("two-ip", first)
+
+    drain(first)
+
+    first.run("crm -w configure delete --force two-ip two-director two-carrier two-gateway two-gateway-carrier")
+    require_daemons(first, "backup")
+    require_daemons(second, "master")
+    second.run("ipvsadm --stop-daemon master")
+    require_daemons(second, "master")
+    report("the remaining stack keeps its daemons, and restores a missing one")
+
+    guide.follow("Add a port")
+    second.wait_for(f"crm lvs | grep '{lab.network}.21:8080 *down'")
+    guide.follow("Remove the stack")
+    for host in lab.hosts:
+        require_daemons(host, "")
+        require(f"what is left on {host}", host.run(f"ipvsadm --save -n; ip -o address show to {guide.address}/31"), "")
+    first.run("! crm configure show | grep -E 'lvs-|two-'")
+    require("requests to the power switch", lab.power_log(), [])
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.parse_args()
+    try:
+        CURRENT.path()
+    except (RuntimeError, OSError) as error:
+        parser.error(str(error))
+
+    with GuestLab(2) as lab:
+        report(lab.boot_report)
+        try:
+            play(lab)
+        except AssertionError:
+            print(lab.diagnostics(), file=sys.stderr)
+            raise
+    report("both stacks are removed")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -239,7 +239,7 @@ impl<'a> Service<'a> {
             "start" => self.start(),
             "stop" => self.stop(),
             "monitor" => self.monitor(),
-            "promote" => self.take_role(Role::Director),
+            "promote" => self.promote(),
             "demote" => self.take_role(Role::Backup),
             "reload-agent" => self.reload(),
             "serve" => self.serve(),
@@ -267,6 +267,17 @@ impl<'a> Service<'a> {
         all.map_err(|why| Failure::new(Code::NotConfigured, format!("parameter \"out\": {why}")))
     }
 
+    fn sync(&self) -> Result<Option<(String, u8)>, Failure> {
+        let Some(name) = self.context.text("sync_interface") else { return Ok(None) };
+        if !sync_interface_fits(name) {
+            let why = format!("\"sync_interface\" is \"{name}\", which is not an interface");
+            return Err(Failure::new(Code::NotConfigured, why));
+        }
+
+        let id = u8::try_from(self.context.integer("sync_id")).unwrap_or_default();
+        Ok(Some((name.to_owned(), id)))
+    }
+
     /// Everything that a director needs to know, if it makes sense.
     fn settings(&self) -> Result<Settings, Failure> {
         let source = self.source();
@@ -279,19 +290,13 @@ impl<'a> Service<'a> {
             Failure::new(code, why)
         };
         source.read().map_err(wrong)?;
-        let interface = self.context.text("sync_interface");
-        if let Some(name) = interface.filter(|name| !sync_interface_fits(name)) {
-            let why = format!("\"sync_interface\" is \"{name}\", which is not an interface");
-            return Err(Failure::new(Code::NotConfigured, why));
-        }
-        let id = u8::try_from(self.context.integer("sync_id")).unwrap_or_default();
         let promotable = self.context.is_promotable();
         Ok(Settings {
             name: self.name.clone(),
             place: self.place.clone(),
             role: if promotable { Role::Backup } else { Role::Director },
             out: self.out()?,
-            sync: interface.map(|name| (name.to_owned(), id)),
+            sync: self.sync()?,
             log: self.context.text("logfile").unwrap_or(LOG).into(),
             source,
         })
@@ -409,6 +414,9 @@ impl<'a> Service<'a> {
         };
         self.score(&report);
         if !self.context.is_probe() {
+            if report.role == Role::Backup {
+                self.update_backup();
+            }
             crate::condition::report(&conditions::of(&report));
         }
         let promoted = self.context.is_promotable() && report.role == Role::Director;
@@ -428,6 +436,23 @@ impl<'a> Service<'a> {
             Some(_) => Ok(Code::Ok),
             None => Err(Failure::new(Code::NotRunning, "the director is not running")),
         }
+    }
+
+    /// Passes the current parameters on. Like Pacemaker's, the scheduler neither reloads nor restarts an instance
+    /// whose last operation was a demotion; only its monitor and its next promotion get changed parameters.
+    fn update_backup(&self) {
+        // An invalid value is reported by the promoted instance.
+        let Ok(out) = self.out() else { return };
+        let Ok(sync) = self.sync() else { return };
+
+        let out = out.iter().map(ToString::to_string).collect();
+        // A director of release 0.4 refuses this request, which must not prevent its promotion.
+        let _ = self.ask(&Request::Update { source: self.source(), out, sync });
+    }
+
+    fn promote(&self) -> Outcome {
+        self.update_backup();
+        self.take_role(Role::Director)
     }
 
     fn take_role(&self, role: Role) -> Outcome {

@@ -71,6 +71,7 @@ def add_nat_stack(lab: GuestLab, node: Host) -> None:
 
 
 def drain(node: Host) -> None:
+    """On a node whose director has been demoted, and which the scheduler therefore does not reload."""
     shared = f"{GuestLab.network}.21"
     node.run(f"crm -w lvs out {shared}; crm lvs | grep '{shared}:80 *out'")
 
@@ -118,7 +119,7 @@ def play(lab: GuestLab) -> None:
     report("the remaining stack keeps its daemons, and restores a missing one")
 
     guide.follow("Add a port")
-    second.wait_for(f"crm lvs | grep '{lab.network}.21:8080 *down'")
+    on_each(lab.hosts, lambda host: host.wait_for(f"crm lvs | grep '{lab.network}.21:8080 *down'"))
     guide.follow("Remove the stack")
     for host in lab.hosts:
         require_daemons(host, "")

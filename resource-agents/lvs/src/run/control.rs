@@ -39,6 +39,15 @@ pub enum Request {
     Read,
     /// To go by another configuration. If that is wrong the old one stays in force.
     Source(Source),
+    /// To apply those of the resource's parameters that have changed.
+    Update {
+        /// Where the configuration comes from.
+        source: Source,
+        /// The servers that are taken out.
+        out: Vec<String>,
+        /// The interface and ID for connection synchronization.
+        sync: Option<(String, u8)>,
+    },
 }
 
 /// What it says.

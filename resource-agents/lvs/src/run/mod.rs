@@ -399,6 +399,10 @@ impl<B: Balancer> Running<B> {
                 }
                 Err(error) => Answer::Refused(error),
             },
+            Request::Update { source, out, sync } => {
+                self.update(source, sync);
+                return self.answer(Request::Out(out), client);
+            }
             Request::Read => return self.read_again(Some(client)),
             Request::Source(source) => {
                 self.source = source;
@@ -408,6 +412,21 @@ impl<B: Balancer> Running<B> {
         };
         // The client may have gone.
         let _ = client.send(answer);
+    }
+
+    fn update(&mut self, source: Source, sync: Option<(String, u8)>) {
+        if sync != self.sync {
+            self.release_sync();
+            self.sync = sync;
+            if let Err(error) = self.take_role(self.role) {
+                self.log.write_once(&error);
+            }
+        }
+
+        if source != self.source {
+            self.source = source;
+            self.read_again(None);
+        }
     }
 
     /// Reads the configuration anew, where names may take their time.
@@ -453,6 +472,11 @@ impl<B: Balancer> Running<B> {
         {
             self.log.write(&error);
         }
+        self.release_sync();
+    }
+
+    fn release_sync(&mut self) {
+        self.sync_problem = None;
         if let Err(error) = Claim::of(&self.place, &self.name).release(self.keeper.balancer()) {
             self.log.write(&format!("the kernel's sync daemon cannot be stopped: {error}"));
         }

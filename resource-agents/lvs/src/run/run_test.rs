@@ -260,6 +260,31 @@ fn the_cleanup_of_a_killed_director_withdraws_only_its_claim() {
     }
 }
 
+#[tokio::test]
+async fn a_backup_takes_over_with_updated_parameters() {
+    let host = Host::new();
+    let (tell, mut told) = mpsc::channel(1);
+    let settings = settings(host.place.path(), "virtual=10.0.0.1:80\n");
+    let mut director = Running::new(settings, host.kernel.clone(), tell).unwrap();
+
+    let parameters = [("virtual", "10.0.0.1:8080"), ("real", "127.0.0.2")];
+    let update = Request::Update {
+        source: Source::Parameters(
+            parameters.map(|(name, value)| (name.into(), value.into())).into(),
+        ),
+        out: vec!["127.0.0.2".into()],
+        sync: Some(("eth2".into(), 0)),
+    };
+    director.answer(update, oneshot::channel().0);
+    director.take(told.recv().await.unwrap());
+    director.take_role(Role::Director).unwrap();
+
+    let services = director.director.report(Instant::now());
+    assert_eq!(services[0].service, "tcp 10.0.0.1:8080");
+    assert_eq!(services[0].servers[0].state.word(), "out");
+    assert_eq!(host.daemons(), "Director eth2");
+}
+
 /// Ten thousand checks a minute. Says what they cost; run with `--ignored --nocapture`.
 #[test]
 #[ignore = "measures for half a minute"]

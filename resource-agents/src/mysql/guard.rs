@@ -175,8 +175,10 @@ impl Watch<'_> {
     fn check(&mut self) -> Result<bool, Failure> {
         // This cannot wait for a blocked commit: in maintenance, daemons may be stopped and lost nodes are not fenced.
         let node = self.context.node();
-        let is_held = attribute::cluster_status(self.context)
-            .is_ok_and(|status| status.is_unmanaged(attribute::current_id(self.context), &node));
+        let status = attribute::cluster_status(self.context).ok();
+        let has_daemon = status.is_some();
+        let is_held = status
+            .is_some_and(|status| status.is_unmanaged(attribute::current_id(self.context), &node));
         if is_held && !self.is_recorded {
             self.is_recorded = self.rule_out_failover().is_ok();
         }
@@ -196,7 +198,7 @@ impl Watch<'_> {
                 return Ok(false);
             };
             if let Err(failure) = self.rule_out_failover()
-                && (is_connected || !self.are_replicas_stopped())
+                && (has_daemon || is_connected || !self.are_replicas_stopped())
             {
                 return Err(Failure::new(
                     failure.code,

@@ -1,7 +1,5 @@
 //! The monitor: what is a failure, and what is only a condition.
 
-use std::time::Instant;
-
 use crm_scalar::condition::{Condition, SUPPORTED, Severity};
 
 use super::client::{Client, Error};
@@ -13,7 +11,7 @@ use super::ping::{Answer, ping};
 use super::replication::{Replication, warn_unless};
 use super::reseed::Reseed;
 use super::server::Server;
-use super::timeouts::HUNG;
+use super::timeouts::{HUNG, noting_hang};
 use super::{login, resync, set_readable, space, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure, Outcome};
@@ -49,12 +47,8 @@ impl Monitor<'_> {
         let data = self.server.data();
         self.server.adopt();
 
-        let begin = Instant::now();
-        let outcome = self.running();
-        let is_hung = outcome.is_err() && begin.elapsed() >= self.server.timeouts().greeting;
-        let note = self.server.note(HUNG);
-        warn_unless("monitor", if is_hung { note.write("") } else { note.remove() });
-
+        let limit = self.server.timeouts().greeting;
+        let outcome = noting_hang(&self.server.note(HUNG), limit, || self.running());
         let code = outcome.map_err(|failure| space::explain(data, failure))?;
         self.inform(self.server.displaced(pid).map(|text| {
             let advice = "save what was written since, check the mounts, and restart the resource";

@@ -1,8 +1,11 @@
 //! How long an action waits for a server that is slow or has no free connection.
 
-use std::time::Duration;
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
-use crate::declare::Context;
+use super::replication::warn_unless;
+use crate::declare::{Context, Outcome};
+use crate::state::StateFile;
 
 /// The note that exists after a monitor has waited in vain for its whole timeout.
 pub const HUNG: &str = "hung";
@@ -32,4 +35,29 @@ impl Timeouts {
             vacancy: if can_be_skipped { brief } else { whole - brief },
         }
     }
+}
+
+/// Runs a monitor's check, and keeps the note [`HUNG`] up to date. A thread writes it, because the executor kills a
+/// monitor whose server hangs in the middle of a statement.
+pub fn noting_hang(note: &StateFile, limit: Duration, check: impl FnOnce() -> Outcome) -> Outcome {
+    let begin = Instant::now();
+    let (done, running) = mpsc::channel::<()>();
+    let timer = move || {
+        let _ = running.recv_timeout(limit);
+        if begin.elapsed() >= limit {
+            warn_unless("monitor", note.write(""));
+        }
+    };
+
+    let outcome = std::thread::scope(|scope| {
+        // Without the thread, a recovery only takes longer.
+        let _ = std::thread::Builder::new().spawn_scoped(scope, timer);
+        let outcome = check();
+        drop(done);
+        outcome
+    });
+    if outcome.is_ok() {
+        warn_unless("monitor", note.remove());
+    }
+    outcome
 }

@@ -16,6 +16,7 @@ const SCENES: &[(&str, Scene)] = &[
     ("busy: a single server", single_server),
     ("a switchover during a backup", switchover_during_backup),
     ("a failover during a backup", failover_during_backup),
+    ("unmonitored: a restart of the daemon", daemon_restart),
     ("unmonitored: the replica is lost in maintenance", replica_lost_in_maintenance),
     ("unmonitored: the primary is lost after that", primary_lost_in_maintenance),
     ("unmonitored: the replica stops without the daemons", without_daemons),
@@ -208,6 +209,16 @@ fn failover_during_backup(pair: &Pair) -> Done {
     pair.until_protected("node1")?;
     pair.switch_to("node1")?;
     pair.until_protected("node2")
+}
+
+/// A short gap between monitors does not rule out a failover.
+fn daemon_restart(pair: &Pair) -> Done {
+    let record = || pair.sh("node2", "crm_attribute -n db-primary -G -q");
+    let before = record()?;
+    pair.undisturbed(|| pair.sh("node1", "crm cluster restart").map(drop))?;
+
+    let after = record()?;
+    if before == after { Ok(()) } else { Err(format!("the record was {before}, and is {after}")) }
 }
 
 fn replica_lost_in_maintenance(pair: &Pair) -> Done {

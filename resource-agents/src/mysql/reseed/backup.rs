@@ -14,6 +14,9 @@ use crate::mysql::gtid::Position;
 
 /// The file with the binary log's name, offset and GTID position, in newer and in older releases.
 const COORDINATES: [&str; 2] = ["mariadb_backup_binlog_info", "xtrabackup_binlog_info"];
+/// The server's options that the backup needs too, and does not query.
+const HOST_OPTIONS: [&str; 4] =
+    ["tmpdir", "open-files-limit", "innodb-use-native-aio", "aria-log-dir-path"];
 
 /// The installed programs.
 pub struct Backup<'a> {
@@ -39,7 +42,16 @@ impl<'a> Backup<'a> {
     pub fn send(&self, stream: &mut Outgoing) -> Result<(), Failure> {
         let Reseed { context, server } = self.reseed;
         let mut command = Tool::command(server, &self.backup)?;
-        command.arg(format!("--defaults-file={}", server.config()));
+
+        // Option files may hold the filters, the login and the output format of a backup job. The program asks the
+        // running server where its files are.
+        command.arg("--no-defaults");
+        let options = server.options()?;
+        for name in HOST_OPTIONS {
+            let value = options.value(name).filter(|value| !value.is_empty());
+            command.args(value.map(|value| format!("--loose-{name}={value}")));
+        }
+
         command
             .args(["--backup", "--stream=xbstream", "--target-dir=."])
             .current_dir(server.data());
@@ -47,6 +59,7 @@ impl<'a> Backup<'a> {
         command.args([server.option("datadir", "datadir"), server.option("socket", "socket")]);
         command.arg(server.option("user", "replication_user"));
         command.envs(context.text("replication_passwd").map(|password| ("MYSQL_PWD", password)));
+
         let mut tool = Tool::spawn(command.stdout(Stdio::piped()))?;
         if let Some(mut output) = tool.child.stdout.take() {
             io::copy(&mut output, stream).explain("cannot send the copy")?;

@@ -1,6 +1,6 @@
 //! Whether the copies that remain during planned work can take over.
 
-use super::{Presence, Replica, Replicated};
+use super::{Presence, Replica, Replicated, Verdict};
 
 /// What planned work takes away.
 #[derive(Clone, Copy, Debug)]
@@ -65,12 +65,14 @@ impl Replicated {
         staying.into_iter().map(|copy| self.obstacle(copy, is_busy)).min().unwrap_or(resting)
     }
 
-    fn obstacle(&self, copy: &Replica, is_busy: bool) -> Option<Hindrance> {
+    /// Why a copy cannot take over now.
+    pub fn obstacle(&self, copy: &Replica, is_busy: bool) -> Option<Hindrance> {
         // For a node that has just started DRBD, or has an older release, the primary's view is all there is.
         let is_current = match (
             &copy.drbd,
             self.copies.iter().filter_map(|it| it.drbd.as_ref()).find(|it| it.primary),
         ) {
+            _ if self.drbd.is_none() => copy.verdict == Verdict::Current,
             (Some(own), _) => own.is_current(),
             (None, primary) => primary.map_or(!copy.is_unreadable, |it| it.has_good_peer()),
         };
@@ -131,6 +133,31 @@ mod tests {
             .iter_mut()
             .for_each(|it| (it.drbd, it.resync, it.is_unreadable) = (None, None, true));
         assert!(matches!(standby(&data, "n1"), Some(Hindrance::Unusable(_))));
+    }
+
+    #[test]
+    fn a_replica_takes_over_only_if_its_agent_finds_it_current() {
+        let hindrance = |verdict, resync| {
+            let running = Replica { is_active: true, is_assigned: true, ..Replica::default() };
+            let primary = Replica { node: "n1".into(), is_promoted: true, ..running.clone() };
+            let replica = Replica { node: "n2".into(), verdict, resync, ..running };
+            let copies = vec![primary, replica];
+
+            standby(
+                &Replicated { id: "db".into(), is_managed: true, copies, ..Replicated::default() },
+                "n1",
+            )
+        };
+        let unusable =
+            |state| Some(Hindrance::Unusable(format!("the copy of db on n2 is {state}")));
+
+        assert_eq!(hindrance(Verdict::Current, None), None);
+        assert_eq!(hindrance(Verdict::NotPromotable, None), unusable("not promotable"));
+        assert_eq!(hindrance(Verdict::Unknown, None), unusable("in an unknown state"));
+        assert!(matches!(
+            hindrance(Verdict::NotPromotable, Some(None)),
+            Some(Hindrance::CatchingUp(_))
+        ));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The copies of replicated data: the instances of promotable DRBD and MySQL clones.
 
 mod handover;
+mod verdict;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,7 +10,7 @@ use crm_api::trouble::Trouble;
 use crm_core::Score;
 use crm_core::model::ownership::DRBD_CONSTRAINT;
 use crm_core::model::status::history::base;
-use crm_core::scalar::condition::{RESYNC, Severity};
+use crm_core::scalar::condition::{Condition, RESYNC, Severity};
 use crm_core::scheduler::Plan;
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx, View as _};
 use crm_drbd::{Disk, Status};
@@ -20,6 +21,7 @@ use crate::describe::ctime;
 use crate::service::Observed;
 
 pub use handover::{Departure, Hindrance};
+pub use verdict::Verdict;
 
 /// The types of the agents that keep copies.
 pub(crate) const AGENTS: [&str; 2] = [crm_drbd::AGENT, "mysql"];
@@ -78,6 +80,10 @@ pub struct Replica {
     pub is_unreadable: bool,
     /// While it catches up: the progress in percent, if that is known.
     pub resync: Option<Option<u8>>,
+    /// MySQL: whether its agent finds it current.
+    pub verdict: Verdict,
+    /// What its monitor reports.
+    pub conditions: Vec<Condition>,
 }
 
 /// The state of a DRBD resource on a node.
@@ -147,6 +153,12 @@ impl fmt::Display for Replica {
         match self.resync {
             Some(Some(percent)) => parts.push(format!("catching up ({percent}% done{left})")),
             Some(None) => parts.push("catching up".into()),
+            None if self.verdict == Verdict::NotPromotable => {
+                let causes =
+                    self.conditions.iter().filter(|cause| cause.severity > Severity::Notice);
+                let causes: String = causes.map(|cause| format!(" ({})", cause.text)).collect();
+                parts.push(format!("not promotable{causes}"));
+            }
             None if parts.is_empty() => parts
                 .push(if self.is_active { "in an unknown state" } else { "not running" }.into()),
             None => {}
@@ -279,6 +291,10 @@ fn placed(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) -> 
         drbd: None,
         is_unreadable: false,
         resync: None,
+        verdict: active
+            .filter(|instance| &*instance.agent.kind != crm_drbd::AGENT)
+            .map_or(Verdict::Unknown, |instance| Verdict::read(cluster, instance, host)),
+        conditions: Vec::new(),
     })
 }
 
@@ -289,9 +305,13 @@ fn add_reports(it: &mut Replicated, observed: &Observed, troubles: &[Trouble]) {
         copy.drbd = states.find(|status| Some(&status.name) == it.drbd.as_ref()).cloned();
         copy.resync = copy.drbd.as_ref().and_then(Status::progress).map(Some);
         for trouble in troubles {
-            if let Trouble::Condition { resource, node, code, severity, progress, .. } = trouble
+            if let Trouble::Condition { resource, node, code, severity, progress, text, advice } =
+                trouble
                 && (base(resource), node) == (&it.id, &copy.node)
             {
+                let condition = Condition::new(*severity, code, text, advice);
+                copy.conditions.push(Condition { progress: *progress, ..condition });
+
                 copy.is_failed |= *severity == Severity::Critical;
                 copy.is_unreadable |= code == crm_drbd::conditions::STATE_UNKNOWN;
                 // A DRBD primary reports that about its peers too.

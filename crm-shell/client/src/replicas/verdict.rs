@@ -1,0 +1,29 @@
+//! Whether a MySQL replica is current. Its agent decides that, and publishes the verdict as the promotion score, which
+//! the scheduler and the predictor read too. Conditions only explain it.
+
+use crm_core::Score;
+use crm_core::scheduler::model::{Cluster, Node, Resource};
+
+/// What the agent has published about a running instance.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Verdict {
+    /// Nothing.
+    #[default]
+    Unknown,
+    /// It may be promoted.
+    Current,
+    /// It must not be promoted.
+    NotPromotable,
+}
+
+impl Verdict {
+    pub(super) fn read(cluster: &Cluster, instance: &Resource, node: &Node) -> Verdict {
+        let score = |id: &str| node.attr(&format!("master-{id}"));
+
+        match score(instance.history_id()).or_else(|| score(&instance.xml_id)) {
+            None => Verdict::Unknown,
+            Some(text) if cluster.options.score(text) < Score::ZERO => Verdict::NotPromotable,
+            Some(_) => Verdict::Current,
+        }
+    }
+}

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use crm_api::proto::{AttributeUpdate, CleanupRequest};
 use crm_client::access::AccessError;
 use crm_client::overview::{self, InstanceState, Overview};
+use crm_client::replicas::{self, Hindrance, Replicated};
 use crm_client::resources;
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
-use crm_core::scalar::condition::RESYNC;
 use crm_language::message::Message;
 use resource_agents::reseed::{self, State};
 
@@ -16,6 +16,7 @@ use crate::command::{Action, Argument, Call, Command};
 use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::session::Session;
+use crate::stack::wait;
 
 const POLL: Duration = Duration::from_millis(500);
 /// How long the replica's monitor may take to find the request, and later to report that the server replicates.
@@ -30,8 +31,8 @@ pub(super) const COMMAND: Command = Command::new(
     Action::Run(run),
 )
 .help(
-    "For a replica of ocf:crm:mysql that has diverged, cannot start, or has an empty data directory. It reports what the \
-     node will lose, and asks; -F answers. The primary must be running on another node, and keeps serving. The old files \
+    "For a replica of ocf:crm:mysql that has diverged, cannot start, or has an empty data directory. It warns of what the \
+     node may lose, and asks; -F answers. The primary must be running on another node, and keeps serving. The old files \
      are kept in .crm-reseed in the data directory, so its disk needs room for both.\n\n\
      MariaDB needs mariadb-backup on both nodes, and the primary must reach the replica's reseed_port (4444). MySQL uses \
      its clone plug-in. The command ends when the replica can be promoted. After Ctrl-C the copy continues; 'crm status' \
@@ -140,16 +141,8 @@ impl Replica {
         let primary = reseed::source(node, record, is_promoted)
             .map_err(|reason| format!("{primitive} is not reseeded: {reason}"))?;
         let is_running = self.instance(view, node) == Some(InstanceState::Unpromoted);
-        let mut position = |node| attribute(session, &format!("{primitive}-position"), node);
-        let (theirs, own) = position(&primary)?.zip(position(node)?).unwrap_or_default();
-        match record.filter(|_| is_running && !own.is_empty()).and_then(|it| reseed::has_own_transactions(it, &theirs, &own)) {
-            Some(true) => session.warn(format!(
-                "{node} has transactions that {primary} lacks, and they will remain only in its old files. The GTID position of \
-                 {node} is {own}, and that of {primary} is {theirs}"
-            )),
-            Some(false) => session.note(format!("{primary} has every transaction of {node}. Only changes that bypassed the binary log will be lost")),
-            None => session.warn(format!("the position of {node} is unknown. Whatever {primary} lacks will remain only in the old files")),
-        }
+
+        self.warn_of_loss(session, &primary)?;
         if !session
             .ask(&format!("Replace the data of {primitive} on {node} with a copy from {primary}"))
         {
@@ -165,6 +158,41 @@ impl Replica {
                 ..CleanupRequest::default()
             };
             resources::cleanup(&mut *session.access, cib, &request)?;
+        }
+        Ok(())
+    }
+
+    /// The resource, and this instance of it.
+    fn assess(
+        &self,
+        session: &mut Session,
+    ) -> Result<Option<(Replicated, replicas::Replica)>, Failure> {
+        let all = wait::assess(session)?.replicated;
+
+        Ok(all.into_iter().find(|data| data.id == self.primitive).and_then(|data| {
+            let copy = data.copies.iter().find(|copy| copy.node == self.node)?.clone();
+            Some((data, copy))
+        }))
+    }
+
+    /// Nothing proves that no row is lost: the replica may be written to after its last monitor, or without its binary log.
+    fn warn_of_loss(&self, session: &mut Session, primary: &str) -> Outcome {
+        let node = &self.node;
+        let mut errant = self.assess(session)?.map_or(Vec::new(), |(_, copy)| copy.conditions);
+        errant.retain(|condition| condition.code == reseed::ERRANT_TRANSACTIONS);
+
+        if errant.is_empty() {
+            session.warn(format!(
+                "if {node} has changes that {primary} lacks, they will remain only in its old files"
+            ));
+            return Ok(());
+        }
+
+        session.warn(format!(
+            "{node} has transactions that {primary} lacks, and they will remain only in its old files"
+        ));
+        for condition in errant {
+            session.note(condition.advice);
         }
         Ok(())
     }
@@ -214,24 +242,17 @@ impl Replica {
 
     /// Waits while the replica catches up.
     fn follow_replication(&self, session: &mut Session) -> Outcome {
-        let Self { primitive, clone, node } = self;
+        let node = &self.node;
         let _progress =
             Progress::begin(&session.printer, format!("{node}: catching up with the primary"));
         let mut busy = Instant::now();
         while busy.elapsed() < REACTION {
-            let (_, view) = look(session)?;
-            let own = view
-                .troubles
-                .iter()
-                .filter(|it| [Some(primitive), Some(clone)].contains(&it.subject.as_ref()));
-            let score = attribute(session, &format!("master-{primitive}"), node)?;
-            if own
-                .filter_map(|it| it.condition.as_ref())
-                .any(|it| it.node == *node && it.code == RESYNC)
-            {
-                busy = Instant::now();
-            } else if score.is_some_and(|score| score.parse::<u32>().is_ok()) {
-                return Ok(());
+            if let Some((data, copy)) = self.assess(session)? {
+                match data.obstacle(&copy, false) {
+                    None => return Ok(()),
+                    Some(Hindrance::CatchingUp(_)) => busy = Instant::now(),
+                    Some(_) => {}
+                }
             }
             pause()?;
         }

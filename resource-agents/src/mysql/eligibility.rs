@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::database::Replica;
 use super::disclosure;
-use super::gtid::Position;
+use super::gtid::{Position, Surplus};
 use super::primary::{Mode, Primary};
 use super::sessions::Blockage;
 
@@ -17,6 +17,8 @@ const VALID: u64 = 600;
 const ORDINARY_LAG: u64 = 10;
 /// The receiver's errors, in MariaDB and MySQL, when the primary's binary log lacks what the replica asks for.
 const LOG_UNUSABLE: [u32; 2] = [1236, 13114];
+/// MariaDB's applier has received a sequence number that this server has already used.
+const OUT_OF_ORDER: u32 = 1950;
 
 /// What is known at one moment.
 #[derive(Clone, Debug, Default)]
@@ -67,6 +69,8 @@ pub struct Verdict {
     pub remedy: Option<Remedy>,
     /// See [`Facts::blockage`].
     pub blockage: Option<Blockage>,
+    /// See [`Facts::errant`].
+    pub errant: Vec<Surplus>,
 }
 
 /// See [`Verdict::remedy`].
@@ -206,11 +210,10 @@ impl Facts {
         both.is_some_and(|(replica, primary)| replica.connected && replica.source == primary.node)
     }
 
-    /// Whether a position has transactions that the last primary never had.
-    fn diverges(&self, position: &Position) -> bool {
-        let Some(primary @ Primary { origin: Some(origin), .. }) = &self.primary else {
-            return false;
-        };
+    /// What the last primary is known to have, and the origin of its own transactions.
+    fn known_to_primary(&self) -> Option<(Position, &str)> {
+        let primary = self.primary.as_ref()?;
+        let origin = primary.origin.as_deref()?;
         let own = (primary.node == self.node).then_some(&self.executed);
         let current = own.or(self.others.get(&primary.node)).unwrap_or(&primary.position);
         let mut known = primary.position.union(current);
@@ -218,13 +221,31 @@ impl Facts {
         if let Some(replica) = self.replica.as_ref().filter(|r| r.source == primary.node) {
             known = known.union(&replica.received);
         }
-        !known.holds_except(position, origin)
+        Some((known, origin))
+    }
+
+    /// Whether a position has transactions that the last primary never had.
+    fn diverges(&self, position: &Position) -> bool {
+        self.known_to_primary().is_some_and(|(known, origin)| !known.holds_except(position, origin))
+    }
+
+    fn has_forked(&self) -> bool {
+        let error = self.replica.as_ref().and_then(|replica| replica.applier_error.as_ref());
+        error.is_some_and(|error| error.number == OUT_OF_ORDER)
+    }
+
+    /// What this server has committed, and the last primary is known to lack. Without `gtid_strict_mode`, MariaDB
+    /// keeps replicating after such a transaction.
+    pub fn errant(&self) -> Vec<Surplus> {
+        let Some((known, origin)) = self.known_to_primary() else { return Vec::new() };
+        self.executed.surplus(&known, origin, self.has_forked())
     }
 
     /// Why this server must not replicate from the last primary.
     pub fn divergence(&self) -> Option<String> {
         let primary = self.primary.as_ref().filter(|primary| primary.node != self.node)?;
-        self.diverges(&self.executed).then(|| {
+        let has_collided = self.has_forked() && !self.errant().is_empty();
+        (has_collided || self.diverges(&self.executed)).then(|| {
             format!(
                 "this server has diverged: it has transactions that the primary {} never had",
                 primary.node
@@ -317,6 +338,7 @@ impl Facts {
     /// Judges the instance. While it replicates it may trail the primary; at a promotion (`is_final`) it must
     /// have applied everything that any online node has.
     pub fn verdict(&self, history: &History, is_final: bool) -> Verdict {
+        let errant = self.errant();
         let blockage = self.blockage.clone();
         // Only a promotion ends the sessions that block the applier, so they must not keep it from being scheduled.
         let backlog = self.backlog().filter(|_| is_final || blockage.is_none());
@@ -330,6 +352,7 @@ impl Facts {
                 is_outdated: false,
                 remedy: None,
                 blockage,
+                errant,
             };
         }
         if let Some(reason) = self.divergence() {
@@ -340,6 +363,7 @@ impl Facts {
                 is_outdated: true,
                 remedy: Some(Remedy::Reseed),
                 blockage,
+                errant,
             };
         }
         let is_online = self.primary.as_ref().is_some_and(|p| self.others.contains_key(&p.node));
@@ -347,7 +371,14 @@ impl Facts {
         if let Some(reason) = self.stranded().filter(|_| is_final || !has_source) {
             // The relay log may be the only copy, and the restart that follows an eviction can discard it.
             let (obstacle, problem) = (Some(reason.clone()), Some(reason));
-            return Verdict { obstacle, problem, is_outdated: false, remedy: None, blockage };
+            return Verdict {
+                obstacle,
+                problem,
+                is_outdated: false,
+                remedy: None,
+                blockage,
+                errant,
+            };
         }
         let (problem, is_outdated) = self.replication_problem(history).unzip();
         let is_outdated = is_outdated.unwrap_or(false);
@@ -363,7 +394,22 @@ impl Facts {
         let is_recorded = self.primary.as_ref().is_some_and(|primary| primary.origin.is_some());
         let delay = self.backlog().or(doubt);
         let problem = delay.filter(|_| is_orphaned && is_recorded).or(problem);
-        Verdict { obstacle, problem, is_outdated, remedy: self.remedy(history), blockage }
+        let problem = problem.or_else(|| self.missed_demotion());
+        Verdict { obstacle, problem, is_outdated, remedy: self.remedy(history), blockage, errant }
+    }
+
+    /// Why this server cannot get the last transactions of a demoted primary, so that nothing is promoted.
+    fn missed_demotion(&self) -> Option<String> {
+        let primary = self.primary.as_ref().filter(|primary| primary.mode == Mode::Demoted)?;
+        let node = &primary.node;
+        let is_incomplete = *node != self.node && !self.available().holds(&primary.position);
+
+        (is_incomplete && !self.is_connected()).then(|| {
+            format!(
+                "replication has stopped before the last transactions of {node} arrived; let the server on {node} \
+                 run again, for example with 'crm node online {node}'"
+            )
+        })
     }
 
     /// For a server that has not diverged.

@@ -173,6 +173,29 @@ fn a_diverged_server_is_refused_and_blocks_nobody() {
 }
 
 #[test]
+fn a_write_to_a_replica_is_found_after_the_primary_has_overtaken_it() {
+    for (published, after) in [("0-2-5,0-1-20", 5), ("0-1-20", 0)] {
+        let mut scene = Scene::new("n1 async 1");
+        scene.replica().received = at("0-1-25");
+        scene.replica().applying = false;
+        scene.replica().applier_error = disclosure::ThreadError::new(OUT_OF_ORDER, "");
+
+        let verdict = scene.check("0-1-9,0-2-10", Some(published));
+        assert_eq!(verdict.errant, [Surplus::Sequence { domain: 0, server: 2, after }]);
+        assert_eq!(verdict.remedy, Some(Remedy::Reseed));
+    }
+}
+
+#[test]
+fn stopped_replication_stays_a_problem_after_the_demotion() {
+    let mut scene = Scene::new("n1 demoted a a:1-9");
+    *scene.replica() = Replica { source: "n1".into(), ..Replica::default() };
+
+    assert!(scene.check("a:1-5", Some("a:1-9")).problem.unwrap().contains("crm node online n1"));
+    assert_eq!(scene.check("a:1-9", Some("a:1-9")), Verdict::default());
+}
+
+#[test]
 fn the_first_primary_is_the_server_with_most() {
     let mut scene = Scene::new("");
     assert_eq!(scene.check("a:1-5", Some("a:1-4")), Verdict::default());

@@ -15,6 +15,15 @@ pub struct Position {
     servers: BTreeMap<String, Vec<(u64, u64)>>,
 }
 
+/// Transactions of one server that one position has, and another lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Surplus {
+    /// MariaDB: those with a higher sequence number than `after`.
+    Sequence { domain: u32, server: u32, after: u64 },
+    /// MySQL: `first`, and others up to `last`.
+    Interval { server: String, first: u64, last: u64 },
+}
+
 /// The server ID and the sequence number of a domain's last transaction.
 fn last(domain: &BTreeMap<u32, u64>) -> Option<(u32, u64)> {
     domain.iter().map(|(server, number)| (*server, *number)).max_by_key(|(_, number)| *number)
@@ -105,7 +114,53 @@ impl Position {
         domains.chain(lengths).fold(0, u64::saturating_add)
     }
 
-    /// Whether this position includes every transaction of the other.
+    /// The transactions that `other` is known to lack, except for those of the server `origin`.
+    ///
+    /// A MariaDB position that has gone further and does not mention a server at all proves nothing about it, because a
+    /// restored backup forgets the servers before it. It counts only if the two histories are known to have forked.
+    pub fn surplus(&self, other: &Self, origin: &str, has_forked: bool) -> Vec<Surplus> {
+        let mut found = Vec::new();
+
+        for (&domain, servers) in &self.domains {
+            let theirs = other.domains.get(&domain);
+            let their_end = theirs.and_then(last).map_or(0, |(_, number)| number);
+
+            for (&server, &number) in servers {
+                let is_fork = has_forked && last(servers) == Some((server, number));
+                let after = match theirs.and_then(|theirs| theirs.get(&server)) {
+                    Some(&known) => known,
+                    None if is_fork || number >= their_end => 0,
+                    None => continue,
+                };
+                if number > after && origin.parse() != Ok(server) {
+                    found.push(Surplus::Sequence { domain, server, after });
+                }
+            }
+        }
+
+        for (server, intervals) in &self.servers {
+            let theirs = other.servers.get(server).map_or(&[][..], Vec::as_slice);
+            let first_missing = |&(first, last): &(u64, u64)| match theirs
+                .iter()
+                .find(|(start, end)| (*start..=*end).contains(&first))
+            {
+                Some(&(_, end)) => (end < last).then(|| end + 1),
+                None => Some(first),
+            };
+
+            if server.split(':').next() != Some(origin)
+                && let Some(first) = intervals.iter().find_map(first_missing)
+                && let Some(&(_, last)) = intervals.last()
+            {
+                found.push(Surplus::Interval { server: server.clone(), first, last });
+            }
+        }
+
+        found
+    }
+
+    /// Whether this position has got as far as the other. For MariaDB that compares the last transaction of each domain,
+    /// and does not rule out a [surplus](Self::surplus) before it.
     pub fn holds(&self, other: &Self) -> bool {
         self.holds_except(other, "")
     }
@@ -172,6 +227,26 @@ mod tests {
         for wrong in ["x", "0-1", "a:9-1", "a:"] {
             assert_eq!(Position::read(wrong), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_surplus_is_found_behind_later_transactions_of_the_primary() {
+        let surplus = |replica, primary| read(replica).surplus(&read(primary), "2", false);
+        let own = Surplus::Sequence { domain: 0, server: 1, after: 1516 };
+
+        assert_eq!(surplus("0-1-1743,0-2-1765", "0-1-1516,0-2-1757"), [own]);
+        assert_eq!(surplus("0-1-1516,0-2-1765", "0-1-1516,0-2-1757"), []);
+        assert_eq!(surplus("0-1-1516", "0-2-1757"), [], "the primary may be a restored backup");
+    }
+
+    #[test]
+    fn a_surplus_begins_at_the_first_missing_transaction() {
+        let surplus = |replica| read(replica).surplus(&read("a:1-5,b:1-3"), "a", false);
+        let interval =
+            |server: &str, first, last| Surplus::Interval { server: server.into(), first, last };
+
+        assert_eq!(surplus("a:1-9,b:1-3"), []);
+        assert_eq!(surplus("b:1-7,c:1"), [interval("b", 4, 7), interval("c", 1, 1)]);
     }
 
     #[test]

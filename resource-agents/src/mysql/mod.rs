@@ -12,6 +12,7 @@ mod connection;
 mod database;
 mod disclosure;
 mod eligibility;
+mod errant;
 mod error_log;
 mod events;
 mod full_disk;

@@ -12,7 +12,7 @@ use super::replication::{Replication, warn_unless};
 use super::reseed::Reseed;
 use super::server::Server;
 use super::timeouts::{HUNG, noting_hang};
-use super::{login, resync, set_readable, space, warning};
+use super::{errant, login, resync, set_readable, space, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure, Outcome};
 
@@ -234,7 +234,7 @@ impl Monitor<'_> {
 
     fn replica(&mut self, replication: &Replication<'_>, is_accepted: bool) -> Result<(), Failure> {
         replication.stop_events()?;
-        let Verdict { problem, remedy, is_outdated, obstacle, blockage } =
+        let Verdict { problem, remedy, is_outdated, obstacle, blockage, errant } =
             replication.monitor_replica(is_accepted)?;
         set_readable(self.context, problem.is_none());
         warn_unless(
@@ -246,6 +246,7 @@ impl Monitor<'_> {
             return Ok(());
         }
         self.inform(blockage.as_ref().map(load::replica_paused));
+        self.inform(errant::condition(replication.client(), &errant));
         let progress = self.progress(remedy);
         match (problem, remedy) {
             (Some(reason), _) if is_outdated && self.context.is_true("evict_outdated_slaves") => {

@@ -21,13 +21,14 @@ use std::{fs, io};
 use crm_scalar::condition::{Condition, Severity};
 
 use super::database::Database;
+pub use super::errant::ERRANT_TRANSACTIONS;
 use super::gtid::Position;
 use super::replication::{PROMOTED, uptime, warn_unless};
 use super::server::Server;
 use super::{login, record, resync, set_readable};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
-pub use rules::{has_own_transactions, source};
+pub use rules::source;
 pub use state::State;
 use worker::Worker;
 use workspace::{POSITION, Workspace};

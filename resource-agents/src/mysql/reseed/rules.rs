@@ -1,6 +1,5 @@
-//! When a server may be reseeded, and what it loses. It performs no I/O.
+//! When a server may be reseeded. It performs no I/O.
 
-use crate::mysql::gtid::Position;
 use crate::mysql::primary::Primary;
 
 /// Seconds between a failed attempt and the next automatic one.
@@ -29,14 +28,6 @@ pub fn source(
     }
 }
 
-/// Whether a replica has transactions that the primary lacks, by the positions that both have published. Unknown if one
-/// of the three texts is not valid.
-pub fn has_own_transactions(record: &str, primary: &str, replica: &str) -> Option<bool> {
-    let record = Primary::read(record)?;
-    let known = record.position.union(&Position::published(primary)?);
-    Some(!known.holds_except(&Position::published(replica)?, &record.origin?))
-}
-
 /// Whether a replica that needs a copy takes one by itself, so many seconds after its last failure.
 pub(super) fn is_automatic_due(since_failure: Option<u64>, kept: usize) -> bool {
     since_failure.is_none_or(|seconds| seconds >= RETRY) && kept < MOST_KEPT
@@ -61,15 +52,6 @@ mod tests {
             assert!(find(Some(record), promoted).is_err(), "{record}; {promoted}");
         }
         assert!(find(None, "n1").is_err());
-    }
-
-    #[test]
-    fn a_replica_that_has_published_later_loses_nothing() {
-        let has = |replica| has_own_transactions("n1 alone 1 0-2-5", "0-2-5,0-1-9", replica);
-        assert_eq!(
-            ["0-2-6", "0-2-5,0-1-12", "none", "x"].map(has),
-            [Some(true), Some(false), Some(false), None]
-        );
     }
 
     #[test]

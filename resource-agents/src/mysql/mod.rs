@@ -380,6 +380,14 @@ fn resync(text: String, progress: Option<u8>) -> Condition {
     Condition { progress, ..Condition::new(Severity::Warning, RESYNC, text, advice) }
 }
 
+/// Whether another instance runs after the transition. A published position does not show that: it outlasts its server.
+fn has_replica(context: &Context) -> bool {
+    let stays = |node: &str| context.nodes("stop").all(|stopped| stopped != node);
+    let mut running = context.other_nodes("slave").chain(context.other_nodes("master"));
+
+    running.any(stays) || context.other_nodes("start").next().is_some()
+}
+
 fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     let word = |name| context.meta(name).unwrap_or_default();
     let moment = (word("notify_type"), word("notify_operation"));
@@ -397,7 +405,9 @@ fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
         return replication.follow(primary);
     }
     match (moment, replication.is_primary()) {
-        (("post", "promote" | "start"), true) => replication.expect_replica(),
+        (("post", "promote" | "start"), true) if has_replica(context) => {
+            replication.expect_replica()
+        }
         (("pre", "promote"), false) => replication.prepare_promotion(),
         (("pre", "demote"), false) => Ok(()),
         (("post", "demote"), false) => replication.drain(),

@@ -17,7 +17,7 @@ use super::record::{self, PROPERTY_SET};
 use super::scheduler::Scheduler;
 use super::semi_sync::SemiSync;
 use super::server::Server;
-use super::sessions::{Sessions, overriding_locks};
+use super::sessions::{Sessions, end_open_writes, overriding_locks};
 use super::{identity, login, password, pause, truncation, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
@@ -256,7 +256,7 @@ impl<'a> Replication<'a> {
             max_lag: self.context.integer("max_slave_lag").unsigned_abs(),
             now: uptime(),
         };
-        if facts.replica.is_some() && facts.divergence().is_some() {
+        if facts.replica.is_some() && !facts.errant().is_empty() {
             // The server may have received and committed more between the two queries.
             facts.replica = self.database.replica()?;
         }
@@ -668,6 +668,9 @@ impl<'a> Replication<'a> {
         }
         self.refuse_writes()?;
         if self.is_primary() {
+            let ended = end_open_writes(self.client()).map_err(Failure::from);
+            warn_unless("cannot end the open transactions", ended);
+
             // `read_only` does not bind them, and the position that is recorded below must be final.
             let stopped = self.database.stop_other_channels()?;
             warn_of_channels("the demotion has stopped these replication channels", &stopped);

@@ -10,7 +10,7 @@ use super::client::{Client, Error, Row};
 /// Unlike a query of `information_schema`, this needs no temporary file.
 const LIST: &str = "SHOW PROCESSLIST";
 const TRANSACTIONS: &str = "SELECT trx_mysql_thread_id AS id, trx_state AS state, \
-    trx_rows_locked AS locked FROM information_schema.INNODB_TRX";
+    trx_rows_locked + trx_rows_modified AS locked FROM information_schema.INNODB_TRX";
 /// Seconds after which a client's wait for a lock is reported.
 const LONG_WAIT: u64 = 5;
 /// How often a change of the role looks for locks. A wait that is seen twice in a row counts as blocked.
@@ -180,6 +180,15 @@ impl Sessions {
             .map(|session| session.id)
             .collect()
     }
+}
+
+/// Disconnects the clients of a demoted server that hold row locks. They can no longer commit. Those that came through
+/// the service address cannot even disconnect, and would block replication until their connections time out.
+pub fn end_open_writes(client: &Client<'_>) -> Result<(), Error> {
+    let sessions = Sessions::list(client)?.with_row_locks(client);
+    let writers = sessions.clients().filter(|session| session.has_row_locks);
+
+    client.kill(&Vec::from_iter(writers.map(|session| session.id)))
 }
 
 /// Runs `work` on a replica. If a lock blocks a session meanwhile, the clients that were connected at the beginning are

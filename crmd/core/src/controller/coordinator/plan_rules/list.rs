@@ -6,7 +6,8 @@ use crm_core::model::status::{StatusMut, planning};
 use super::Code::{Daemon, Shared};
 use super::Stage::{self, Input, Omit, Order, Revise, State};
 use super::{
-    Rule, absent, busy, maintenance, migrations, probes, quorum, remote, removals, unseen,
+    Rule, absent, busy, maintenance, migrations, probes, quorum, remote, removals, switchover,
+    unseen,
 };
 use crate::controller::roster::removed;
 
@@ -187,6 +188,11 @@ pub(super) static RULES: &[Rule] = &[
         "order-of-removal",
         "removed resources stop in the order that they had",
         Order(Shared(removals::order_stops)),
+    ),
+    rule(
+        "promote-before-stopping",
+        "a demoted MySQL server is stopped after its successor has been promoted",
+        Order(Shared(switchover::promote_before_stopping)),
     ),
     rule(
         "removal-first",

@@ -14,6 +14,7 @@ mod quorum;
 mod remote;
 mod removals;
 mod situation;
+mod switchover;
 #[cfg(test)]
 mod tests;
 mod unseen;

@@ -1,0 +1,206 @@
+//! In a planned switchover of a replicated database, the old server shuts down after the promotion of the new one.
+//!
+//! The scheduler orders a clone's actions as demote, stop, promote, so clients would wait while a read-only server
+//! flushes its buffers. The built-in `mysql` agent needs only the demotion, as in a move of the promoted role. Other
+//! agents may rely on the scheduler's order of notifications, and keep it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_core::scheduler::model::Cluster;
+use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Mark, Presence};
+
+use super::Situation;
+
+/// The pseudo actions that enclose one kind of operation of a clone.
+struct Phase {
+    /// Precedes the notifications before the operations.
+    announce: ActionIx,
+    /// Follows those notifications.
+    announced: ActionIx,
+    begin: ActionIx,
+    end: ActionIx,
+    /// Follows the notifications after the operations.
+    confirmed: ActionIx,
+}
+
+impl Phase {
+    fn find(graph: &Graph, clone: &str, verb: &str, participle: &str) -> Option<Phase> {
+        let pseudo: BTreeMap<&str, ActionIx> = graph
+            .included()
+            .filter(|(_, action)| action.kind == ActionKind::Pseudo)
+            .map(|(ix, action)| (action.key.as_str(), ix))
+            .collect();
+        let step = |prefix, word| pseudo.get(&*format!("{clone}_{prefix}{word}_0")).copied();
+
+        Some(Phase {
+            announce: step("pre_notify_", verb)?,
+            announced: step("confirmed-pre_notify_", verb)?,
+            begin: step("", verb)?,
+            end: step("", participle)?,
+            confirmed: step("confirmed-post_notify_", participle)?,
+        })
+    }
+}
+
+pub(super) fn promote_before_stopping(situation: &Situation<'_>, graph: &mut Graph) {
+    let has_stop = graph.included().any(|(_, action)| is_on_database(action, "stop"));
+    let has_fencing = graph.actions().any(|(_, action)| action.operation == "stonith");
+    if !has_stop || has_fencing || !situation.has_quorum {
+        return;
+    }
+
+    let clones: BTreeSet<&str> = graph
+        .included()
+        .filter(|(_, action)| is_on_database(action, "promote"))
+        .filter_map(|(_, action)| healthy_clone(&situation.analysis().1, action))
+        .collect();
+
+    for clone in clones {
+        if let Some(changed) = reordered(graph, clone) {
+            *graph = changed;
+        }
+    }
+}
+
+fn is_on_database(action: &Action, operation: &str) -> bool {
+    action.operation == operation
+        && action.resource.as_ref().is_some_and(|resource| {
+            resource.agent.provider.as_deref() == Some("crm") && resource.agent.kind == "mysql"
+        })
+}
+
+/// The clone of an action's instance, if the role of every instance is known. Only its stop proves that a failed
+/// instance accepts no writes (R1).
+fn healthy_clone<'a>(cluster: &'a Cluster, action: &Action) -> Option<&'a str> {
+    let instance = cluster.resource(action.owner.as_deref()?)?;
+    let clone = &cluster[cluster.top_of(instance)];
+
+    let is_healthy = clone.children.iter().map(|&child| &cluster[child]).all(|child| {
+        let mut nodes = child.active_on.iter().map(|&node| &cluster[node]);
+        let is_reachable = nodes.all(|node| node.online && !node.unclean);
+        child.is_primitive() && child.managed && !child.failed && is_reachable
+    });
+
+    is_healthy.then_some(&*clone.id)
+}
+
+/// The graph with the clone's stops after its promotions. None if the promotions need the stops for another reason,
+/// as in a restart, or cannot run.
+fn reordered(original: &Graph, clone: &str) -> Option<Graph> {
+    let stop = Phase::find(original, clone, "stop", "stopped")?;
+    let promote = Phase::find(original, clone, "promote", "promoted")?;
+
+    let mut graph = original.clone();
+    graph.remove_order(stop.confirmed, promote.announce);
+    graph.remove_order(stop.end, promote.begin);
+
+    // The promotions still wait for whatever precedes the stops.
+    for input in [original.inputs(stop.announce), original.inputs(stop.begin)].concat() {
+        if input != stop.announced {
+            graph.order(input, promote.begin, Presence::Trigger);
+        }
+    }
+
+    let mut awaited = BTreeSet::new();
+    let mut open = vec![promote.confirmed];
+    while let Some(ix) = open.pop() {
+        if ix == stop.announce || graph.get(ix)?.mark != Mark::Included {
+            return None;
+        }
+        open.extend(graph.inputs(ix).into_iter().filter(|input| awaited.insert(*input)));
+    }
+
+    // They cannot run side by side: a plan that is made meanwhile would wait for the running stop.
+    graph.order(promote.confirmed, stop.announce, Presence::Trigger);
+    Some(graph)
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::rules::Moment;
+    use crm_core::scheduler::{self, Input};
+
+    use super::*;
+
+    /// A node whose instance has this score and last operation. The digest is that of no parameters.
+    fn node_state(id: u32, score: u32, operation: &str, result: u32) -> String {
+        format!(
+            "<node_state id='{id}' uname='n{id}' in_ccm='true' crmd='online' join='member' expected='member'>
+               <transient_attributes id='{id}'><instance_attributes id='t{id}'>
+                 <nvpair id='score{id}' name='master-db' value='{score}'/>
+               </instance_attributes></transient_attributes>
+               <lrm id='{id}'><lrm_resources><lrm_resource id='db' class='ocf' provider='crm' type='mysql'>
+                 <lrm_rsc_op id='db_last_0' operation='{operation}' call-id='1' rc-code='{result}' op-status='0'
+                   interval='0' transition-key='1:1:0:x' op-digest='f2317cad3d54cec5d7d7aa7d0bf35cf8'/>
+               </lrm_resource></lrm_resources></lrm>
+             </node_state>"
+        )
+    }
+
+    /// n1 is in standby, after this operation.
+    fn standby(operation: &str, result: u32) -> String {
+        format!(
+            "<cib have-quorum='1'><configuration>
+               <crm_config><cluster_property_set id='options'>
+                 <nvpair id='fencing' name='stonith-enabled' value='false'/>
+               </cluster_property_set></crm_config>
+               <nodes>
+                 <node id='1' uname='n1'><instance_attributes id='a'>
+                   <nvpair id='standby' name='standby' value='on'/>
+                 </instance_attributes></node>
+                 <node id='2' uname='n2'/>
+               </nodes>
+               <resources><clone id='c'>
+                 <meta_attributes id='m'>
+                   <nvpair id='m1' name='promotable' value='true'/><nvpair id='m2' name='notify' value='true'/>
+                 </meta_attributes>
+                 <primitive id='db' class='ocf' provider='crm' type='mysql'/>
+               </clone></resources><constraints/>
+             </configuration><status>{}{}</status></cib>",
+            node_state(1, 200, operation, result),
+            node_state(2, 100, "start", 0)
+        )
+    }
+
+    /// The changes of role that the plan has, with `<` between those that are ordered.
+    fn order(xml: &str) -> String {
+        let cib = crm_core::cib::parse(xml).unwrap();
+        let nodes = BTreeMap::new();
+        let now = Moment::default();
+        let mut graph = scheduler::schedule(&Input::new(&cib, now)).graph;
+        promote_before_stopping(&Situation::new(&cib, &nodes, now, true, false), &mut graph);
+        assert_eq!(graph.deadlocked().count(), 0);
+
+        let chains = graph.included().map(|(ix, _)| longest_chain(&graph, ix));
+        chains.max_by_key(Vec::len).unwrap().join(" < ")
+    }
+
+    fn longest_chain(graph: &Graph, last: ActionIx) -> Vec<&str> {
+        let earlier = graph.inputs(last).into_iter().map(|input| longest_chain(graph, input));
+        let mut chain = earlier.max_by_key(Vec::len).unwrap_or_default();
+
+        let action = graph.get(last).unwrap();
+        if action.kind == ActionKind::RscOp && action.operation != "notify" {
+            chain.push(&action.operation);
+        }
+        chain
+    }
+
+    #[test]
+    fn a_demoted_server_stops_after_the_promotion() {
+        assert_eq!(order(&standby("promote", 0)), "demote < promote < stop");
+        assert_eq!(order(&standby("demote", 0)), "promote < stop");
+    }
+
+    #[test]
+    fn a_server_whose_demotion_has_failed_stops_first() {
+        assert_eq!(order(&standby("demote", 1)), "stop < promote");
+    }
+
+    #[test]
+    fn other_agents_and_starts_keep_the_order() {
+        let planned = standby("promote", 0);
+        assert_eq!(order(&planned.replace("mysql", "drbd")), "demote < stop < promote");
+        assert_eq!(order(&planned.replace("'start'", "'stop'")), "demote < stop < start < promote");
+    }
+}

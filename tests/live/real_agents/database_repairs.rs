@@ -9,6 +9,12 @@ use super::databases::{Done, Pair, Scene, other, prefix};
 use crate::runner::Case;
 
 const SCENES: &[(&str, Scene)] = &[
+    // First, so that node2 has never been the primary.
+    ("a reseed after a write to the replica of a busy primary", reseed_overtaken),
+    ("a reseed beside a backup job, then power losses", reseed_beside_backup_job),
+    ("a standby with a broken replica", standby_with_broken_replica),
+    ("a standby with a slow shutdown", standby_with_slow_shutdown),
+    ("a switchover with an abandoned transaction", abandoned_transaction),
     ("a replica that catches up", catching_up),
     ("a new password", new_password),
     ("a refused login", refused_login),
@@ -161,6 +167,142 @@ fn reseed_diverged(pair: &Pair) -> Done {
     pair.sh("node2", "rm -r /srv/db/data/.crm-reseed")?;
     pair.switch_to("node1")?;
     pair.has_every_row("node2", "copied")
+}
+
+/// The primary's sequence numbers pass that of the replica's own transaction. In the second round, the replica is a
+/// former primary.
+fn reseed_overtaken(pair: &Pair) -> Done {
+    for replica in ["node2", "node1"] {
+        let primary = other(replica);
+        let table = format!("overtaken_{replica}");
+        let reseed = format!("crm repair reseed db {replica}");
+
+        pair.until_protected(replica)?;
+        pair.refuses(&reseed, &format!("if {replica} has changes that {primary} lacks"))?;
+
+        pair.diverge(replica)?;
+        pair.start_writer(primary, &table)?;
+        pair.until_condition("errant-transactions")?;
+        pair.until_reported(primary, "has diverged")?;
+        pair.refuses(&reseed, &format!("{replica} has transactions that {primary} lacks"))?;
+
+        let command = pair.sh("node1", "sed -n 's/.*run this on the replica: //p' /srv/said")?;
+        let shown =
+            pair.sh(replica, &format!("PATH=$(dirname $(readlink /srv/server)):$PATH; {command}"))?;
+        if !shown.contains("create database errant") || shown.contains("shop") {
+            return Err(format!("{command} has printed:\n{shown}"));
+        }
+
+        pair.sh(primary, &format!("crm -F repair reseed db {replica}"))?;
+        pair.has_kept_old_files(replica)?;
+        pair.sh(replica, "rm -r /srv/db/data/.crm-reseed")?;
+        pair.switch_to(replica)?;
+        pair.has_every_row(replica, &table)?;
+    }
+    Ok(())
+}
+
+/// The copy takes over, the old primary returns, and then the copy's node loses its power.
+fn reseed_beside_backup_job(pair: &Pair) -> Done {
+    if !pair.is_mariadb()? {
+        return Ok(());
+    }
+
+    let job = "[mariabackup] tables-exclude=archive compress [xtrabackup] user=bk password=nightly \
+               [mariadb-backup] databases=mysql [client] password=other";
+    for node in NODES {
+        pair.sh(
+            node,
+            &format!(
+                "cp /srv/db/my.cnf /srv/plain.cnf; set -f; printf '%s\\n' {job} >> /srv/db/my.cnf"
+            ),
+        )?;
+    }
+    pair.sql("node1", "create table shop.archive (n int); insert into shop.archive values (7)")?;
+    pair.sh("node2", "crm resource clear db-clone; crm -F repair reseed db node2")?;
+
+    for primary in NODES {
+        let replica = other(primary);
+        let table = format!("lost_{primary}");
+
+        pair.until_protected(replica)?;
+        pair.start_writer(primary, &table)?;
+        pair.lose(primary)?;
+        pair.until_primary(replica)?;
+
+        pair.has_every_row(replica, &table)?;
+        pair.expect(replica, "select n from shop.archive", "7")?;
+        pair.cluster.hosts.power(primary, true)?;
+    }
+
+    pair.until_protected("node2")?;
+    for node in NODES {
+        pair.sh(node, "cp /srv/plain.cnf /srv/db/my.cnf; rm -rf /srv/db/data/.crm-reseed")?;
+    }
+    Ok(())
+}
+
+fn standby_with_broken_replica(pair: &Pair) -> Done {
+    pair.until_protected("node2")?;
+    pair.sql("node2", "stop replica")?;
+    pair.sql("node1", "insert into shop.t select count(*) from shop.t")?;
+    pair.until_healthy("node2", false)?;
+
+    // Without a terminal, the command warns and continues.
+    pair.sh(
+        "node1",
+        "crm node standby node1 < /dev/null > /srv/said 2>&1; cat /srv/said
+         grep 'WARNING: the copy of db on node2 is not promotable (replication has stopped' /srv/said",
+    )?;
+    pair.until_reported("node2", "replication has stopped before the last transactions of node1")?;
+
+    pair.sh("node1", "crm node online node1")?;
+    pair.until_primary("node1")?;
+    pair.until_protected("node2")
+}
+
+/// The new primary accepts writes while the old server is still shutting down.
+fn standby_with_slow_shutdown(pair: &Pair) -> Done {
+    pair.sh("node1", "crm resource clear db-clone")?;
+    pair.until_protected("node2")?;
+    pair.start_writer("node1", "drained")?;
+
+    // A stop waits for every process that names the PID file.
+    pair.sh(
+        "node1",
+        "touch /srv/hold
+         sh -c 'trap \"touch /srv/stopping\" TERM; while [ -e /srv/hold ]; do sleep 0.2; done' \
+             mysqld --pid-file=/run/db/pid < /dev/null > /dev/null 2>&1 &
+         crm node standby node1",
+    )?;
+    pair.until("node1", "test -e /srv/stopping")?;
+    pair.expect("node2", "select @@read_only + 0", "0")?;
+    pair.has_every_row("node2", "drained")?;
+
+    pair.sh("node1", "rm /srv/hold")?;
+    pair.until_idle("node1")?;
+    pair.sh("node1", "crm node online node1")?;
+    pair.until_protected("node1")?;
+    pair.switch_to("node1")
+}
+
+/// A client never ends its transaction, as when the service address has left its server.
+fn abandoned_transaction(pair: &Pair) -> Done {
+    pair.sql("node1", "create table shop.held (n int primary key)")?;
+    pair.until_protected("node2")?;
+    pair.sh(
+        "node1",
+        "(echo 'begin; insert into shop.held values (1); select 1;'; sleep 100002) < /dev/null 2> /dev/null |
+             sql --unbuffered > /srv/held 2>&1 &",
+    )?;
+    pair.until("node1", "grep -x 1 /srv/held")?;
+
+    pair.switch_to("node2")?;
+    pair.sql("node2", "insert into shop.held values (1)")?;
+    pair.until_query("node1", "select n from shop.held", "1")?;
+
+    pair.until_protected("node1")?;
+    pair.switch_to("node1")
 }
 
 /// The backup ends with an error after it has sent all its data, and then it hangs. MySQL has a table that cannot be cloned.

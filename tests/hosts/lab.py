@@ -74,6 +74,16 @@ def wait_until(what: str, condition: Callable[[], T | None], timeout: float = DE
     return value
 
 
+def benchmark_package() -> str:
+    """Returns the package in CRM_DEB, or else packages the executable that CRM names."""
+    if os.environ.get(CURRENT.variable):
+        return str(CURRENT.path())
+    executable = REPOSITORY / os.environ.get("CRM", "")
+    if executable.parent.parent != REPOSITORY / "target":
+        raise ValueError('name a package in CRM_DEB, or run "cargo xtask bench NAME", which builds one')
+    return str(REPOSITORY / subprocess.check_output([REPOSITORY / "packaging/deb", executable.parent.name], text=True).strip())
+
+
 def tools_root() -> str:
     """Returns the root of the systemd hosts, which has programs that this machine may lack. Builds it if it is missing."""
     subprocess.run([HOSTS, "build"], check=True)

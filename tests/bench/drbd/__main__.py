@@ -17,12 +17,12 @@ from pathlib import Path
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "hosts"))
 
-from client import SCHEMA, Client
-from drbd_by_hand import on_all
+from drbd_by_hand import ADDRESS, on_all
 from events import EVENTS, Outage, timeline
-from guest_lab import GuestLab
-from lab import CURRENT, REPOSITORY
+from guest_lab import GUEST_DEADLINE, GuestLab
+from lab import CURRENT, benchmark_package
 from managers import ByHand, Crm, Manager, Pacemaker
+from outage_client import SCHEMA, Client
 
 MANAGERS: dict[str, type[Manager]] = {"pacemaker": Pacemaker, "hand": ByHand, "crm": Crm}
 RESTART = "killed-server, until the new process"
@@ -49,7 +49,8 @@ def measure(manager: Manager, events: list[str], samples: int) -> Iterator[tuple
     manager.start()
     manager.active().wait_for("mariadb-admin status")
     manager.active().run("mariadb", SCHEMA)
-    with closing(Client(manager.lab)) as client:
+    holder = (manager.lab.run_directory / "holder.pid").read_text().split()[0]
+    with closing(Client(ADDRESS, Path(f"/proc/{holder}/ns/net"), GUEST_DEADLINE)) as client:
         # The first move reads the programs from the disk, and does not count.
         sample(manager, client, "move")
         for event in events:
@@ -80,16 +81,6 @@ def report(results: Results) -> None:
         print(f"A failover is {theirs / ours:.1f} times as fast as Pacemaker's; the goal is 5.")
 
 
-def package() -> str:
-    """Returns the path of the package under test."""
-    if os.environ.get(CURRENT.variable):
-        return str(CURRENT.path())
-    executable = REPOSITORY / os.environ.get("CRM", "")
-    if executable.parent.parent != REPOSITORY / "target":
-        raise ValueError('name a package in CRM_DEB, or run "cargo xtask bench drbd", which builds one')
-    return str(REPOSITORY / subprocess.check_output([REPOSITORY / "packaging/deb", executable.parent.name], text=True).strip())
-
-
 def main() -> int:
     parser = argparse.ArgumentParser(prog="drbd", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--samples", type=int, default=5, metavar="N", help="of each event (%(default)s)")
@@ -99,7 +90,7 @@ def main() -> int:
     if options.samples < 1:
         parser.error("--samples must be at least 1")
     try:
-        os.environ[CURRENT.variable] = package()
+        os.environ[CURRENT.variable] = benchmark_package()
     except (ValueError, OSError, subprocess.CalledProcessError) as error:
         parser.error(str(error))
     results: Results = {}

@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass
 
-from client import Client
 from lab import Host
 from managers import Manager
+from outage_client import Client
 from shell import Shell
 
 # Seconds. A server dies at a random point between two monitors.

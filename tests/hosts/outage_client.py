@@ -7,11 +7,10 @@ import struct
 import threading
 import time
 from contextlib import suppress
+from pathlib import Path
 from typing import NamedTuple
 
-from drbd_by_hand import ADDRESS
-from guest_lab import GUEST_DEADLINE, GuestLab
-from lab import Host, wait_until
+from lab import DEADLINE, Host, wait_until
 
 SCHEMA = "create database shop; create table shop.sold (thing int primary key); create user client; grant all on shop.* to client; flush tables"
 
@@ -67,16 +66,18 @@ class Row(NamedTuple):
 class Client:
     """Inserts numbered rows through the service address."""
 
-    def __init__(self, lab: GuestLab) -> None:
-        self.lab = lab
+    def __init__(self, address: str, network: Path, deadline: float = DEADLINE) -> None:
+        """`network` is the file of the lab's network namespace."""
+        self.address = address
+        self.network = network
+        self.deadline = deadline
         self.rows: list[Row] = []
         self.done = threading.Event()
         self.thread = threading.Thread(target=self._write, daemon=True)
         self.thread.start()
 
     def _enter_network(self) -> None:
-        holder = (self.lab.run_directory / "holder.pid").read_text().split()[0]
-        with open(f"/proc/{holder}/ns/net", "rb") as network:
+        with self.network.open("rb") as network:
             if ctypes.CDLL(None, use_errno=True).setns(network.fileno(), 0):
                 raise OSError(ctypes.get_errno(), "cannot enter the lab's network")
 
@@ -84,7 +85,7 @@ class Client:
         self._enter_network()
         numbers = itertools.count(1)
         while not self.done.wait(0.01):
-            with suppress(OSError), socket.create_connection((ADDRESS, 3306), timeout=0.03) as server:
+            with suppress(OSError), socket.create_connection((self.address, 3306), timeout=0.03) as server:
                 # An address that has left answers nothing. This must be shorter than any outage.
                 server.settimeout(0.5)
                 session = Session(server)
@@ -98,7 +99,7 @@ class Client:
     def wait_for_rows(self, other_than: str = "") -> str:
         """Waits until a server acknowledges rows steadily, and returns its instance."""
         before = len(self.rows)
-        wait_until("the database accepts rows", lambda: sum(row.instance != other_than for row in self.rows[before:]) >= 20, GUEST_DEADLINE)
+        wait_until("the database accepts rows", lambda: sum(row.instance != other_than for row in self.rows[before:]) >= 20, self.deadline)
         return self.rows[-1].instance
 
     def wait_for_successor(self, instance: str) -> tuple[float, float]:

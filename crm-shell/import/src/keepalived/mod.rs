@@ -187,6 +187,8 @@ pub fn translate(
     });
     if before.statements.is_empty() {
         all.properties = Pairs::of(&[("stonith-enabled", "false"), ("no-quorum-policy", "ignore")]);
+        // keepalived does not wait for its peers either: a host that boots alone serves within seconds.
+        all.properties.set("dc-deadtime", "1500ms");
         all.resource_defaults = Pairs::of(&[("failure-timeout", "30s")]);
     }
     import.config = all;
@@ -211,7 +213,7 @@ proxy, but lets two databases accept writes. To make it safe, add a witness on a
   crm qnetd, then crm qnetd sign cluster     there; copy the certificate to /etc/crm/witness.pem on each node
   crm corosync edit                          add quorum.device, and remove wait_for_all
   crm corosync push                          then restart the cluster on each node
-  crm configure property no-quorum-policy=stop
+  crm configure property no-quorum-policy=stop dc-deadtime=20s
 For stored data, also add a fence device and run 'crm configure property stonith-enabled=true'.";
 
 /// Reports a weight that cannot move the addresses away from the host that normally has them.

@@ -63,6 +63,49 @@ fn the_last_node_does_not_fence_a_peer_that_has_stopped_cleanly() {
     }
 }
 
+/// Clusters without fencing in which a node that boots alone may start resources.
+fn starting_alone() -> [Scenario; 3] {
+    [
+        Scenario { policy: "ignore", ..Scenario::new(2, Quorum::TwoNode, Fencing::Off) },
+        Scenario { policy: "ignore", ..Scenario::new(3, Quorum::Majority, Fencing::Off) },
+        Scenario::new(2, Quorum::TwoNodeWithoutWaiting, Fencing::Off),
+    ]
+}
+
+#[test]
+fn a_node_that_boots_behind_a_slow_switch_port_starts_no_second_copy() {
+    for scenario in starting_alone() {
+        let mut w = scenario.build(1);
+        stop(&mut w, N2);
+        w.rest();
+        let starts = w.starts("a");
+
+        w.split(&[N2]);
+        w.boot(N2);
+        w.run_for(18_000);
+        assert_eq!(w.starts("a"), starts, "{scenario:?}");
+
+        w.merge_all();
+        w.run_for(LONG);
+        assert_eq!(w.running("a"), 1, "{scenario:?}");
+    }
+}
+
+#[test]
+fn a_node_that_may_start_alone_does_so_after_dc_deadtime() {
+    for scenario in starting_alone() {
+        let mut w = scenario.build(1);
+        w.listed().into_iter().for_each(|node| w.crash(node));
+
+        w.boot(N1);
+        w.run_for(19_000);
+        assert_eq!(w.running("a"), 0, "{scenario:?}");
+
+        w.run_for(4_000);
+        assert_eq!(w.runs_where("a"), [N1], "{scenario:?}");
+    }
+}
+
 /// A pair whose fence device answers status queries.
 fn pair_with_status() -> Run {
     let mut run = Run::new(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1);

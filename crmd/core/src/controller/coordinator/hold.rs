@@ -15,19 +15,30 @@ use crate::controller::wire::ring_from_wire;
 /// How long a partition that regains quorum, or keeps its resources without it, waits for nodes that are still absent.
 const STRAGGLERS: Duration = Duration::from_millis(700);
 
-/// How long a cold start without fencing waits for absent nodes.
+/// How long a cold start waits for absent nodes if acting without them can do no harm.
 const COLD_START: Duration = Duration::from_millis(1500);
-/// The same if absent nodes would be fenced: the default of `dc-deadtime`.
-const COLD_START_FENCING: Duration = Duration::from_secs(20);
+/// The default of `dc-deadtime`.
+const DEADTIME: Duration = Duration::from_secs(20);
 
-fn cold_start_wait(cx: &Context) -> Duration {
-    match cx.properties().cold_start_wait() {
-        Some(wait) => wait,
-        None if cx.fences_unknown_nodes() && configuration::has_resources(cx.document()) => {
-            COLD_START_FENCING
-        }
-        None => COLD_START,
+/// `elapsed` is the time since this daemon's first view.
+fn cold_start_wait(cx: &Context, elapsed: Duration) -> Duration {
+    if let Some(configured) = cx.properties().cold_start_wait() {
+        return configured;
     }
+    if !configuration::has_resources(cx.document()) {
+        return COLD_START;
+    }
+    if cx.fences_unknown_nodes() {
+        return DEADTIME;
+    }
+
+    let may_act_beside_others = cx.ignores_quorum() || (cx.has_quorum() && cx.is_two_node());
+    if may_act_beside_others {
+        // Every view of a partition that never gains quorum is a cold start. The time therefore counts from the first
+        // one, or it would delay each later failover as well.
+        return DEADTIME.saturating_sub(elapsed).max(COLD_START);
+    }
+    COLD_START
 }
 
 /// Whether a partition without quorum keeps its resources running.
@@ -38,6 +49,8 @@ fn keeps_resources(cx: &Context) -> bool {
 #[derive(Debug, Default)]
 pub(super) struct Hold {
     until: Option<Duration>,
+    /// When the first view of a cold start was synchronized.
+    first_view: Option<Duration>,
     /// Until when a silent member may be running resources that no replica knows of.
     silent_until: Option<Duration>,
     /// The excluded nodes whose new daemon has been heard, and when their failure timeout expires.
@@ -87,7 +100,8 @@ impl Hold {
         if is_cold_start {
             // Nodes that were down before this daemon restarted are not about to start.
             let is_waiting = absent().any(|node| cx.standing(*node) != Some(Standing::Left));
-            self.until = is_waiting.then_some(now + cold_start_wait(cx));
+            let elapsed = now - *self.first_view.get_or_insert(now);
+            self.until = is_waiting.then_some(now + cold_start_wait(cx, elapsed));
         } else if gains_quorum {
             // The last node may gain quorum soon after its start. An unknown node still gets the whole time before it is fenced.
             let is_cold =

@@ -137,10 +137,6 @@ impl<'a> Client<'a> {
         }
     }
 
-    pub(crate) fn wait_if_asked(&mut self) -> Result<()> {
-        if self.settings.wait { self.wait(WAIT) } else { Ok(()) }
-    }
-
     pub(crate) fn report(&mut self, message: Message) {
         match &mut self.observer {
             Some(observer) => observer.report(message),

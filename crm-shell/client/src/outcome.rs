@@ -70,6 +70,15 @@ fn setbacks(cib: &Element, before: &Element) -> BTreeSet<Setback> {
     fenced.chain(failed).collect()
 }
 
+/// The transition keys of the recorded failures of a resource. They tell a repeated failure from the earlier one.
+fn failure_keys<'a>(cib: &'a Element, resource: &str) -> BTreeSet<&'a str> {
+    status::node_states(cib)
+        .flat_map(|state| state.resources())
+        .filter(|history| base(history.id()) == resource)
+        .filter_map(|history| history.last_failure()?.transition_key())
+        .collect()
+}
+
 fn reason(problem: &Problem) -> Reason {
     Reason::new(&problem.text).help(problem.help.as_str())
 }
@@ -135,8 +144,12 @@ impl Client<'_> {
             let earlier = upgrade(before).map(|cib| Assessment::new(&cib, None, now()));
             let (earlier, services) =
                 earlier.map(|it| (it.problems, it.services)).unwrap_or_default();
-            let is_new =
-                |name: &str| !earlier.iter().any(|it| is_outage(it) && subject(it) == name);
+            let current = self.cib()?;
+            let is_new = |name: &str| {
+                let was_down =
+                    earlier.iter().any(|problem| is_outage(problem) && subject(problem) == name);
+                !was_down || !failure_keys(&current, name).is_subset(&failure_keys(before, name))
+            };
             let is_failure =
                 |name: &str| has_failed(&all, name) && (is_new(name) || expected.contains(name));
             if let Some(problem) = outages.iter().find(|it| is_failure(subject(it))) {

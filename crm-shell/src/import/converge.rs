@@ -61,6 +61,14 @@ pub struct Committed {
 impl Committed {
     /// Takes it back, and waits for the cluster.
     pub fn revert(&self, session: &mut Session) -> Outcome {
+        // With -w, the failure that has led here would end the steps halfway, with the node in standby.
+        let waits = std::mem::take(&mut session.options.wait);
+        let outcome = self.undo(session);
+        session.options.wait = waits;
+        outcome
+    }
+
+    fn undo(&self, session: &mut Session) -> Outcome {
         let version = self.version.ok_or("the revision of the import is unknown")?;
         // The first import has disabled fencing. With fencing and no device, the cluster would stop nothing.
         let is_first = crm_client::import::primitives(&self.before) == 0;

@@ -17,6 +17,7 @@ const SCENES: &[Scene] = &[
     scene("a_restart_is_completed_and_reports_its_result", resources::restart),
     scene("mistakes_are_refused_and_change_nothing", resources::mistakes),
     scene("a_cleanup_disturbs_nothing_that_is_healthy", resources::cleanups),
+    scene("waiting_fails_if_a_service_is_left_down", resources::failed_takeover),
     scene("two_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::two_nodes),
     scene("three_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::three_nodes),
     scene("a_stop_is_completed_after_a_crash_of_the_daemon", cluster::crash_during_stop),
@@ -56,7 +57,8 @@ const REBOOT: &str = "#!/bin/sh\ntouch /srv/reboot\n";
 
 /// The tests of this suite.
 pub fn cases() -> Vec<Case> {
-    const HOSTS: [&[&str]; 8] = [
+    const HOSTS: [&[&str]; 9] = [
+        &["w1", "w2"],
         &["c1", "c2"],
         &["k1", "k2"],
         &["r1"],

@@ -293,3 +293,30 @@ pub fn cleanups(stage: &Stage) -> Result<(), Failed> {
     assert_eq!(actions(stage, hosts)?, ["start b c1"]);
     refuses(stage, "c1", "crm crm_resource -r a --force-stop -N c2", "not on c2")
 }
+
+pub fn failed_takeover(stage: &Stage) -> Result<(), Failed> {
+    let hosts = &["w1", "w2"];
+    stage.up(hosts)?;
+    stage.configure(
+        "w1",
+        "property stonith-enabled=false\nprimitive web ocf:test:Recorded\nlocation home web 100: w1",
+    )?;
+    assert_eq!(actions(stage, hosts)?, ["start web w1"]);
+    stage.sh("w2", "touch /srv/fail-start-web")?;
+
+    refuses(stage, "w1", "crm -w node standby w1", "'crm node online w1' ends the standby")?;
+    refuses(stage, "w1", "crm -w resource cleanup web", "the change is in force, but web")?;
+    // The outage is not the result of this command.
+    stage.sh("w1", "crm -w node attribute w2 set rack 4")?;
+
+    actions(stage, hosts)?;
+    stage.sh("w1", "crm -w node online w1")?;
+    assert_eq!(actions(stage, hosts)?, ["start web w1"]);
+
+    // The earlier failure still bans the resource from w2.
+    refuses(stage, "w1", "crm -w node standby w1 reboot", "the change is in force, but web")?;
+    stage.sh("w2", "rm /srv/fail-start-web")?;
+    stage.sh("w1", "crm -w resource cleanup web")?;
+    assert_eq!(actions(stage, hosts)?, ["start web w2", "stop web w1"]);
+    Ok(())
+}

@@ -18,7 +18,7 @@ pub use values::value_owner;
 use crate::action::{Action, DRAINED, ValueSet, drained_servers};
 use crate::client::Client;
 use crate::commit::Terms;
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 /// What an action returns besides its messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,6 +27,33 @@ pub struct Applied {
     pub cleaned: Vec<String>,
     /// After fencing or its confirmation: the daemon's report.
     pub fencing: Option<String>,
+}
+
+/// Whether an action can start or stop resources without [`Client::change`], which waits for the outcome by itself.
+fn bypasses_commit_wait(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::Standby { .. }
+            | Action::Online(_)
+            | Action::NodeMaintenance { .. }
+            | Action::SetNodeAttribute { .. }
+            | Action::Cleanup(_)
+            | Action::Refresh(_)
+            | Action::Ticket(..)
+    )
+}
+
+/// Adds the command that ends a standby which has had a bad outcome.
+fn with_way_back(error: Error, action: &Action) -> Error {
+    match (error, action) {
+        (Error::Failed(reason), Action::Standby { nodes, .. }) => {
+            let mut advice =
+                vec![format!("'crm node online {}' ends the standby", nodes.join(" "))];
+            advice.extend(reason.help.clone());
+            Error::Failed(reason.help(advice.join("; ")))
+        }
+        (error, _) => error,
+    }
 }
 
 impl Client<'_> {
@@ -50,6 +77,10 @@ impl Client<'_> {
             }
         }
         self.await_data_for(action)?;
+
+        let is_awaited = self.settings.wait && bypasses_commit_wait(action);
+        let before = is_awaited.then(|| self.cib()).transpose()?;
+
         let one = std::slice::from_ref;
         let mut applied = Applied::default();
         match action {
@@ -120,8 +151,10 @@ impl Client<'_> {
         match action {
             Action::Start(ids) => self.await_role(ids, true)?,
             Action::Stop(ids) => self.await_role(ids, false)?,
-            Action::Cleanup(_) | Action::Refresh(_) => self.wait_if_asked()?,
             _ => {}
+        }
+        if let Some(before) = before {
+            self.await_change(&before).map_err(|error| with_way_back(error, action))?;
         }
         Ok(applied)
     }

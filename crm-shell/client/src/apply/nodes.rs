@@ -56,7 +56,7 @@ impl Client<'_> {
         if value.is_some() {
             self.warn_if_unmanaged();
         }
-        self.wait_if_asked()
+        Ok(())
     }
 
     /// Warns if the standby of these nodes stops everything, unless they are all the nodes.

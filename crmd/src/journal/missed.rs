@@ -11,8 +11,9 @@ use crm_api::event::Code;
 use crm_api::history_query::{Events, Missed, PIECE};
 use crm_api::proto::Event;
 
-/// How many of the last separations are considered. The earlier ones matter if their fetch has failed.
-const SEPARATIONS: usize = 3;
+/// How many of the last separations are considered. The earlier ones matter if their fetch has failed, or if further
+/// views have postponed it.
+const SEPARATIONS: usize = 32;
 /// The distances from a separation at which a member names its events.
 const DISTANCES: [usize; 15] = [1, 2, 3, 4, 6, 8, 12, 16, 24, 32, 48, 64, 96, 128, 192];
 /// How far before a separation a named event is looked for. A member that lost power also lacks its last events.
@@ -185,7 +186,7 @@ mod tests {
     #[test]
     fn an_absence_whose_fetch_has_failed_is_sent_with_the_next() {
         let absence = [(100, Some(Code::Lost)), (5, Some(Code::Joined))];
-        let events = history(&[absence, absence].concat());
+        let events = history(&[absence; 6].concat());
         let sent = ids(&events, Missed { known: known(&events, "n1"), ..Missed::default() });
         assert!(sent.contains(&104) && sent.contains(&211) && !sent.contains(&150), "{sent:?}");
     }

@@ -1,5 +1,6 @@
 //! The scenes: each does something to the cluster and tells what was observed from outside.
 
+use std::ops::RangeInclusive;
 use std::process::Stdio;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -333,7 +334,7 @@ fn crash(stage: &Stage, tell: &mut Narrator) -> Outcome {
     rejoin(stage, tell, old, new)
 }
 
-/// It checks only what holds on a machine of any speed: the incident exists, and begins with the loss of that node.
+/// Checks that the incident begins with the loss of the crashed node, and that its bounds contain the client's outage.
 fn incident(stage: &Stage, tell: &mut Narrator) -> Outcome {
     if stage.crash.get().is_none() {
         crash(stage, tell)?;
@@ -350,17 +351,37 @@ fn incident(stage: &Stage, tell: &mut Narrator) -> Outcome {
             && time(&incident["began_ms"]).is_some_and(|at| at <= ended)
             && time(&incident["ended_ms"]).is_none_or(|at| at >= began)
     };
-    let Some(id) = incidents.iter().rfind(is_the_crash).and_then(|it| it["id"].as_str()) else {
+    let Some(incident) = incidents.iter().rfind(is_the_crash) else {
         let list = stage.crm(survivor, &["incident"])?;
         return Err(format!("{survivor} lists no incident for the crash of {node}:\n{list}"));
     };
+
+    let id = incident["id"].as_str().ok_or("the incident has no ID")?;
     tell.did(&format!("crm incident {id}    (on {survivor})"));
     tell.screen(&stage.crm(survivor, &["incident", id])?);
+
+    let missed = format!("the client missed the page for {} ms", outage.as_millis());
+    let bounds = outage_bounds(incident)
+        .ok_or_else(|| format!("the incident has no outage, but {missed}"))?;
+    if !bounds.contains(&outage) {
+        return Err(format!(
+            "the incident has an outage of {:?} to {:?}, but {missed}",
+            bounds.start(),
+            bounds.end()
+        ));
+    }
     tell.seen(&format!(
-        "the first cause is the loss of {node}; the client missed the page for {} ms",
-        outage.as_millis()
+        "the first cause is the loss of {node}; {missed}, which is within these bounds"
     ));
     Ok(())
+}
+
+/// The least and the greatest length of the longest outage of an incident.
+fn outage_bounds(incident: &serde_json::Value) -> Option<RangeInclusive<Duration>> {
+    let outage = incident["outages"].as_array()?.iter().find(|outage| outage["kind"] == "down")?;
+    let least = Duration::from_millis(outage["at_least_ms"].as_u64()?);
+    let most = Duration::from_millis(outage["at_most_ms"].as_u64()?);
+    Some(least..=most)
 }
 
 fn minority(stage: &Stage, tell: &mut Narrator) -> Outcome {

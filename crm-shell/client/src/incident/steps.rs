@@ -124,7 +124,7 @@ fn draft<'a>(
     Some(match fact.what? {
         Code::Result => return operation(fact, at),
         Code::Suspected if is_failed_node && verdict.is_some() => {
-            Draft::named("", node, " fell silent", at)
+            Draft::named("", node, " suspected (no heartbeats)", at)
         }
         Code::HeardAgain if is_failed_node => Draft::named("", node, " was heard again", at),
         Code::Lost if is_failed_node => Draft::named("", node, " declared lost", at),

@@ -100,7 +100,8 @@ pub fn impact(cause: &Cause, outages: &[Outage]) -> String {
         {
             "no service was stopped, but clients may not have reached them".into()
         }
-        _ => "no service was interrupted".into(),
+        // The history may have gaps, and monitors do not see everything that clients do.
+        _ => "no interruption of a service was recorded".into(),
     }
 }
 

@@ -2,9 +2,9 @@
 
 use crm_api::event::{Code, PreviousEnd};
 
-use super::{Doubt, OPEN, Player};
+use super::{Bounds, Doubt, Instance, OPEN, Player};
 
-impl Player<'_, '_> {
+impl<'a> Player<'_, 'a> {
     pub(super) fn play(&mut self, at: usize) {
         let (log, thread) = (self.log, self.threads.of_event(at));
         let fact = &log.facts[at];
@@ -101,11 +101,37 @@ impl Player<'_, '_> {
                 .filter(|it| !self.catalog.needs_promotion(*it) || fact.promoted.contains(resource))
             {
                 self.implied(node, resource, part);
+                self.infer_missing_start(node, resource, part, doubt.from);
             }
         }
         for life in self.with_guests(self.lives_on(node)) {
             self.doubt(life, doubt);
             self.replay.lives[life].resumed = verdict.and_then(|it| it.resumed).unwrap_or(0);
+        }
+    }
+
+    /// The status had an instance as active when its node failed at `failed_at`. If the history has the resource as stopped
+    /// everywhere, it lacks the start, for example because the asked node was absent then.
+    fn infer_missing_start(
+        &mut self,
+        node: &'a str,
+        resource: &'a str,
+        part: usize,
+        failed_at: u64,
+    ) {
+        let Instance { life: None, inactive_at: Some(inactive_at), blame: None } =
+            *self.instance(node, resource)
+        else {
+            return;
+        };
+
+        if inactive_at < failed_at && self.parts[part].open.is_empty() {
+            self.open(
+                node,
+                resource,
+                part,
+                Bounds { earliest_ms: inactive_at, latest_ms: failed_at },
+            );
         }
     }
 

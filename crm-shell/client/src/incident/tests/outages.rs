@@ -35,6 +35,22 @@ fn a_history_that_lacks_the_starts_gives_the_same_outages() {
 }
 
 #[test]
+fn a_gap_in_the_history_does_not_hide_the_next_outage() {
+    let (mut story, _) = Story::failover();
+    let whole = story.only();
+
+    // The service was stopped, and its next start is missing.
+    let commit = story.by(ALL).add(20_000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(20_010, &[commit]);
+    story.op(20_200, "stop", "app", "n1", plan);
+    story.op(20_400, "stop", "ip", "n1", plan);
+
+    let incidents = story.analyze().incidents;
+    assert_eq!(outage(&incidents[1], "web"), outage(&whole, "web"));
+    assert_eq!(outage(&incidents[0], "web").at_least_ms, 0, "its length is unknown");
+}
+
+#[test]
 fn a_monitor_may_be_one_interval_late_and_a_cleanup_ends_the_same_incident() {
     let mut story = Story::new();
     let failure = story.fail(60_000, "monitor", "mail", "n2", 0);

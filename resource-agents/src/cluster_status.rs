@@ -19,11 +19,6 @@ impl ClusterStatus {
         })
     }
 
-    /// The names of all configured nodes.
-    pub fn nodes(&self) -> impl Iterator<Item = &str> {
-        self.node_states().filter_map(|state| attribute(state, "name"))
-    }
-
     /// Whether a node is unreachable and has not been fenced yet.
     pub fn has_unfenced_node(&self) -> bool {
         self.node_states().any(|state| attribute(state, "unclean") == Some("true"))
@@ -65,7 +60,6 @@ mod tests {
             </resource>"#;
         let status = ClusterStatus(xml.into());
 
-        assert_eq!(Vec::from_iter(status.nodes()), ["n1", "n2"]);
         assert!(status.has_unfenced_node() && status.is_absent("n2") && !status.is_absent("n1"));
         assert!(status.is_unmanaged("db:0", "n1"));
         assert!(!status.is_unmanaged("db", "n2") && !status.is_unmanaged("web", "n1"));

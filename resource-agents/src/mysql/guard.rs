@@ -19,7 +19,7 @@ use super::primary::{Mode, Primary};
 use super::semi_sync::{Acknowledgements, SemiSync};
 use super::server::Server;
 use super::sessions::Sessions;
-use super::{AGENT, handshake, identity, load, login, record};
+use super::{AGENT, identity, load, login, record};
 use crate::declare::{Code, Context, Failure};
 use crate::launch::Launch;
 use crate::resident::Resident;
@@ -97,7 +97,6 @@ impl<'a> Guard<'a> {
             context: self.context,
             server,
             client: None,
-            peers: Vec::new(),
             is_recorded: false,
             last_message: String::new(),
         };
@@ -137,8 +136,6 @@ struct Watch<'a> {
     server: &'a Server<'a>,
     /// Connected in advance, because blocked commits soon use up all connections.
     client: Option<Client<'a>>,
-    /// The other nodes; empty while they are unknown.
-    peers: Vec<String>,
     /// Every node that could promote a replica knows that it must not.
     is_recorded: bool,
     last_message: String,
@@ -152,15 +149,8 @@ impl Watch<'_> {
         }
     }
 
-    /// Obtains what may be unavailable when it is needed.
+    /// Keeps a connection, because none may be free when it is needed.
     fn prepare(&mut self) -> Result<(), Failure> {
-        if self.peers.is_empty()
-            && let Ok(status) = attribute::cluster_status(self.context)
-        {
-            let own = self.context.node();
-            self.peers = status.nodes().filter(|node| *node != own).map(str::to_owned).collect();
-        }
-
         self.client.take_if(|client| client.rows("DO 1").is_err());
         if self.client.is_none() {
             let client = login::client(self.context, self.server)?.connected()?;
@@ -176,7 +166,6 @@ impl Watch<'_> {
         // This cannot wait for a blocked commit: in maintenance, daemons may be stopped and lost nodes are not fenced.
         let node = self.context.node();
         let status = attribute::cluster_status(self.context).ok();
-        let has_daemon = status.is_some();
         let is_held = status
             .is_some_and(|status| status.is_unmanaged(attribute::current_id(self.context), &node));
         if is_held && !self.is_recorded {
@@ -194,12 +183,10 @@ impl Watch<'_> {
         }
 
         if semi_sync.was_waiting {
-            let Acknowledgements::Overdue { is_connected } = semi_sync.watch(limit)? else {
+            if semi_sync.watch(limit)? == Acknowledgements::Timely {
                 return Ok(false);
-            };
-            if let Err(failure) = self.rule_out_failover()
-                && (has_daemon || is_connected || !self.are_replicas_stopped())
-            {
+            }
+            if let Err(failure) = self.rule_out_failover() {
                 return Err(Failure::new(
                     failure.code,
                     format!(
@@ -228,14 +215,5 @@ impl Watch<'_> {
             return Err(refusal("an unreachable node has not been fenced"));
         }
         Ok(())
-    }
-
-    /// A stopped server needs no record: after its start it is not promoted until it has caught up.
-    fn are_replicas_stopped(&self) -> bool {
-        let Ok(port) = u16::try_from(self.context.integer("replication_port")) else {
-            return false;
-        };
-        !self.peers.is_empty()
-            && self.peers.iter().all(|peer| handshake::is_port_closed(peer, port))
     }
 }

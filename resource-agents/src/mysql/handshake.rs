@@ -1,7 +1,6 @@
 //! The beginning of the client protocol: enough to see that the server answers, without starting a client.
 
-use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs as _};
+use std::io::{self, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
@@ -14,18 +13,16 @@ const COM_QUIT: u8 = 1;
 const OK: u8 = 0;
 const AUTH_SWITCH: u8 = 0xfe;
 const ERROR: u8 = 0xff;
-/// How long another host may take to accept or refuse a connection.
-const REMOTE_LIMIT: Duration = Duration::from_secs(2);
 
 /// A connection on which the server has sent its greeting.
-pub struct Greeted<S> {
-    stream: S,
+pub struct Greeted {
+    stream: UnixStream,
     /// The error number, if the greeting was an error such as "too many connections". That is an answer too.
     pub refusal: Option<u32>,
 }
 
 /// Reads a packet, and returns its sequence number and body.
-fn receive(stream: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
+fn receive(stream: &mut UnixStream) -> io::Result<(u8, Vec<u8>)> {
     let mut header = [0; 4];
     stream.read_exact(&mut header)?;
     let mut body = Vec::new();
@@ -34,37 +31,17 @@ fn receive(stream: &mut impl Read) -> io::Result<(u8, Vec<u8>)> {
     Ok((header[3], body))
 }
 
-fn send(stream: &mut impl Write, sequence: u8, body: &[u8]) -> io::Result<()> {
+fn send(stream: &mut UnixStream, sequence: u8, body: &[u8]) -> io::Result<()> {
     let length = body.len().to_le_bytes();
     stream.write_all(&[&length[..3], &[sequence], body].concat())
 }
 
-/// Whether a host answers, on all its addresses, that nothing listens on a port.
-pub fn is_port_closed(host: &str, port: u16) -> bool {
-    let is_closed = |address| match TcpStream::connect_timeout(&address, REMOTE_LIMIT) {
-        Err(error) => error.kind() == io::ErrorKind::ConnectionRefused,
-        Ok(stream) => {
-            // A server blocks a host after too many abandoned handshakes, but not after refused logins.
-            let _ = stream
-                .set_read_timeout(Some(REMOTE_LIMIT))
-                .and_then(|()| Greeted::read(stream)?.log_in("crm-port-check"));
-            false
-        }
-    };
-    (host, port).to_socket_addrs().is_ok_and(|mut addresses| addresses.all(is_closed))
-}
-
-impl Greeted<UnixStream> {
+impl Greeted {
     /// Connects and reads the greeting.
     pub fn connect(socket: &Path, limit: Duration) -> io::Result<Self> {
-        let stream = UnixStream::connect(socket)?;
+        let mut stream = UnixStream::connect(socket)?;
         stream.set_read_timeout(Some(limit))?;
-        Self::read(stream)
-    }
-}
 
-impl<S: Read + Write> Greeted<S> {
-    fn read(mut stream: S) -> io::Result<Self> {
         let refusal = match receive(&mut stream)?.1[..] {
             [] => return Err(io::ErrorKind::UnexpectedEof.into()),
             [ERROR, low, high, ..] => Some(u16::from_le_bytes([low, high]).into()),

@@ -24,10 +24,7 @@ pub enum Acknowledgements {
     /// No commit waits, or one was acknowledged.
     Timely,
     /// Commits have waited for the whole time.
-    Overdue {
-        /// A replica still has a connection.
-        is_connected: bool,
-    },
+    Overdue,
 }
 
 /// Semi-synchronous replication on the local server.
@@ -106,7 +103,7 @@ impl<'a> SemiSync<'a> {
         // A commit that is already waiting keeps its timeout.
         match self.watch(limit)? {
             Acknowledgements::Timely => Ok(()),
-            Acknowledgements::Overdue { .. } => self.suspend(),
+            Acknowledgements::Overdue => self.suspend(),
         }
     }
 
@@ -135,12 +132,12 @@ impl<'a> SemiSync<'a> {
         let begin = Instant::now();
         let mut first = None;
         loop {
-            let [replicas, waiting, acknowledged] = self.counters()?;
+            let [_, waiting, acknowledged] = self.counters()?;
             if waiting == 0 || *first.get_or_insert(acknowledged) != acknowledged {
                 return Ok(Acknowledgements::Timely);
             }
             if begin.elapsed() >= limit {
-                return Ok(Acknowledgements::Overdue { is_connected: replicas > 0 });
+                return Ok(Acknowledgements::Overdue);
             }
             pause(begin);
         }

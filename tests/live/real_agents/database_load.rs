@@ -285,10 +285,9 @@ fn without_daemons(pair: &Pair) -> Done {
     pair.sh("node1", "test ! -e /srv/committed")?;
 
     pair.sh("node2", STOP_SERVER)?;
+    for node in NODES {
+        pair.sh(node, "kill -CONT $(cat /srv/supervisor)")?;
+    }
     pair.until("node1", "test -e /srv/committed")?;
-
-    pair.cluster.hosts.power("node1", false)?;
-    pair.sh("node2", "kill -CONT $(cat /srv/supervisor)")?;
-    pair.until("node2", "crm -y node clearstate node1")?;
-    pair.is_not_promoted("node2")
+    pair.until_protected("node2")
 }

@@ -15,6 +15,8 @@ const NOTE_PERIOD: Duration = Duration::from_secs(10);
 const PATIENCE: Duration = Duration::from_secs(45);
 /// For the prediction in a large cluster.
 const BUDGET: Duration = Duration::from_secs(10);
+/// A node that has just started a stack may be too busy to answer in time.
+const READINESS_ATTEMPTS: usize = 3;
 
 /// The current state.
 ///
@@ -113,11 +115,7 @@ pub fn for_protection(session: &mut Session, resources: &[String]) -> Outcome {
     };
     until(session, main, missing)?;
     // What the other nodes lack shows only beside one that runs the service.
-    let it = assess(session)?;
-    problems::renew_readiness(&it, session.access.as_mut())
-        .notes
-        .into_iter()
-        .for_each(|note| session.warn(note));
+    let unchecked = renew_readiness(session)?;
     until(session, main, missing)?;
     let it = assess(session)?;
     let mut services = Vec::from_iter(it.services.iter().filter(is_ours));
@@ -125,9 +123,30 @@ pub fn for_protection(session: &mut Session, resources: &[String]) -> Outcome {
     if let Some(problem) = problem(&it, &services) {
         session.printer.say(&Message::warning(&problem.text).help(&problem.help));
     }
-    session.note(format!(
-        "up and protected: {}",
-        Vec::from_iter(services.iter().map(|it| &*it.name)).join(", ")
-    ));
+
+    let names = Vec::from_iter(services.iter().map(|service| &*service.name)).join(", ");
+    if unchecked.is_empty() {
+        session.note(format!("up and protected: {names}"));
+    } else {
+        let text =
+            format!("{names}: up, but the protection is unknown, because {}", unchecked.join("; "));
+        session
+            .printer
+            .say(&Message::warning(text).help("'crm cluster health' repeats the checks"));
+    }
     Ok(())
+}
+
+/// Has all nodes repeat their readiness checks. Returns why some have not, if so.
+fn renew_readiness(session: &mut Session) -> Result<Vec<String>, Failure> {
+    let assessment = assess(session)?;
+
+    let mut reasons = Vec::new();
+    for _ in 0..READINESS_ATTEMPTS {
+        reasons = problems::renew_readiness(&assessment, session.access.as_mut()).notes;
+        if reasons.is_empty() {
+            break;
+        }
+    }
+    Ok(reasons)
 }

@@ -423,8 +423,7 @@ impl Facts {
         }
         let missing = self.executed.count_missing(&published.union(&replica.received));
         let lag = replica.lag.unwrap_or(0).max(history.receive_lag());
-        let is_paused = replica.is_delayed || self.blockage.is_some();
-        let is_late = missing > 0 && lag > ORDINARY_LAG.min(self.max_lag) && !is_paused;
+        let is_late = missing > 0 && lag > ORDINARY_LAG.min(self.max_lag) && !replica.is_delayed;
         let is_moving = replica.connected && replica.applying && !history.is_stalled();
         (is_moving && (is_late || self.doubt(history).is_some()))
             .then_some(Remedy::Wait { missing })

@@ -111,7 +111,9 @@ fn a_backup_delays_only_the_last_step_of_a_promotion() {
     scene.replica().received = at("a:1-99");
     scene.replica().lag = Some(20);
     scene.0.blockage = Some(Blockage { lock: Lock::Global, suspects: vec![(7, "dump".into())] });
-    let paused = Verdict { blockage: scene.0.blockage.clone(), ..Verdict::default() };
+    // Planned work waits for the backlog, but nothing stands in the way of a failover.
+    let remedy = Some(Remedy::Wait { missing: 93 });
+    let paused = Verdict { blockage: scene.0.blockage.clone(), remedy, ..Verdict::default() };
     assert_eq!(scene.check("a:1-6", Some("a:1-99")), paused);
 
     scene.replica().connected = false;

@@ -312,7 +312,8 @@ fn add_reports(it: &mut Replicated, observed: &Observed, troubles: &[Trouble]) {
                 let condition = Condition::new(*severity, code, text, advice);
                 copy.conditions.push(Condition { progress: *progress, ..condition });
 
-                copy.is_failed |= *severity == Severity::Critical;
+                // A database may only be busy, and then still needs a replica that can take over.
+                copy.is_failed |= it.drbd.is_some() && *severity == Severity::Critical;
                 copy.is_unreadable |= code == crm_drbd::conditions::STATE_UNKNOWN;
                 // A DRBD primary reports that about its peers too.
                 if code == RESYNC && it.drbd.is_none() {
@@ -336,4 +337,29 @@ fn users(plan: &Plan, top: RscIx) -> BTreeSet<String> {
     }
     let parts = tops.into_iter().flat_map(|top| plan.descendants(top).into_iter().chain([top]));
     parts.map(|rsc| plan[rsc].xml_id.to_string()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_primary_is_not_given_up_for_a_stopped_replica() {
+        let mut data = Replicated::example(&["Primary Connecting Unknown UpToDate DUnknown", ""]);
+        data.drbd = None;
+        let busy = Trouble::Condition {
+            resource: data.id.clone(),
+            node: "n1".into(),
+            code: "connections-exhausted".into(),
+            severity: Severity::Critical,
+            progress: None,
+            text: String::new(),
+            advice: String::new(),
+        };
+
+        add_reports(&mut data, &Observed::default(), &[busy]);
+
+        let hindrance = data.hindrance(Departure::Nodes(&["n1".into()]), false);
+        assert!(matches!(hindrance, Some(Hindrance::Unusable(_))), "{hindrance:?}");
+    }
 }

@@ -310,7 +310,7 @@ impl<'a> Server<'a> {
         let mut command = Launch::command(program);
         // The configuration file must be the first option.
         command.arg(format!("--defaults-file={}", self.config()));
-        command.args([self.option("user", "user"), self.option("datadir", "datadir")]);
+        command.args([self.option("user", "user"), format!("--datadir={}", self.data.display())]);
         command.current_dir(&self.data).stdout(Stdio::null()).stderr(Stdio::null());
         for name in SECRETS {
             command.env_remove(name);

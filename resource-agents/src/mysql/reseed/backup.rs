@@ -56,7 +56,8 @@ impl<'a> Backup<'a> {
             .args(["--backup", "--stream=xbstream", "--target-dir=."])
             .current_dir(server.data());
         command.arg(format!("--databases-exclude=lost+found {}", crate::mysql::server::WORKSPACE));
-        command.args([server.option("datadir", "datadir"), server.option("socket", "socket")]);
+        command.arg(format!("--datadir={}", server.data().display()));
+        command.arg(format!("--socket={}", server.socket().display()));
         command.arg(server.option("user", "replication_user"));
         command.envs(context.text("replication_passwd").map(|password| ("MYSQL_PWD", password)));
 

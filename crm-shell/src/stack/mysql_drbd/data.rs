@@ -140,7 +140,7 @@ fn check_kept(
 fn require_known_directory(request: &Request, node: &str, store: &Store) -> Result<(), String> {
     match &store.server.other_directory {
         Some(other) if request.get("source").is_none() => Err(format!(
-            "a server on {node} uses {other}, but the data directory according to {} is {}; name the right one with source=PATH",
+            "a server on {node} uses {other}, but the data directory according to {} is {}; name the right one with source=PATH, or add from=none to move no database in",
             request.text("config"),
             store.server.directory
         )),

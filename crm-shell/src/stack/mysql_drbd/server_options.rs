@@ -27,6 +27,12 @@ pub fn choose(
         Origin::Volume | Origin::Empty => stores[0],
     };
     let mut remarks = relocate_binary_log(request, model);
+    if matches!(origin, Origin::Volume) && !remarks.is_empty() {
+        remarks.push(format!(
+            "No binary log is copied. If the database on the volume has written its log elsewhere, first copy that from the last active \
+             node into the volume's directory '{DATA}': a crash recovery and any replicas need it."
+        ));
+    }
 
     let chosen = effective(request, model);
     let expected = places::summary(&chosen);

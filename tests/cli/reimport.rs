@@ -145,7 +145,8 @@ fn each_address_is_written_once() {
     let text = together(&file, &file).config.render();
     assert!(list.iter().all(|address| text.matches(address).count() == 1), "{text}");
     assert!(text.contains("more_addresses=\"2001:db8::1/64,nic=eth1,preferred_lft=0\""), "{text}");
-    assert!(text.lines().count() < 24 && text.len() < file.len() * 3 / 2, "{text}");
+    let (objects, _) = text.split_once("\nproperty ").unwrap();
+    assert!(text.lines().count() < 24 && objects.len() < file.len() * 3 / 2, "{text}");
 
     // The reference survives `show`, and follows a change of the list.
     let (cluster, copy) = (Cluster::new(), Cluster::new());

@@ -115,7 +115,8 @@ impl Baseline {
                 assumptions.push(format!("Every node has full connectivity: {values}."));
             }
         }
-        let obstacles = obstacles::apply(&mut cib, &cluster, settings);
+        let obstacles =
+            obstacles::apply(&mut cib, &cluster, &settings.obstacles, &settings.stale_copies);
         let rules = Rules::new(&cib, &cluster, settings)?;
         if settings.conf.is_none() {
             let votes = if rules.voting.is_two_node() { "two_node" } else { "one vote per node" };

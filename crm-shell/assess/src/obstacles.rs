@@ -8,8 +8,6 @@ use crm_core::scheduler::model::{Cluster, Node, Role, RscIx, View as _};
 use crm_drbd::Currency;
 use crm_drbd::score::{self, Scores};
 
-use crate::rules::Settings;
-
 /// A copy of a DRBD resource that lacks data, according to the members' reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StaleCopy {
@@ -48,13 +46,18 @@ pub struct FailedTest {
 }
 
 /// Adds a ban for each obstacle that applies, and returns those. An instance that already runs is not affected.
-pub fn apply(cib: &mut Element, cluster: &Cluster, settings: &Settings) -> Vec<Obstacle> {
+pub fn apply(
+    cib: &mut Element,
+    cluster: &Cluster,
+    reported: &[Obstacle],
+    stale: &[StaleCopy],
+) -> Vec<Obstacle> {
     let applies = |it: &&Obstacle| {
         let Some(node) = cluster.node_named(&it.node) else { return false };
         cluster[node].running.iter().all(|&rsc| *cluster[rsc].xml_id != *it.resource)
     };
     let mut all: Vec<(Obstacle, Element)> = Vec::new();
-    for obstacle in settings.obstacles.iter().filter(applies) {
+    for obstacle in reported.iter().filter(applies) {
         let Some(rsc) =
             cluster.all_resources().find(|&rsc| *cluster[rsc].xml_id == *obstacle.resource)
         else {
@@ -65,9 +68,7 @@ pub fn apply(cib: &mut Element, cluster: &Cluster, settings: &Settings) -> Vec<O
         let subject = if top.variant.is_many() { &*top.xml_id } else { &obstacle.resource };
         all.push((obstacle.clone(), ban(subject, &obstacle.node)));
     }
-    all.extend(
-        cluster.top.iter().flat_map(|&top| stale_copies(cluster, top, &settings.stale_copies)),
-    );
+    all.extend(cluster.top.iter().flat_map(|&top| stale_copies(cluster, top, stale)));
     for (number, (_, ban)) in all.iter().enumerate() {
         let constraints = cib.child_or_insert("configuration").child_or_insert("constraints");
         constraints.push(ban.clone().with("id", format!("crm-not-ready-{number}")));

@@ -46,6 +46,12 @@ pub(super) fn adm(arguments: &[&str], name: &str) -> Result<String> {
     run("drbdadm", &[arguments, &[name]].concat())
 }
 
+pub(super) fn demote(resource: &str) -> Result {
+    // udev examines a device that has changed, and keeps it open meanwhile.
+    let _ = run("udevadm", &["settle", "--timeout=10"]);
+    adm(&["secondary"], resource).map(drop)
+}
+
 pub(super) fn host_name() -> Result<String> {
     Ok(nix::unistd::gethostname().map_err(|error| error.to_string())?.to_string_lossy().into())
 }

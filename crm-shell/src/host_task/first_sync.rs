@@ -3,7 +3,7 @@
 use crm_drbd::{Disk, Status};
 
 use super::Result;
-use super::drbd::{adm, status, wait_until};
+use super::drbd::{adm, demote, status, wait_until};
 
 /// Declares the copies equal.
 pub(super) fn skip(name: &str) -> Result {
@@ -23,7 +23,7 @@ pub(super) fn start(name: &str) -> Result {
     }
 
     adm(&["primary", "--force"], name)?;
-    super::volume::demote(name)?;
+    demote(name)?;
     await_good_data(name)
 }
 

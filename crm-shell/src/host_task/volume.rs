@@ -10,7 +10,7 @@ use nix::sched::{CloneFlags, unshare};
 use nix::sys::statvfs::statvfs;
 
 use super::data_directory::{self, INCOMPLETE};
-use super::drbd::adm;
+use super::drbd::{adm, demote};
 use super::program::{about, run};
 use super::{Result, disk};
 
@@ -111,10 +111,4 @@ fn as_primary(resource: &str, work: impl FnOnce(&str) -> Result) -> Result {
     let device = adm(&["sh-dev"], resource)?;
     adm(&["primary"], resource)?;
     work(&device).and(demote(resource))
-}
-
-pub(super) fn demote(resource: &str) -> Result {
-    // udev examines a device that has changed, and keeps it open meanwhile.
-    let _ = run("udevadm", &["settle", "--timeout=10"]);
-    adm(&["secondary"], resource).map(drop)
 }

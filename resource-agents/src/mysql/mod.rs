@@ -342,7 +342,7 @@ fn start_replicated(context: &Context, server: &Server<'_>) -> Result<(), Failur
 
 fn stop(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     Reseed { context, server }.cancel()?;
-    replication::warn_unless("stop", Guard::new(context).stop());
+    warn_unless("stop", Guard::new(context).stop());
     if context.is_promotable() {
         attribute::promotion(context, None);
         set_readable(context, false);
@@ -364,6 +364,13 @@ fn pause(begin: Instant) {
 /// The progress of work that has not ended.
 fn percent(done: u64, total: u64) -> Option<u8> {
     u8::try_from(done.saturating_mul(100).checked_div(total)?.min(99)).ok()
+}
+
+/// Logs a failure that must not fail the action.
+fn warn_unless<T>(what: &str, result: Result<T, Failure>) {
+    if let Err(failure) = result {
+        crate::warn(&format!("{what}: {}", failure.reason));
+    }
 }
 
 fn warning(code: &str, text: String) -> Condition {

@@ -8,11 +8,11 @@ use super::eligibility::{Remedy, Verdict};
 use super::guard::Guard;
 use super::load::{self, Duty};
 use super::ping::{Answer, ping};
-use super::replication::{Replication, warn_unless};
+use super::replication::Replication;
 use super::reseed::Reseed;
 use super::server::Server;
 use super::timeouts::{HUNG, noting_hang};
-use super::{errant, login, resync, set_readable, space, warning};
+use super::{errant, login, resync, set_readable, space, warn_unless, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure, Outcome};
 

@@ -18,7 +18,7 @@ use super::scheduler::Scheduler;
 use super::semi_sync::SemiSync;
 use super::server::Server;
 use super::sessions::{Sessions, end_open_writes, overriding_locks};
-use super::{identity, login, password, pause, truncation, warning};
+use super::{identity, login, password, pause, truncation, warn_unless, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
 use crate::state::StateFile;
@@ -698,13 +698,6 @@ impl<'a> Replication<'a> {
             other => other?,
         }
         Ok(())
-    }
-}
-
-/// Logs a failure that must not fail the action.
-pub fn warn_unless<T>(what: &str, result: Result<T, Failure>) {
-    if let Err(failure) = result {
-        crate::warn(&format!("{what}: {}", failure.reason));
     }
 }
 

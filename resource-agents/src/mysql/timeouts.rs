@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use super::replication::warn_unless;
+use super::warn_unless;
 use crate::declare::{Context, Outcome};
 use crate::state::StateFile;
 

@@ -2,7 +2,7 @@
 
 use crm_api::task::database::{DATA, FileSystem, StoredDatabase, VolumeCopy};
 
-use super::decide::{Store, Stores};
+use super::store::{Store, Stores};
 use crate::stack::plan::size;
 use crate::stack::request::Request;
 

@@ -4,15 +4,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 
 use crm_api::task::Task;
-use crm_api::task::database::{
-    DATA, DatabaseFacts, DatabaseTask, FileSystem, LocalServer, Storage, VolumeCopy,
-};
+use crm_api::task::database::{DATA, DatabaseTask, FileSystem, Storage, VolumeCopy};
 use crm_api::task::drbd::{DrbdFacts, DrbdTask};
-use crm_api::task::host::{Address, DiskFacts, HostFacts};
+use crm_api::task::host::{Address, HostFacts};
 use crm_drbd::definition::{Definition, Host};
 use crm_language::vocabulary::boolean;
 
 use super::data::{self, Origin, Volume};
+use super::store::{Store, Stores};
 use super::{disk_of, server_options};
 use crate::stack::plan::{Plan, size};
 use crate::stack::request::Request;
@@ -30,18 +29,6 @@ pub struct Node {
     /// None on a diskless node.
     pub store: Option<Store>,
 }
-
-#[derive(Default)]
-pub struct Store {
-    pub path: String,
-    pub disk: DiskFacts,
-    /// None if the disk lacks DRBD's metadata.
-    pub copy: Option<VolumeCopy>,
-    pub database: DatabaseFacts,
-    pub server: LocalServer,
-}
-
-pub type Stores<'a> = [(&'a str, &'a Store)];
 
 pub fn storage(request: &Request) -> Storage {
     let [resource, fstype, directory, config, local] =

@@ -3,6 +3,7 @@
 mod data;
 mod decide;
 mod server_options;
+mod store;
 #[cfg(test)]
 mod tests;
 
@@ -16,7 +17,8 @@ use crm_client::problems::{Assessment, Code};
 use crm_core::model::properties::Properties;
 use crm_language::wizard::Expanded;
 
-use self::decide::{Node, Store};
+use self::decide::Node;
+use self::store::Store;
 use super::plan::Plan;
 use super::request::{Request, require_available};
 use super::{address, layout, wait};

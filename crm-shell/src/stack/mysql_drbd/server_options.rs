@@ -8,7 +8,7 @@ use resource_agents::mysql::options::Options;
 use resource_agents::mysql::places::{self, Content, Place};
 
 use super::data::Origin;
-use super::decide::{Store, Stores};
+use super::store::{Store, Stores};
 use crate::stack::request::Request;
 
 /// Completes the values `options` and `socket`, and returns remarks for the plan.

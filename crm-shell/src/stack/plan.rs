@@ -19,6 +19,8 @@ const DATABASE_SOCKET: &str = "mariadb.socket";
 pub struct Plan {
     /// What the administrator should know, one sentence each.
     pub remarks: Vec<String>,
+    /// Why clients may not be served although everything runs.
+    pub doubt: Option<String>,
     steps: Vec<(Vec<String>, Task)>,
 }
 

@@ -126,10 +126,11 @@ fn decide(
     ));
 
     let commands = if forward == "masq" {
-        nat::routes(request, hosts, &servers, warnings)?
+        nat::routes(request, hosts, &servers, &mut plan.doubt)?
     } else {
         preparation(service.ip(), &forward)
     };
+    warnings.extend(plan.doubt.clone());
     plan.remarks.push("Each real server needs the following, also after a reboot:".into());
     plan.remarks.extend(commands.into_iter().map(|line| format!("    {line}")));
     Ok(plan)

@@ -90,11 +90,11 @@ pub fn problem<'a>(it: &'a Assessment, services: &[&Service]) -> Option<&'a Prob
         .min_by_key(|it| it.code != Code::OperationFailed)
 }
 
-/// Waits until the services of a stack are up and protected.
+/// Waits until the services of a stack are up and protected. `doubt` is why clients may not be served even then.
 ///
 /// # Errors
-/// They are not, and nothing is about to change that.
-pub fn for_protection(session: &mut Session, resources: &[String]) -> Outcome {
+/// They are not, and nothing is about to change that; or a node could not be checked.
+pub fn for_protection(session: &mut Session, resources: &[String], doubt: Option<&str>) -> Outcome {
     let Some(main) = resources.first() else { return Ok(()) };
     let is_ours = |service: &&Service| resources.iter().any(|id| service.has_part(id));
     let missing = |it: &Assessment| {
@@ -125,16 +125,30 @@ pub fn for_protection(session: &mut Session, resources: &[String]) -> Outcome {
     }
 
     let names = Vec::from_iter(services.iter().map(|service| &*service.name)).join(", ");
-    if unchecked.is_empty() {
-        session.note(format!("up and protected: {names}"));
-    } else {
-        let text =
-            format!("{names}: up, but the protection is unknown, because {}", unchecked.join("; "));
-        session
-            .printer
-            .say(&Message::warning(text).help("'crm cluster health' repeats the checks"));
+    match conclusion(&names, &unchecked, doubt)? {
+        None => session.note(format!("up and protected: {names}")),
+        Some(warning) => session.printer.say(&warning),
     }
     Ok(())
+}
+
+/// The warning that replaces the all-clear for running services, if there is one.
+fn conclusion(
+    names: &str,
+    unchecked: &[String],
+    doubt: Option<&str>,
+) -> Result<Option<Message>, Failure> {
+    if !unchecked.is_empty() {
+        let reasons = unchecked.join("; ");
+        let text = format!("{names}: up, but the protection is unknown, because {reasons}");
+        let help = "repeat the command, or run 'crm cluster health'. The stack stays configured";
+        return Err(Message::error(text).help(help).into());
+    }
+
+    Ok(doubt.map(|doubt| {
+        Message::warning(format!("{names}: started, but clients may not be served: {doubt}"))
+            .help("test the service from a client, before and after a move")
+    }))
 }
 
 /// Has all nodes repeat their readiness checks. Returns why some have not, if so.
@@ -149,4 +163,16 @@ fn renew_readiness(session: &mut Session) -> Result<Vec<String>, Failure> {
         }
     }
     Ok(reasons)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_checked_stack_without_a_doubt_gets_the_all_clear() {
+        assert!(matches!(conclusion("db", &[], None), Ok(None)));
+        assert!(matches!(conclusion("db", &[], Some("no route")), Ok(Some(_))));
+        assert!(conclusion("db", &["n2 has not answered".into()], None).is_err());
+    }
 }

@@ -185,7 +185,7 @@ mod tests {
                 Vec::from_iter(
                     of_service(&report, role)
                         .iter()
-                        .map(|it| format!("{} {}", it.severity, it.code)),
+                        .map(|found| format!("{} {}", found.severity, found.code)),
                 )
                 .join(", ")
             });

@@ -264,7 +264,7 @@ impl<'a> Survey<'a> {
                 let line = Vec::from_iter(options.map(String::as_str)).join(" ");
                 let moving = self.id_unless_cloned(rsc).zip(Some(line.as_str()));
                 self.host.mysql(
-                    Some(program.as_str()).filter(|it| !it.ends_with("/sh")),
+                    Some(program.as_str()).filter(|path| !path.ends_with("/sh")),
                     config,
                     moving,
                 );

@@ -263,6 +263,7 @@ fn build(
     Setup { resources, work }: Setup,
     runs: bool,
 ) -> Result<Expanded, Failure> {
+    let doubt = work.as_ref().and_then(|(plan, _)| plan.doubt.clone());
     let made = match work {
         None => {
             session.note("the cluster has this stack already, so its configuration and its data stay as they are");
@@ -283,7 +284,7 @@ fn build(
         }
     };
     if runs {
-        stack::wait::for_protection(session, &resources)?;
+        stack::wait::for_protection(session, &resources, doubt.as_deref())?;
     }
     Ok(made)
 }

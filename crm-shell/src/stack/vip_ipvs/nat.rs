@@ -73,12 +73,12 @@ pub fn require_unused_gateway(
     Ok(())
 }
 
-/// The commands for the real servers. One that is not in the network of its router gets a warning instead.
+/// The commands for the real servers. One that is not in the network of its router is a `doubt` instead.
 pub fn routes(
     request: &Request,
     hosts: &[(&str, &HostFacts)],
     servers: &[IpAddr],
-    warnings: &mut Vec<String>,
+    doubt: &mut Option<String>,
 ) -> Result<Vec<String>, String> {
     let router = gateway(request)?.unwrap_or(request.parsed("ip")?);
     let is_far = |server: &&IpAddr| {
@@ -96,7 +96,7 @@ pub fn routes(
         commands.push(format!(
             "# On {far}: a route to the clients through an address that moves with the director."
         ));
-        warnings.push(format!(
+        *doubt = Some(format!(
             "{far} cannot use {router} as a router, because it is in another network. Clients get no replies unless \
              these pass the active director: set gateway=ADDRESS to a free address in the real servers' network"
         ));

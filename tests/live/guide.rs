@@ -87,7 +87,7 @@ const DATABASES: &[Scene] = &[
     },
 ];
 
-/// Pages that need kernels of their own: the suite `guest_cluster` carries out their commands.
+/// Pages that need kernels of their own: the scenes in `tests/system/scenes/guests` carry out their commands.
 const ELSEWHERE: &[&str] = &["cluster-fs.md", "lvs.md", "mysql-drbd.md", "mysql-replication.md"];
 
 /// The suite `lab_tool` runs the commands of this page.

@@ -1,0 +1,1 @@
+"""The services that scenes, stories and benchmarks run."""

@@ -1,0 +1,229 @@
+"""The services that need a kernel of their own. The commands of their guides set them up in guests."""
+
+import subprocess
+import sys
+from typing import ClassVar
+
+from lab import (
+    GUEST_DEADLINE,
+    Client,
+    GuestLab,
+    Lab,
+    WebClient,
+    Writer,
+    on_each,
+    wait_until,
+)
+from lab.guide import Command, commands
+
+from .drbd_by_hand import ADDRESS, STACK, create_database
+from .service import Service
+
+REPLACEMENTS = {
+    r"192\.0\.2\b": GuestLab.network,
+    r"198\.51\.100\b": GuestLab.replication_network,
+    "/dev/sdb": GuestLab.disk,
+}
+
+
+def outlasting_wait(command: str) -> str:
+    """'crm -w' gives up after 120 s, which guests on a busy machine can exceed. It must then succeed once the cluster is idle."""
+    return f"SECONDS=0; {command} || {{ [ $SECONDS -ge 120 ] && crm cluster wait {GUEST_DEADLINE} && {command}; }}"
+
+
+class Stack(Service):
+    lab_type = GuestLab
+    lab: GuestLab
+    page: ClassVar[str]
+    # Regular expressions in the guide, and what takes their place.
+    replacements: ClassVar[dict[str, str]] = REPLACEMENTS
+
+    def follow(self, *titles: str) -> None:
+        """Runs the commands of sections of the guide, and requires the output that it shows."""
+        for title in titles:
+            for command in commands(self.page, title, self.replacements):
+                if " script run " in command.text:
+                    self.build(command)
+                elif command.shown:
+                    self.expect(command)
+                elif command.text.startswith(("crm -w node ", "crm -w resource stop ")):
+                    self.run(command.prompt, outlasting_wait(command.text))
+                else:
+                    self.run(command.prompt, command.text)
+                if command.text.startswith(("crm configure", "crm node")):
+                    self.settle()
+        # The power may fail before the kernel would write the new files back.
+        self.run("both", "sync")
+
+    def build(self, command: Command) -> None:
+        """Runs a wizard, which has to succeed at the first attempt."""
+        output = self.run(command.prompt, command.text)
+        if not command.matches(output):
+            raise AssertionError(f"{self.page}: '{command.text}' has printed:\n{output}")
+        if self.lab.is_emulated:
+            # Such a guest can take a minute for a monitor.
+            self.run(command.prompt, "crm configure filter 'sed s/timeout=60s/timeout=600s/g'")
+        self.settle()
+
+    def expect(self, command: Command) -> None:
+        """Repeats a query until it has the shown output, because a reader is slower than replication and health checks."""
+        output = ""
+
+        def matches() -> bool:
+            nonlocal output
+            try:
+                output = self.run(command.prompt, command.text)
+            except AssertionError as error:
+                output = str(error)
+                return False
+            return command.matches(output)
+
+        try:
+            wait_until(f"'{command.text}' prints:\n{command.shown}", matches, GUEST_DEADLINE)
+        except AssertionError as error:
+            raise AssertionError(f"{self.page}: {error}Its last output:\n{output}") from None
+
+    def run(self, prompt: str, command: str) -> str:
+        if prompt == "client":
+            return self.lab.control("net", "env", "no_proxy=*", "sh", "-ec", command).output
+        nodes = {"both": self.nodes, **{node.name: [node] for node in self.nodes}}[prompt]
+        return "\n".join(on_each(nodes, lambda node: node.run(f"exec 2>&1; {command}")))
+
+    def settle(self) -> None:
+        self.nodes[0].run(f"crm cluster wait {GUEST_DEADLINE}")
+
+
+class Drbd(Stack):
+    page = "mysql-drbd.md"
+    address = ADDRESS
+    resource = "db-stack"
+    server = "db"
+    address_resource = "db-ip"
+    is_database = True
+    process = "mariadbd"
+    program = "/usr/sbin/mariadbd"
+    configuration_file = "/etc/drbd.d/r0.res"
+    user = "mysql"
+    replication_port = 7789
+    unit = "mariadb"
+    # DRBD gives up its peer after 20 s, and the readiness checks run every 30 s.
+    checking_interval = 60
+    failover_limit = 240
+
+    def start(self) -> Writer:
+        self.relax_timeouts()
+        self.follow("The short way")
+        return self.connect()
+
+    def connect(self) -> Writer:
+        active = wait_until("a node has the database's address", self.holder, GUEST_DEADLINE)
+        active.wait_for("mariadb-admin ping", GUEST_DEADLINE)
+        active.run("mariadb", f"{Writer.SCHEMA}; FLUSH TABLES")
+        return Writer(self.lab, self.address)
+
+    def relax_timeouts(self) -> None:
+        # A guest on a busy machine does not always answer within the default of 0.5 s.
+        # Each connection would wait for a whole ping-timeout unless socket-check-timeout is set.
+        self.run("both", r"sed -i 's/^\s*net {/& ping-timeout 100; socket-check-timeout 10;/' /etc/drbd.d/global_common.conf")
+
+    @classmethod
+    def on_pacemaker(cls) -> type[Service]:
+        return DrbdByHand
+
+
+class CustomDrbd(Drbd):
+    """Moves in a server that has Debian's binary log and another data directory. The package's unused one still exists."""
+
+    replacements = REPLACEMENTS | {"run mysql-drbd": "run mysql-drbd from=node1 directory=/srv/database"}
+
+    def start(self) -> Writer:
+        self.run(
+            "both",
+            "install -d -o mysql /var/log/mysql\n"
+            "sed -i 's/^#log_bin/log_bin/; s/^#skip-name-resolve/skip-name-resolve/' /etc/mysql/mariadb.conf.d/50-server.cnf\n"
+            "printf '[mysqld]\\ndatadir = /data/mysql\\n' > /etc/mysql/mariadb.conf.d/90-data.cnf",
+        )
+        self.run("node1", "systemctl stop mariadb; mkdir -p /data; cp -a /var/lib/mysql /data; systemctl start mariadb")
+        self.run("node1", "mariadb -e 'create database earlier'")
+        return super().start()
+
+
+class DrbdByHand(Drbd):
+    wrapper = "mysqld_safe"
+
+    def start(self) -> Writer:
+        self.relax_timeouts()
+        create_database(self.nodes)
+        self.run("both", "drbdadm down r0; sync")
+        self.cluster.configure(STACK)
+        return self.connect()
+
+
+class RealServer:
+    """A web server that responds with its name. It runs in a network namespace on this machine, and ends with the lab."""
+
+    def __init__(self, lab: Lab, number: int, port: int = 80) -> None:
+        self.lab = lab
+        name = f"web{number}"
+        root = lab.directory / name
+        root.mkdir()
+        (root / "index.html").write_text(f"{name}\n")
+        server = ["unshare", "--net", sys.executable, "-um", "http.server", "--protocol", "HTTP/1.1", "--directory", str(root), str(port)]
+        self.process = lab.spawn_client(server, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        # Until it prints its greeting, the process may still be in this machine's own network.
+        if not (self.process.stdout and self.process.stdout.readline()):
+            raise AssertionError(f"{name} has not started")
+        mtu = lab.environment["LABVM_MTU"]
+        lab.control("net", *f"ip link add {name} mtu {mtu} up master br1 type veth peer name eth0 mtu {mtu} netns {self.process.pid}".split())
+        self.run(f"ip link set lo up; ip link set eth0 up; ip address add {lab.network}.2{number}/24 dev eth0")
+
+    def run(self, command: str) -> str:
+        return self.lab.control("net", "nsenter", "--net", f"--target={self.process.pid}", "sh", "-ec", command).output
+
+
+class Ipvs(Stack):
+    page = "lvs.md"
+    address = f"{GuestLab.network}.100"
+    port = 80
+    resource = server = address_resource = "lvs-ip"
+    checking_interval = 20
+    failover_limit = 180
+
+    def start(self) -> Client:
+        self.real_servers = [RealServer(self.lab, number, self.port) for number in (1, 2, 3)]
+        # The directors' nginx is the fallback server. Without a page it returns an error, so the client does not count as served.
+        self.run("both", "rm /var/www/html/index.*")
+        self.set_up_directors()
+        self.follow("The real servers")
+        return WebClient(self.lab, f"{self.address}:{self.port}")
+
+    def set_up_directors(self) -> None:
+        self.follow("The short way")
+
+    @classmethod
+    def on_pacemaker(cls) -> type[Service]:
+        return StaticIpvs
+
+    def run(self, prompt: str, command: str) -> str:
+        if prompt == "web":
+            return "".join(server.run(command) for server in self.real_servers)
+        return super().run(prompt, command)
+
+
+class CustomIpvs(Ipvs):
+    """Uses a port that does not imply a protocol for the health checks."""
+
+    port = 8080
+    replacements = REPLACEMENTS | {r"(?<=[:=])80\b": str(port), r"curl -s [\d.]+": rf"\g<0>:{port}"}
+
+
+class StaticIpvs(Ipvs):
+    """Each director loads a fixed table at boot, and only the address moves. No story lets a real server fail."""
+
+    def set_up_directors(self) -> None:
+        rules = [f"-A -t {self.address}:80 -s rr", *(f"-a -t {self.address}:80 -r {self.lab.network}.2{n} -g" for n in (1, 2, 3))]
+        steps = "".join(f"ExecStart=ipvsadm {rule}\n" for rule in rules)
+        for node in self.nodes:
+            node.write("/etc/systemd/system/table.service", f"[Service]\nType=oneshot\n{steps}[Install]\nWantedBy=multi-user.target\n")
+            node.run("systemctl enable --now table")
+        self.cluster.configure(f"op_defaults timeout=240s\nprimitive {self.resource} ocf:heartbeat:IPaddr2 params ip={self.address} op monitor interval=10s\n")

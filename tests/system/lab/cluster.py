@@ -30,10 +30,12 @@ class Layout:
     nodes: int
     fencing: Fencing = Fencing.PER_NODE
     has_witness: bool = False
+    # The hosts after the nodes, for Crm.join_remote. The shared fence device covers them.
+    remotes: int = 0
 
     @property
     def hosts(self) -> int:
-        return self.nodes + self.has_witness
+        return self.nodes + self.remotes + self.has_witness
 
     @property
     def has_fencing(self) -> bool:
@@ -104,7 +106,8 @@ class Cluster(ABC):
             case Fencing.NONE:
                 self.configure("property stonith-enabled=false no-quorum-policy=ignore\n")
             case Fencing.SHARED:
-                names = ",".join(node.name for node in self.nodes)
+                covered = self.lab.hosts[: self.layout.nodes + self.layout.remotes]
+                names = ",".join(host.name for host in covered)
                 self.configure(f"primitive power stonith:fence_hosts params pcmk_host_list={names} pcmk_delay_max=2s\n")
             case Fencing.PER_NODE:
                 self.configure("".join(map(self.fence_device, self.nodes)))
@@ -160,6 +163,10 @@ class Crm(Cluster):
             node.write("/etc/crm/authkey", KEY, "400")
             node.run("systemctl enable --now crm")
         self.wait_for_member(self.nodes[0])
+
+    def join_remote(self, host: Host) -> None:
+        invitation = self.nodes[0].run("crm cluster token --remote 2>&1")
+        host.run(join_command(invitation))
 
     def wait_for_member(self, node: Host) -> None:
         # A node that has not met the others yet is idle too.

@@ -24,6 +24,8 @@ class Message:
     # Only for webhooks.
     id: str = ""
     is_resolved: bool = False
+    # The event with all its fields.
+    json: str = ""
 
 
 class Inbox:
@@ -60,5 +62,6 @@ class Inbox:
             return
         length = int(http.client.parse_headers(connection.rfile)["Content-Length"])
         for event in json.loads(connection.rfile.read(length))["events"]:
-            self.messages.append(Message(time.monotonic(), event["kind"], event["subject"], event["body"], event["id"], event["resolved"]))
+            message = Message(time.monotonic(), event["kind"], event["subject"], event["body"], event["id"], event["resolved"], json.dumps(event))
+            self.messages.append(message)
         connection.wfile.write(b"HTTP/1.0 204 No Content\r\n\r\n")

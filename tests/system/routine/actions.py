@@ -2,12 +2,12 @@
 
 from collections.abc import Callable
 
-from lab import Host
-from updates import RECONFIGURE_NETWORK, REPLACE_LIBRARY, unattended_upgrade
+from lab import Crm, CrmOnCorosync, Host
+from lab.updates import RECONFIGURE_NETWORK, REPLACE_LIBRARY, unattended_upgrade
 
-from .cluster import FILES, SERVICES, Cluster, Engine
+from .soak import FILES, GROUPS, Soak
 
-Action = Callable[[Cluster], None]
+Action = Callable[[Soak], None]
 ACTIONS: dict[str, Action] = {}
 # Corosync owns the names of the nodes and of the cluster.
 RING_ONLY = {"rename-node", "rename-cluster"}
@@ -18,182 +18,186 @@ def action(function: Action) -> Action:
     return function
 
 
-def available(engine: Engine) -> list[str]:
-    return [name for name in ACTIONS if engine is Engine.RING or name not in RING_ONLY]
+def available(cluster: Crm) -> list[str]:
+    excluded = RING_ONLY if isinstance(cluster, CrmOnCorosync) else set()
+    return [name for name in ACTIONS if name not in excluded]
 
 
 @action
-def reboot(cluster: Cluster) -> None:
-    host = cluster.target()
-    cluster.must_leave(host)
-    cluster.note(host, "reboot")
+def reboot(soak: Soak) -> None:
+    host = soak.target()
+    soak.must_leave(host)
+    soak.note(host, "reboot")
     host.reboot()
-    cluster.wait_for_member(host)
-    cluster.wait_until_served_without(host)
+    soak.cluster.wait_for_member(host)
+    soak.wait_until_served_without(host)
 
 
 @action
-def poweroff(cluster: Cluster) -> None:
-    host = cluster.target()
-    cluster.must_leave(host)
-    cluster.note(host, "poweroff")
+def poweroff(soak: Soak) -> None:
+    host = soak.target()
+    soak.must_leave(host)
+    soak.note(host, "poweroff")
     host.poweroff()
-    cluster.wait_until_served_without(host)
+    soak.wait_until_served_without(host)
     host.power_on()
-    cluster.wait_for_member(host)
+    soak.cluster.wait_for_member(host)
 
 
 @action
-def stop_unit(cluster: Cluster) -> None:
-    host = cluster.target()
-    cluster.must_leave(host)
-    cluster.run("systemctl stop crm", host)
-    cluster.wait_until_served_without(host)
-    cluster.run("systemctl start crm", host)
-    cluster.wait_for_member(host)
+def stop_unit(soak: Soak) -> None:
+    host = soak.target()
+    soak.must_leave(host)
+    soak.run("systemctl stop crm", host)
+    soak.wait_until_served_without(host)
+    soak.run("systemctl start crm", host)
+    soak.cluster.wait_for_member(host)
 
 
 @action
-def restart_unit(cluster: Cluster) -> None:
-    host = cluster.target()
-    cluster.run(cluster.random.choice(["systemctl restart crm", "crm cluster restart"]), host)
-    cluster.wait_for_member(host)
+def restart_unit(soak: Soak) -> None:
+    host = soak.target()
+    soak.run(soak.random.choice(["systemctl restart crm", "crm cluster restart"]), host)
+    soak.cluster.wait_for_member(host)
 
 
 @action
-def reinstall(cluster: Cluster) -> None:
-    host = cluster.target()
-    cluster.run(f"apt-get -qy --no-install-recommends install --reinstall {cluster.versions.path_on_hosts}", host)
-    cluster.wait_for_member(host)
+def reinstall(soak: Soak) -> None:
+    host = soak.target()
+    soak.run(f"apt-get -qy --no-install-recommends install --reinstall {soak.versions.path_on_hosts}", host)
+    soak.cluster.wait_for_member(host)
 
 
 @action
-def upgrade(cluster: Cluster) -> None:
-    cluster.versions.advance()
-    for host in cluster.random.sample(cluster.hosts, len(cluster.hosts)):
-        cluster.run(f"apt-get -qy --no-install-recommends install {cluster.versions.path_on_hosts}", host)
-        cluster.wait_for_member(host)
+def upgrade(soak: Soak) -> None:
+    soak.versions.advance()
+    for host in soak.random.sample(soak.hosts, len(soak.hosts)):
+        soak.run(f"apt-get -qy --no-install-recommends install {soak.versions.path_on_hosts}", host)
+        soak.cluster.wait_for_member(host)
         # The daemon must be the new executable, not the deleted one.
         host.run("[ /proc/$(systemctl show -P MainPID crm)/exe -ef /usr/bin/crm ]")
 
 
-def addresses_on(cluster: Cluster, host: Host) -> list[str]:
-    return [service.address for service in SERVICES if cluster.host_of(service) is host]
+def addresses_on(soak: Soak, host: Host) -> list[str]:
+    return [group.address for group in GROUPS if soak.host_of(group) is host]
 
 
 @action
-def update_library(cluster: Cluster) -> None:
-    host = cluster.target()
+def update_library(soak: Soak) -> None:
+    host = soak.target()
     host.apt_install("needrestart")
     invocation = "systemctl show -P InvocationID systemd-networkd"
-    before, addresses = host.run(invocation), addresses_on(cluster, host)
-    cluster.run(REPLACE_LIBRARY, host)
+    before = host.run(invocation)
+    addresses = addresses_on(soak, host)
+    soak.run(REPLACE_LIBRARY, host)
     # On Debian 13, needrestart restarts the network too.
     if host.run(invocation) != before:
-        cluster.removed_addresses.update(addresses)
+        soak.removed_addresses.update(addresses)
 
 
 @action
-def upgrade_unattended(cluster: Cluster) -> None:
-    cluster.versions.advance()
-    for host in cluster.random.sample(cluster.hosts, len(cluster.hosts)):
+def upgrade_unattended(soak: Soak) -> None:
+    soak.versions.advance()
+    for host in soak.random.sample(soak.hosts, len(soak.hosts)):
         host.apt_install("needrestart", "unattended-upgrades")
-        cluster.note(host, "unattended-upgrade")
-        host.run(unattended_upgrade(cluster.versions.path_on_hosts))
-        cluster.wait_for_member(host)
+        soak.note(host, "unattended-upgrade")
+        host.run(unattended_upgrade(soak.versions.path_on_hosts))
+        soak.cluster.wait_for_member(host)
 
 
 @action
-def reconfigure_network(cluster: Cluster) -> None:
-    host, command = cluster.target(), cluster.random.choice(RECONFIGURE_NETWORK)
-    cluster.removed_addresses.update(addresses_on(cluster, host))
-    cluster.run(command, host)
+def reconfigure_network(soak: Soak) -> None:
+    host = soak.target()
+    command = soak.random.choice(RECONFIGURE_NETWORK)
+    soak.removed_addresses.update(addresses_on(soak, host))
+    soak.run(command, host)
     host.wait_for("networkctl list eth0 | grep configured")
 
 
 @action
-def standby(cluster: Cluster) -> None:
-    host = cluster.target()
-    cluster.must_leave(host)
-    cluster.run(f"crm node standby {cluster.node_names[host]}")
-    cluster.wait_until_served_without(host)
-    cluster.run(f"crm node online {cluster.node_names[host]}")
+def standby(soak: Soak) -> None:
+    host = soak.target()
+    soak.must_leave(host)
+    soak.run(f"crm node standby {soak.node_names[host]}")
+    soak.wait_until_served_without(host)
+    soak.run(f"crm node online {soak.node_names[host]}")
 
 
 @action
-def maintenance(cluster: Cluster) -> None:
-    node, group = cluster.node_names[cluster.target()], cluster.any_service().group
-    begin, end = cluster.random.choice(
+def maintenance(soak: Soak) -> None:
+    node = soak.node_names[soak.target()]
+    group = soak.any_group().name
+    begin, end = soak.random.choice(
         [("maintenance on", "maintenance off"), (f"node maintenance {node}", f"node ready {node}"), (f"maintenance on {group}", f"maintenance off {group}")]
     )
-    cluster.run(f"crm {begin}")
-    cluster.settle()
-    cluster.run(f"crm {end}")
+    soak.run(f"crm {begin}")
+    soak.settle()
+    soak.run(f"crm {end}")
 
 
 @action
-def move(cluster: Cluster) -> None:
-    service = cluster.any_service()
-    destination = cluster.any_host(but=cluster.host_of(service))
-    cluster.must_move(service)
-    cluster.run(f"crm resource move {service.group} {cluster.node_names[destination]} --wait")
-    assert cluster.host_of(service) is destination, f"{service.unit} is not on {destination}"
+def move(soak: Soak) -> None:
+    group = soak.any_group()
+    destination = soak.any_host(but=soak.host_of(group))
+    soak.must_move(group)
+    soak.run(f"crm resource move {group.name} {soak.node_names[destination]} --wait")
+    assert soak.host_of(group) is destination, f"{group.unit} is not on {destination}"
 
 
 @action
-def cleanup(cluster: Cluster) -> None:
-    cluster.run(f"crm resource cleanup {any_scope(cluster)}")
+def cleanup(soak: Soak) -> None:
+    soak.run(f"crm resource cleanup {any_scope(soak)}")
 
 
 @action
-def refresh(cluster: Cluster) -> None:
-    cluster.run(f"crm resource refresh {any_scope(cluster)}")
+def refresh(soak: Soak) -> None:
+    soak.run(f"crm resource refresh {any_scope(soak)}")
 
 
 @action
-def load_unchanged(cluster: Cluster) -> None:
-    method = cluster.random.choice(["replace", "update", "push"])
-    cluster.run(f"crm configure save /root/saved.crm; crm configure load {method} /root/saved.crm")
+def load_unchanged(soak: Soak) -> None:
+    method = soak.random.choice(["replace", "update", "push"])
+    soak.run(f"crm configure save /root/saved.crm; crm configure load {method} /root/saved.crm")
 
 
-def edit_and_revert(cluster: Cluster, script: str) -> None:
+def edit_and_revert(soak: Soak, script: str) -> None:
     """Applies the files as a sed script edits them, and returns to the original by some route."""
-    cluster.run(f"sed -E '{script}' {FILES} > /root/edited.crm; crm apply --prune --wait /root/edited.crm")
-    cluster.settle()
-    cluster.run(cluster.random.choice([f"crm apply --prune --wait {FILES}", "crm -w configure undo"]))
+    soak.run(f"sed -E '{script}' {FILES} > /root/edited.crm; crm apply --prune --wait /root/edited.crm")
+    soak.settle()
+    soak.run(soak.random.choice([f"crm apply --prune --wait {FILES}", "crm -w configure undo"]))
 
 
 @action
-def rename_in_file(cluster: Cluster) -> None:
-    service = cluster.any_service()
-    name = cluster.random.choice([service.group, f"{service.group}-ip", service.unit])
-    edit_and_revert(cluster, rf"/^(primitive|group) /s/ {name}( |$)/ renamed\1/")
+def rename_in_file(soak: Soak) -> None:
+    group = soak.any_group()
+    name = soak.random.choice([group.name, f"{group.name}-ip", group.unit])
+    edit_and_revert(soak, rf"/^(primitive|group) /s/ {name}( |$)/ renamed\1/")
 
 
 @action
-def add_and_remove(cluster: Cluster) -> None:
+def add_and_remove(soak: Soak) -> None:
     """The new member takes longer to stop than the default timeout allows."""
     slow = "primitive slow ocf:heartbeat:Delay params startdelay=0 mondelay=0 stopdelay=22 op stop timeout=100s"
-    edit_and_revert(cluster, rf"s/^group {cluster.any_service().group}( [a-z-]+)+/{slow}\n& slow/")
+    edit_and_revert(soak, rf"s/^group {soak.any_group().name}( [a-z-]+)+/{slow}\n& slow/")
 
 
 @action
-def roll(cluster: Cluster) -> None:
-    for service in SERVICES:
+def roll(soak: Soak) -> None:
+    for group in GROUPS:
         # A service may always land on the node that is drained next.
-        cluster.must_move(service, len(cluster.hosts))
-    cluster.run("crm cluster roll -- touch /run/rolled")
-    for host in cluster.hosts:
+        soak.must_move(group, len(soak.hosts))
+    soak.run("crm cluster roll -- touch /run/rolled")
+    for host in soak.hosts:
         host.run("rm /run/rolled")
 
 
 @action
-def roll_reboot(cluster: Cluster) -> None:
-    for service in SERVICES:
-        cluster.must_move(service, len(cluster.hosts))
-    boots = {host: host.boot_id() for host in cluster.hosts}
-    last = cluster.any_host()
-    cluster.note(last, "crm cluster roll --reboot -- true")
+def roll_reboot(soak: Soak) -> None:
+    for group in GROUPS:
+        soak.must_move(group, len(soak.hosts))
+    boots = {host: host.boot_id() for host in soak.hosts}
+    last = soak.any_host()
+    soak.note(last, "crm cluster roll --reboot -- true")
     # This host reboots last, which may kill the command. Another node then ends its standby.
     result = last.attempt("crm cluster roll --reboot -- true", timeout=600)
     assert result.status not in range(1, 128), result.output
@@ -203,35 +207,35 @@ def roll_reboot(cluster: Cluster) -> None:
 
 
 @action
-def rename_node(cluster: Cluster) -> None:
-    host = cluster.target()
-    name = f"host{host.number}" if cluster.node_names[host] == host.name else host.name
-    cluster.run(f"crm node rename {cluster.node_names[host]} {name}")
-    cluster.node_names[host] = name
+def rename_node(soak: Soak) -> None:
+    host = soak.target()
+    name = f"host{host.number}" if soak.node_names[host] == host.name else host.name
+    soak.run(f"crm node rename {soak.node_names[host]} {name}")
+    soak.node_names[host] = name
     assert host.run("crm_node --name") == name, f"{host} is not called {name}"
     # The fence device names the node, so an administrator would update the files too.
-    cluster.export()
+    soak.export()
 
 
 @action
-def rename_cluster(cluster: Cluster) -> None:
-    name = f"web{cluster.random.randrange(10**6)}"
-    cluster.run(f"crm cluster rename {name}")
-    for host in cluster.hosts:
+def rename_cluster(soak: Soak) -> None:
+    name = f"web{soak.random.randrange(10**6)}"
+    soak.run(f"crm cluster rename {name}")
+    for host in soak.hosts:
         host.run(f"[ $(crm corosync get totem.cluster_name) = {name} ]")
 
 
 @action
-def rotate_key(cluster: Cluster) -> None:
+def rotate_key(soak: Soak) -> None:
     def keys() -> set[str]:
-        return {host.run("sha256sum /etc/crm/authkey") for host in cluster.hosts}
+        return {host.run("sha256sum /etc/crm/authkey") for host in soak.hosts}
 
     old = keys()
-    cluster.run("crm cluster rotate-key")
+    soak.run("crm cluster rotate-key")
     new = keys()
     assert len(new) == 1 and new != old, f"the keys were {old} and are {new}"
 
 
-def any_scope(cluster: Cluster) -> str:
-    service = cluster.any_service()
-    return cluster.random.choice(["", service.group, service.unit, f"{service.unit} {cluster.node_names[cluster.target()]}"])
+def any_scope(soak: Soak) -> str:
+    group = soak.any_group()
+    return soak.random.choice(["", group.name, group.unit, f"{group.unit} {soak.node_names[soak.target()]}"])

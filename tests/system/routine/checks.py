@@ -4,7 +4,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from lab import Result
+from lab import Result, Writer
 
 
 @dataclass(frozen=True)
@@ -57,9 +57,9 @@ def restarts(events: Sequence[Event], moves: Mapping[str, int]) -> list[str]:
     return faults
 
 
-def lost_rows(acknowledged: set[int], stored: set[int]) -> list[str]:
-    lost = sorted(acknowledged - stored)
-    return [f"lost {len(lost)} acknowledged rows, the first of them {lost[0]}"] if lost else []
+def lost_rows(writer: Writer) -> list[str]:
+    lost = writer.lost()
+    return [f"lost {len(lost)} acknowledged rows"] if lost else []
 
 
 def drift(result: Result) -> list[str]:

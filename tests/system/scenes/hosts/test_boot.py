@@ -1,6 +1,6 @@
 """A node starts although its addresses are missing, and its unit's state stays its own."""
 
-from lab import Host, LabTest, join_command
+from lab import Host, LabTest
 
 NETWORK = "/etc/systemd/network/10-eth0.network"
 
@@ -108,15 +108,11 @@ class Multicast(LabTest):
 
 
 class Remote(LabTest):
-    @classmethod
-    def prepare(cls) -> None:
-        cls.lab.install()
-        cls.lab.form_cluster(cls.hosts[:1])
-        cls.lab.add_fencing()
+    remote_count = 1
 
     def test_the_remote_daemon_listens_on_a_late_address(self) -> None:
         member, remote = self.hosts
-        remote.run(join_command(member.run("crm cluster token --remote 2>&1")))
+        self.cluster.join_remote(remote)
         remote.write("/etc/default/pacemaker", f"PCMK_remote_address={remote.address}\n")
         remote.run("systemctl stop crm-remoted")
         boot_without_address(remote)

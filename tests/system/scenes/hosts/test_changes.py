@@ -1,9 +1,6 @@
 """A cluster that is managed from files: removals, renames, guards, secrets and date rules."""
 
-from contextlib import closing
-
-from inbox import Inbox
-from lab import VIP, LabTest, wait_until
+from lab import VIP, Inbox, LabTest, wait_until
 
 POWER = "primitive power stonith:fence_hosts params pcmk_host_list=node1,node2 pcmk_delay_max=2s\nrsc_defaults resource-stickiness=100\n"
 # It needs its file system until it has stopped, and that takes longer than the default timeout.
@@ -135,13 +132,14 @@ class Secrets(FilesTest):
         for host in self.hosts:
             host.run("mkdir -p /usr/lib/ocf/resource.d/test; echo PLANTED8 > /root/recipient")
             host.write("/usr/lib/ocf/resource.d/test/loud", LOUD, "755")
-        with closing(Inbox(self.lab)) as inbox:
-            inbox.subscribe(self.hosts)
-            seen = {"apply": self.one.run("PIN=PLANTED9 crm -F apply - 2>&1", PLANTED)}
-            revision = self.one.run("cibadmin -Q | grep -oP '<cib .* epoch=\"\\K[0-9]+'")
-            seen["start"] = self.one.attempt("crm resource secret loud set stored PLANTED0; crm -w resource cleanup loud; crm -w resource start loud").output
-            wait_until("the failure is reported", lambda: "no login" in inbox.file.read_text())
-            seen["notifications"] = inbox.file.read_text()
+        inbox = Inbox(self.lab)
+        inbox.subscribe(self.hosts)
+
+        seen = {"apply": self.one.run("PIN=PLANTED9 crm -F apply - 2>&1", PLANTED)}
+        revision = self.one.run("cibadmin -Q | grep -oP '<cib .* epoch=\"\\K[0-9]+'")
+        seen["start"] = self.one.attempt("crm resource secret loud set stored PLANTED0; crm -w resource cleanup loud; crm -w resource start loud").output
+        wait_until("the failure is reported", lambda: any("no login" in message.body for message in inbox.messages))
+        seen["notifications"] = "\n".join(map(repr, inbox.messages))
         self.assertIn("no login with ****** ****** user=www,password=****** ******", self.one.run("crm_mon -1"))
         self.one.run("crm -F resource param loud set pin PLANTEDa")
         for command in COMMANDS:
@@ -177,13 +175,11 @@ class Secrets(FilesTest):
 
 
 class Zones(LabTest):
-    host_count = 2
-
     @classmethod
     def prepare(cls):
         cls.lab.install()
         cls.hosts[1].run("echo 'Zone here 6 - EAST' | zic -b fat -d /tmp -; cp --remove-destination /tmp/here /etc/localtime")
-        cls.lab.form_cluster()
+        cls.cluster.start()
 
     def test_previews_agree_with_the_coordinator(self):
         first = self.hosts[0]
@@ -201,7 +197,7 @@ class Time(LabTest):
     @classmethod
     def prepare(cls):
         cls.lab.install()
-        cls.lab.form_cluster()
+        cls.cluster.start()
 
     def test_date_rules_follow_a_change_of_the_offset(self):
         host = self.hosts[0]

@@ -2,7 +2,6 @@
 
 import json
 import os
-import unittest
 
 from lab import Host, LabTest, wait_until
 
@@ -95,8 +94,9 @@ class Units(LabTest):
 
 
 class PcsOverPacemaker3(LabTest):
+    # Debian 12 has Pacemaker 2.
+    __test__ = os.environ.get("HOSTS_RELEASE") == "13"
     host_count = 1
-    release = 13
 
     @classmethod
     def prepare(cls) -> None:
@@ -105,8 +105,8 @@ class PcsOverPacemaker3(LabTest):
         host.run("systemctl stop pacemaker corosync; rm -f /var/lib/pacemaker/cib/*")
         host.install()
         host.run("test -e /usr/share/pacemaker/api/api-result-2.38.rng")
-        cls.lab.form_cluster()
-        cls.lab.add_fencing()
+        cls.cluster.start()
+        cls.cluster.add_fencing()
 
     def test_pcs_creates_and_controls_a_unit(self) -> None:
         host = self.hosts[0]
@@ -121,11 +121,3 @@ class PcsOverPacemaker3(LabTest):
         host.run("pcs resource enable u")
         host.wait_for("crm cluster health")
         self.assertTrue(host.is_active("app"))
-
-
-def load_tests(loader: unittest.TestLoader, *_: object) -> unittest.TestSuite:
-    """A run on Debian 12 need not build the root of Debian 13."""
-    classes: list[type[LabTest]] = [Units]
-    if os.environ.get("HOSTS_RELEASE") == "13":
-        classes.append(PcsOverPacemaker3)
-    return unittest.TestSuite(map(loader.loadTestsFromTestCase, classes))

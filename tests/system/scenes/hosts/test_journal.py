@@ -2,7 +2,7 @@
 
 import json
 
-from lab import Host, LabTest, join_command, wait_until
+from lab import Host, LabTest, wait_until
 
 Entry = dict[str, str]
 
@@ -81,15 +81,11 @@ class Journal(LabTest):
 
 
 class RemoteJournal(LabTest):
-    @classmethod
-    def prepare(cls) -> None:
-        cls.lab.install()
-        cls.lab.form_cluster(cls.hosts[:1])
-        cls.lab.add_fencing()
+    remote_count = 1
 
     def test_a_remote_node_logs_its_failures(self) -> None:
         member, remote = self.hosts
-        remote.run(join_command(member.run("crm cluster token --remote 2>&1")))
+        self.cluster.join_remote(remote)
         for host in self.hosts:
             host.write("/usr/lib/ocf/resource.d/test/Broken", AGENT, "755")
         member.run("crm -F configure primitive broken ocf:test:Broken params passwd=hunter2")

@@ -3,33 +3,8 @@
 import json
 import subprocess
 
-from lab import CURRENT, TOKEN, VIP, Host, LabTest, wait_until
+from lab import CURRENT, VIP, Host, LabTest, Pacemaker, wait_until
 
-COROSYNC_CONF = f"""\
-totem {{
-    version: 2
-    cluster_name: web
-    token: {TOKEN}
-    crypto_cipher: aes256
-    crypto_hash: sha256
-}}
-quorum {{
-    provider: corosync_votequorum
-    two_node: 1
-}}
-nodelist {{
-    node {{
-        name: node1
-        nodeid: 1
-        ring0_addr: 192.0.2.11
-    }}
-    node {{
-        name: node2
-        nodeid: 2
-        ring0_addr: 192.0.2.12
-    }}
-}}
-"""
 # The hosts have no watchdog and no block device.
 SBD = "SBD_WATCHDOG_DEV=/dev/null\nSBD_WATCHDOG_TIMEOUT=120\nSBD_SYNC_RESOURCE_STARTUP=yes\nSBD_MOVE_TO_ROOT_CGROUP=no\n"
 PROXY = "http://proxy.example:3128"
@@ -47,7 +22,6 @@ stop) rm -f /run/cloud ;;
 esac
 """
 CONFIGURATION = f"""\
-primitive power stonith:fence_hosts params pcmk_host_list=node1,node2 pcmk_delay_max=2s
 primitive vip IPaddr2 params ip={VIP} cidr_netmask=24 op monitor interval=10s timeout=60s
 primitive cloud ocf:local:cloud op monitor interval=10s timeout=60s
 primitive nginx systemd:nginx op monitor interval=10s timeout=100s op start timeout=100s op stop timeout=100s
@@ -73,26 +47,23 @@ BARE = "/root/crm/usr/bin/crm"
 FINGERPRINT = "find /etc /var/lib/crm /run/crm -printf '%p %T@\\n' 2>&1 | sort | cksum; pidof pacemakerd corosync"
 
 
-def install_pacemaker(host: Host, *more: str) -> None:
-    host.install_stopped("pacemaker", "corosync", "pacemaker-cli-utils", "sbd", *more)
-
-
 class Migration(LabTest):
     @classmethod
     def prepare(cls) -> None:
+        pacemaker = Pacemaker(cls.lab)
+        pacemaker.install()
         for host in cls.hosts:
             # A failing sbd must not be able to reset the machine that runs the hosts.
             host.run("test ! -w /proc/sysrq-trigger")
-            install_pacemaker(host, "crmsh")
-            host.write("/etc/corosync/corosync.conf", COROSYNC_CONF)
-            host.write("/etc/corosync/authkey", "0123456789abcdef" * 16, "400")
+            host.install_stopped("sbd")
             host.write("/etc/default/sbd", SBD)
             host.write("/usr/lib/ocf/resource.d/local/cloud", AGENT, "755")
             host.run("cat >> /etc/default/pacemaker", f"https_proxy={PROXY}\nPCMK_node_start_state=online\nPCMK_fail_fast=no\n")
-            host.run("systemctl enable sbd corosync pacemaker; systemctl start --no-block pacemaker")
-        first = cls.hosts[0]
-        first.wait_for("crm_mon -1 | grep -q 'Online: . node1 node2'")
-        first.run("crm -F configure load update -", CONFIGURATION)
+            host.run("systemctl enable sbd")
+
+        pacemaker.start()
+        pacemaker.add_fencing()
+        pacemaker.configure(CONFIGURATION)
 
     def active(self) -> Host:
         """Waits until the service answers and runs on exactly one host, and returns that host."""
@@ -183,10 +154,10 @@ class NewCluster(LabTest):
     @classmethod
     def prepare(cls) -> None:
         for host in cls.hosts:
-            install_pacemaker(host)
+            host.install_stopped("pacemaker", "corosync", "pacemaker-cli-utils", "sbd")
             host.run("systemctl enable sbd")
         cls.lab.install()
-        cls.lab.form_cluster()
+        cls.cluster.start()
 
     def test_sbd_and_the_sample_configuration_are_out_of_the_way(self) -> None:
         for host in self.hosts:
@@ -196,6 +167,8 @@ class NewCluster(LabTest):
 
 class RemoteNode(LabTest):
     """A remote host with certificates that only GnuTLS accepts, and an agent that needs a variable."""
+
+    remote_count = 1
 
     @classmethod
     def prepare(cls) -> None:
@@ -207,8 +180,8 @@ class RemoteNode(LabTest):
         settings = "PCMK_ca_file=/storage/ca.pem\nPCMK_cert_file=/storage/host.pem\nPCMK_key_file=/storage/host.key\n"
         member.install()
         member.write("/etc/default/crm", settings)
-        self.lab.form_cluster([member])
-        self.lab.add_fencing()
+        self.cluster.start()
+        self.cluster.add_fencing()
         remote.apt_install("pacemaker-remote")
         remote.write("/etc/default/pacemaker", f"{settings}https_proxy={PROXY}\n")
         for host in self.hosts:

@@ -3,7 +3,6 @@
 import json
 import os
 import subprocess
-import unittest
 
 from lab import (
     CURRENT,
@@ -12,9 +11,9 @@ from lab import (
     OLD_MTU,
     REPOSITORY,
     TOKEN,
+    CrmOnCorosync,
     Host,
     LabTest,
-    join_command,
 )
 
 COMMANDS = "/usr/sbin/{crm,crm_mon,cibadmin,crm_attribute}"
@@ -122,16 +121,17 @@ class Upgrade(LabTest):
     """Two members and a remote node of the last release."""
 
     host_count = 3
+    remote_count = 1
     mtu = OLD_MTU
 
     @classmethod
     def prepare(cls) -> None:
         first, _, remote = cls.hosts
         cls.lab.install(OLD)
-        cls.lab.form_cluster(cls.hosts[:2])
+        cls.cluster.start()
         first.run("crm configure property remote-failure-timeout=60s")
-        cls.lab.add_fencing()
-        remote.run(join_command(first.run("crm cluster token --remote 2>&1")))
+        cls.cluster.add_fencing()
+        cls.cluster.join_remote(remote)
         first.run(f"{NGINX}; crm configure clone webs web")
 
     def test_no_service_restarts_and_nothing_is_asked(self) -> None:
@@ -160,21 +160,15 @@ class OnCorosync(LabTest):
 
     @classmethod
     def prepare(cls) -> None:
-        nodes = "".join(f"node {{\nname: {host}\nnodeid: {host.number}\nring0_addr: {host.address}\n}}\n" for host in cls.hosts)
-        conf = (
-            f"totem {{\nversion: 2\ncluster_name: web\ntoken: {TOKEN}\n}}\nnodelist {{\n{nodes}}}\n"
-            "quorum {\nprovider: corosync_votequorum\ntwo_node: 1\n}\n"
-        )
-        key = os.urandom(128).hex()
-        for host in cls.hosts:
-            host.install(FOR_COROSYNC)
-            host.write("/etc/corosync/corosync.conf", conf)
-            cls.early_start = host.attempt("crm cluster start").output
-            host.write("/etc/crm/cluster.conf", conf + "system {\nengine: corosync\n}\n")
-            host.write("/etc/crm/authkey", key, mode="400")
-            host.run("systemctl restart corosync; systemctl start crm")
+        cls.cluster = CrmOnCorosync(cls.lab)
+        # Corosync must come as a dependency.
+        cls.lab.install(FOR_COROSYNC)
+        cls.hosts[0].write("/etc/corosync/corosync.conf", cls.cluster.conf())
+        cls.early_start = cls.hosts[0].attempt("crm cluster start").output
+
+        cls.cluster.start()
         cls.hosts[0].wait_for("crm status | grep '2 of 2 nodes available, with quorum'")
-        cls.lab.add_fencing()
+        cls.cluster.add_fencing()
         cls.hosts[0].run(f"{NGINX}; crm configure clone webs web")
 
     def test_1_a_restart_of_corosync_leaves_the_services_running(self) -> None:
@@ -198,7 +192,7 @@ class OnCorosync(LabTest):
 
     def test_4_an_incident_names_the_crash_of_corosync(self) -> None:
         survivor, victim = self.hosts
-        victim.run("systemctl enable crm; pkill -KILL -x corosync")
+        victim.run("pkill -KILL -x corosync")
         cause = f"the daemon of {victim} exited: Corosync has stopped or crashed"
         survivor.wait_for(f"crm incident list | grep '{cause}'")
         events = json.loads(survivor.run("crm --json history events"))
@@ -208,7 +202,8 @@ class OnCorosync(LabTest):
 class Rpm(OneHost):
     """rpmbuild and dnf, with stand-ins for the packages of an RPM distribution."""
 
-    release = 13
+    # Only the root of Debian 13 has rpm and dnf.
+    __test__ = os.environ.get("HOSTS_RELEASE") == "13"
 
     @classmethod
     def prepare(cls) -> None:
@@ -285,11 +280,3 @@ class Rpm(OneHost):
         self.assertEqual(self.host.run("corosync-quorumtool"), "stand-in")
         self.assertIn("corosync.service", self.host.run("systemctl show -p Requires crm"))
         self.assertEqual(self.pam_includes(), ["password-auth"] * 2)
-
-
-def load_tests(loader: unittest.TestLoader, *_: object) -> unittest.TestSuite:
-    """Only the root of Debian 13 has rpm and dnf, so a run on Debian 12 need not build it."""
-    classes: list[type[LabTest]] = [OverPacemaker, FreshHost, Upgrade, OnCorosync]
-    if os.environ.get("HOSTS_RELEASE") == "13":
-        classes.append(Rpm)
-    return unittest.TestSuite(map(loader.loadTestsFromTestCase, classes))

@@ -6,10 +6,11 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
+from pathlib import Path
 from xml.etree import ElementTree
 
-from guide import parse
-from lab import CURRENT, HERE, OLD, OLD_MTU, VIP, Lab
+from lab import CURRENT, OLD, OLD_MTU, VIP, Crm, Lab
+from lab.guide import parse
 
 BASE = f"""primitive power stonith:fence_hosts params pcmk_host_list=node1,node2
 primitive vip IPaddr2 params ip={VIP} op monitor interval=60s
@@ -29,7 +30,7 @@ SEPARATOR = "\n=== the configuration\n"
 
 
 def lines(name):
-    return [line for line in (HERE / "released" / name).read_text().splitlines() if line and not line.startswith("#")]
+    return [line for line in (Path(__file__).parent / "released" / name).read_text().splitlines() if line and not line.startswith("#")]
 
 
 def corpus(old):
@@ -98,7 +99,7 @@ def run(host, command, reset):
 
 def prepare(lab, package):
     lab.install(package)
-    lab.form_cluster()
+    Crm(lab).start()
     host = lab.hosts[0]
     host.run("cd /root; cat > base.crm; crm -w configure load update base.crm; cibadmin -Q -o configuration > base.xml", BASE)
     host.run("systemctl start crm-web; crm web token create scripts --user root > /root/token")

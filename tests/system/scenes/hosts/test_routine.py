@@ -7,49 +7,48 @@ from lab import Host, LabTest
 from routine import checks
 from routine.actions import ACTIONS, Action
 from routine.checks import Event
-from routine.cluster import DATABASE, WEB, Cluster, Fault
+from routine.soak import DATABASE, WEB, Fault, Soak
 
 
-class OnTheDatabaseHost(Cluster):
+class OnTheDatabaseHost(Soak):
     def target(self) -> Host:
         return self.host_of(DATABASE)
 
 
 class Routine(LabTest):
-    cluster: ClassVar[Cluster]
+    soak: ClassVar[Soak]
 
     @classmethod
     def prepare(cls) -> None:
-        cls.cluster = OnTheDatabaseHost(cls.lab)
-        cls.addClassCleanup(cls.cluster.close)
+        cls.soak = OnTheDatabaseHost(cls.cluster)
 
     def test_each_action_is_clean(self) -> None:
         for name, action in ACTIONS.items():
             try:
-                self.cluster.perform(action, name)
+                self.soak.perform(action, name)
             except Fault as fault:
-                self.fail(f"{name} ({'; '.join(self.cluster.commands)}): {fault}")
+                self.fail(f"{name} ({'; '.join(self.soak.commands)}): {fault}")
 
     def test_planted_faults_are_found(self) -> None:
         """Runs last, because the faults stay in the records."""
-        cluster = self.cluster
-        host = cluster.hosts[0]
+        soak = self.soak
+        host = soak.hosts[0]
 
-        def restart(_: Cluster) -> None:
+        def restart(_: Soak) -> None:
             host.run("crm resource restart web")
 
-        def run_twice(_: Cluster) -> None:
-            idle = cluster.any_host(but=cluster.host_of(WEB))
+        def run_twice(_: Soak) -> None:
+            idle = soak.any_host(but=soak.host_of(WEB))
             idle.run("crm maintenance on; crm cluster wait; systemctl start nginx; systemctl stop nginx")
             idle.run(f"ip address add {WEB.address}/32 dev lo; ip address delete {WEB.address}/32 dev lo")
 
-        def lose_a_row(_: Cluster) -> None:
-            cluster.writer.query(f"DELETE FROM written WHERE id = {cluster.writer.acknowledged[0]}")
+        def lose_a_row(_: Soak) -> None:
+            soak.writer.query(f"DELETE FROM soak.written WHERE id = {soak.writer.rows[0].number}")
 
-        def drift(_: Cluster) -> None:
+        def drift(_: Soak) -> None:
             host.run("crm configure property batch-limit=7")
 
-        def fence(_: Cluster) -> None:
+        def fence(_: Soak) -> None:
             host.run("fence_hosts", f"action=on\nport={host.name}\n")
 
         self.assert_found(drift, "the unchanged files changed something", "batch-limit=7")
@@ -61,7 +60,7 @@ class Routine(LabTest):
 
     def assert_found(self, action: Action, *faults: str) -> None:
         with self.assertRaises(Fault) as raised:
-            self.cluster.perform(action, "planted")
+            self.soak.perform(action, "planted")
         for fault in faults:
             self.assertIn(fault, str(raised.exception))
 
@@ -83,7 +82,3 @@ class Checks(unittest.TestCase):
         for events, moves in [("-a +b", 0), ("-a", 0), ("-a +b -b +a", 1), ("-a +a", 1)]:
             with self.subTest(events=events, moves=moves):
                 self.assertTrue(checks.restarts(history(events), {"db": moves, "web": 5}))
-
-    def test_only_acknowledged_rows_must_be_stored(self) -> None:
-        self.assertEqual(checks.lost_rows({1, 3}, {1, 2, 3}), [])
-        self.assertEqual(checks.lost_rows({1, 2, 3}, {1, 4, 5}), ["lost 2 acknowledged rows, the first of them 2"])

@@ -1,6 +1,6 @@
 """A pair carries on while one of its hosts is half broken."""
 
-from lab import Host, LabTest, wait_until
+from lab import Crm, Host, LabTest, Layout, wait_until
 
 CONF, KEY = "/etc/corosync/corosync.conf", "/etc/corosync/authkey"
 DAEMON = "pgrep -f '^crmd guarded'"
@@ -17,13 +17,12 @@ class Survival(LabTest):
         cls.hosts[0].run("crm -w configure primitive nginx systemd:nginx op monitor interval=10s meta resource-stickiness=100")
 
     def setUp(self) -> None:
-        self.earlier_requests = len(self.lab.power_log())
+        self.fenced_earlier = self.lab.fenced()
 
     def assert_recovers(self, *fenced: Host) -> None:
         for host in self.hosts:
             host.wait_for("crm cluster health")
-        requests = [line.replace(",", "").split() for line in self.lab.power_log()[self.earlier_requests :]]
-        self.assertEqual([words[2] for words in requests if words[1] == "off"], [host.name for host in fenced])
+        self.assertEqual(self.lab.fenced(), self.fenced_earlier + [host.name for host in fenced])
 
     def serve_on(self, host: Host) -> None:
         host.run(f"crm -w resource move nginx {host} || true; crm resource clear nginx")
@@ -80,7 +79,7 @@ class Survival(LabTest):
     def test_a_stale_fence_password_is_corrected_while_the_peer_is_dead(self) -> None:
         survivor, dead = self.hosts
         self.serve_on(dead)
-        (self.lab.run_directory / "power" / f"{dead}.conf").write_text("required_password=changed")
+        dead.set_outlet("required_password=changed")
         dead.crash()
         await_problem(survivor, "the password is wrong")
         self.assertIn("provisional", survivor.run("crm resource secret power set password changed 2>&1"))
@@ -115,7 +114,7 @@ class ClonedMachine(LabTest):
     @classmethod
     def prepare(cls) -> None:
         cls.lab.install()
-        cls.lab.form_cluster(cls.hosts[:2])
+        Crm(cls.lab, Layout(2)).start()
 
     def test_a_copy_with_the_same_address_is_a_critical_problem(self) -> None:
         original, peer, copy = self.hosts

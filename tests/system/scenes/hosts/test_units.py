@@ -1,6 +1,6 @@
 """The resource class systemd, against the real systemd."""
 
-from lab import Host, LabTest, join_command, wait_until
+from lab import Host, LabTest, wait_until
 
 SLEEP = "ExecStart=/bin/sleep infinity"
 # Slow to stop, so that two stops at the same time overlap in the journal.
@@ -145,15 +145,14 @@ class States(UnitTest):
 
 class Shutdown(UnitTest):
     host_count = 3
+    remote_count = 1
 
     @classmethod
     def prepare(cls):
         first, _, remote = cls.hosts
-        cls.lab.install()
-        cls.lab.form_cluster(cls.hosts[:2])
-        cls.lab.add_fencing()
+        super().prepare()
         first.run("crm configure property remote-failure-timeout=10s")
-        remote.run(join_command(first.run("crm cluster token --remote 2>&1")))
+        cls.cluster.join_remote(remote)
 
     def setUp(self):
         super().setUp()

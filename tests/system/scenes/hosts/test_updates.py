@@ -1,8 +1,8 @@
 """Automatic updates on the host of a database that takes arbitrarily long to stop."""
 
 from lab import CURRENT, VIP, LabTest
+from lab.updates import RECONFIGURE_NETWORK, REPLACE_LIBRARY, unattended_upgrade
 from routine.packages import Versions
-from updates import RECONFIGURE_NETWORK, REPLACE_LIBRARY, unattended_upgrade
 
 CONFIGURATION = f"""\
 primitive vip ocf:crm:IPaddr2 params ip={VIP} restore=true op monitor interval=10s timeout=60s

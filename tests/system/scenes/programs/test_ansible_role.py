@@ -1,18 +1,14 @@
-#!/usr/bin/env python3
-"""Runs the packaged Ansible role with the playbook of docs/guide/automation.md. See README.md."""
+"""Runs the packaged Ansible role with the playbook of docs/guide/automation.md."""
 
-import os
 import re
 import shutil
 import subprocess
-import unittest
 from pathlib import Path
 from typing import ClassVar
 
-from lab import CURRENT, HERE, REPOSITORY, TOKEN, VIP, LabTest
+from lab import CURRENT, REPOSITORY, TOKEN, VIP, LabTest
+from offered import ON_DEBIAN_12
 
-# Ansible's module apt needs it on the hosts.
-OFFERED = "python3-apt"
 INVENTORY = "[web]\nnode1\nnode2 crm_address=192.0.2.12\n"
 PASSWORD = "it's $ecret"
 FENCING = "primitive power stonith:fence_hosts params pcmk_host_list=node1,node2 pcmk_delay_max=2s\n"
@@ -34,6 +30,7 @@ def playbook() -> str:
 class Role(LabTest):
     """Each test continues where the previous one has ended."""
 
+    offered = ON_DEBIAN_12
     repository: ClassVar[Path]
 
     @classmethod
@@ -49,7 +46,8 @@ class Role(LabTest):
         for name, text in files.items():
             (cls.repository / name).write_text(text)
         for host in cls.hosts:
-            host.apt_install(OFFERED)
+            # Ansible's module apt needs it.
+            host.apt_install("python3-apt")
 
     def play(self, options: str = "", files: str | None = "fencing.crm, services.crm", succeeds: bool = True) -> str:
         """Runs the playbook, with other files unless that is None. The agents' packages would only take time."""
@@ -57,7 +55,7 @@ class Role(LabTest):
         command = ["ansible-playbook", "-i", "inventory", "site.yml", "-c", "hosts_exec", "-e", f"{{{variables}}}", *options.split()]
         environment = self.lab.environment | {
             "POWER_PASSWORD": PASSWORD,
-            "ANSIBLE_CONNECTION_PLUGINS": str(HERE / "ansible"),
+            "ANSIBLE_CONNECTION_PLUGINS": str(Path(__file__).with_name("ansible")),
             "ANSIBLE_HOME": str(self.lab.directory / "ansible"),
             "ANSIBLE_PYTHON_INTERPRETER": "/usr/bin/python3",
             "LC_ALL": "C.UTF-8",
@@ -113,8 +111,3 @@ class Role(LabTest):
         self.assertEqual(first.run("cksum /etc/crm/authkey"), second.run("cksum /etc/crm/authkey"))
         first.run("crm configure show site")
         self.assert_nobody_fenced()
-
-
-if __name__ == "__main__":
-    os.environ["HOSTS_OFFERED"] = OFFERED
-    unittest.main(verbosity=2, failfast=True)

@@ -1,11 +1,9 @@
-#!/usr/bin/env python3
 """The steps of docs/reference/sites.md with booth 1.2: two sites of one node each, and an arbitrator."""
 
-import os
 import re
-import unittest
 
 from lab import REPOSITORY, Host, LabTest
+from offered import ON_DEBIAN_13
 
 NORTH, SOUTH = "192.0.2.50", "192.0.2.60"
 SITES = f"--clusters 'north={NORTH} south={SOUTH}'"
@@ -15,6 +13,7 @@ RUNS = "crm resource locate web | grep node"
 class Sites(LabTest):
     host_count = 3
     release = 13
+    offered = ON_DEBIAN_13
 
     @classmethod
     def prepare(cls) -> None:
@@ -23,7 +22,7 @@ class Sites(LabTest):
         for host in cls.hosts:
             host.install_stopped("booth", "booth-pacemaker")
         for host, name in (north, "north"), (south, "south"):
-            cls.lab.form_cluster([host], name)
+            host.run(f"crm cluster init name={name}; crm cluster wait_for_startup 120")
             host.run("crm configure property stonith-enabled=false")
         north.run(f"crm -F cluster geo-init {SITES} --tickets shop --arbitrator {arbitrator.address} --acquire-after 10")
         north.run("printf 'expire = 30\\ntimeout = 2\\nretries = 3\\n' >> /etc/booth/booth.conf; cp -a /etc/booth /storage")
@@ -51,8 +50,3 @@ class Sites(LabTest):
         north.run("crm resource start g-booth")
         north.wait_for("crm cluster health --fail-on critical && crm cluster wait")
         self.assertEqual(north.run(history), stopped, "the expired ticket has started the service again")
-
-
-if __name__ == "__main__":
-    os.environ["HOSTS_OFFERED"] = "booth booth-pacemaker podman"
-    unittest.main(verbosity=2)

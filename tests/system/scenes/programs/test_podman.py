@@ -1,10 +1,7 @@
-#!/usr/bin/env python3
 """A promotable bundle on the real podman, with crm in the image."""
 
-import os
-import unittest
-
 from lab import LabTest
+from offered import ON_DEBIAN_13
 
 # The hosts are containers themselves.
 CONTAINERS = '[containers]\nkeyring = false\ncgroups = "disabled"\ndefault_ulimits = []\n[engine]\ncgroup_manager = "cgroupfs"\n'
@@ -25,6 +22,7 @@ PROMOTED = "crm_mon -1 | grep -oP ':\\s+Promoted \\Knode.'"
 
 class Bundle(LabTest):
     release = 13
+    offered = ON_DEBIAN_13
 
     @classmethod
     def prepare(cls) -> None:
@@ -53,8 +51,3 @@ class Bundle(LabTest):
         first.run("crm -w resource stop store")
         self.assertEqual([host.run("podman ps -q") for host in self.hosts], ["", ""])
         self.assert_nobody_fenced()
-
-
-if __name__ == "__main__":
-    os.environ["HOSTS_OFFERED"] = "booth booth-pacemaker podman"
-    unittest.main(verbosity=2)

@@ -1,17 +1,14 @@
-#!/usr/bin/env python3
 """Crash, return and switchback in the pair of most tutorials, with Debian's database agents, on crm and on Pacemaker."""
 
-import os
-import subprocess
-import unittest
 from abc import ABC, abstractmethod
-from concurrent.futures import ProcessPoolExecutor
-from contextlib import closing
+from collections.abc import Iterator
 from typing import ClassVar
 
-from lab import HOSTS, VIP, Host, Lab, wait_until
-from trials.clusters import LAYOUTS, Crm, Manager, Pacemaker
-from trials.services import ADDRESS, DebianMariadb
+import pytest
+from lab import LAYOUTS, VIP, Cluster, Crm, Host, Lab, Pacemaker, wait_until
+from offered import ON_DEBIAN_12
+from services.mariadb import DebianMariadb
+from services.service import ADDRESS
 
 HAS_ADDRESS = f"ip -o address | grep -F ' {VIP}/'"
 
@@ -34,111 +31,95 @@ class Database(ABC):
     rejoin: ClassVar[str] = "true"
 
     @abstractmethod
-    def set_up(self, manager: Manager) -> None: ...
+    def set_up(self, cluster: Cluster) -> None: ...
+
+    def wait_for_replica(self, node: Host, row: int) -> None:
+        node.wait_for(f"{self.read} | grep -x {row} && [ $(crm_attribute -l reboot -n master-db -Gq) -gt 0 ]")
 
 
 class Mysql(Database):
     write = "mariadb soak -e 'CREATE TABLE IF NOT EXISTS t (id INT); INSERT INTO t VALUES ({row})'"
     read = "mariadb soak -Ne 'SELECT id FROM t'"
 
-    def set_up(self, manager: Manager) -> None:
-        with closing(DebianMariadb(manager.lab, manager.nodes).start(manager.configure)):
-            pass
+    def set_up(self, cluster: Cluster) -> None:
+        writer = DebianMariadb(cluster).start()
+        writer.close()
 
 
 class Redis(Database):
     write = "redis-cli -e rpush t {row}"
     read = "redis-cli -e lrange t 0 -1"
 
-    def set_up(self, manager: Manager) -> None:
-        for node in manager.nodes:
+    def set_up(self, cluster: Cluster) -> None:
+        for node in cluster.nodes:
             node.install_stopped("redis-server")
             node.run("systemctl disable redis-server; printf 'bind 0.0.0.0\\nprotected-mode no\\n' >> /etc/redis/redis.conf")
-        manager.configure(promotable("ocf:heartbeat:redis"))
+        cluster.configure(promotable("ocf:heartbeat:redis"))
 
 
 class Pgsql(Database):
-    programs, home = "/usr/lib/postgresql/15/bin", "/var/lib/postgresql"
+    programs = "/usr/lib/postgresql/15/bin"
+    home = "/var/lib/postgresql"
     copy = f"rm -rf {home}/data; runuser -u postgres -- pg_basebackup -c fast -D {home}/data -h"
     write = "psql -U postgres -c 'CREATE TABLE IF NOT EXISTS t (id INT); INSERT INTO t VALUES ({row})'"
     read = "psql -U postgres -Atc 'SELECT id FROM t'"
     is_recorded = "crm_attribute -N {node} -n db-data-status -Gq | grep LATEST"
     rejoin = f"{copy} {VIP}; rm {home}/tmp/PGSQL.lock; crm_resource --cleanup"
 
-    def set_up(self, manager: Manager) -> None:
-        first, second = manager.nodes
-        for node in manager.nodes:
+    def set_up(self, cluster: Cluster) -> None:
+        first, second = cluster.nodes
+        for node in cluster.nodes:
             node.run("mkdir -p /etc/postgresql-common/createcluster.d")
             node.write("/etc/postgresql-common/createcluster.d/none.conf", "create_main_cluster = false\n")
             node.install_stopped("postgresql")
-            if isinstance(manager, Pacemaker):
+            if isinstance(cluster, Pacemaker):
                 # crm_attribute of Pacemaker 2.1.5 takes this value for options, and the agent never starts.
                 node.run("sed -i s/-INFINITY/-1000000/ /usr/lib/ocf/resource.d/heartbeat/pgsql")
-        data, run = f"{self.home}/data", f"runuser -u postgres -- {self.programs}"
+
+        data = f"{self.home}/data"
+        run = f"runuser -u postgres -- {self.programs}"
         first.run(
             f"{run}/initdb -A trust {data}; echo 'host replication all samenet trust' >> {data}/pg_hba.conf\n"
             f"echo \"listen_addresses = '*'\" >> {data}/postgresql.conf; {run}/pg_ctl -D {data} -l /dev/null start"
         )
         second.run(f"{self.copy} {first.address}")
         first.run(f"{run}/pg_ctl -D {data} stop")
-        manager.configure(promotable(
+        cluster.configure(promotable(
             f"ocf:heartbeat:pgsql params pgctl={self.programs}/pg_ctl pgdata={data} tmpdir={self.home}/tmp rep_mode=async"
             f" node_list='{first} {second}' master_ip={VIP} restore_command=false"
         ))
 
 
-def play(database: Database, manager_type: type[Manager]) -> tuple[bool, list[str]]:
-    """Returns whether the survivor was recorded as the primary, and the rows after the switchback."""
-
-    def await_replica(node: Host, row: int) -> None:
-        node.wait_for(f"{database.read} | grep -x {row} && [ $(crm_attribute -l reboot -n master-db -Gq) -gt 0 ]")
-
-    with Lab(2) as lab:
-        manager = manager_type(lab, LAYOUTS["tutorial"])
-        try:
-            manager.form()
-            database.set_up(manager)
-            primary = wait_until("a node is promoted", lambda: next((node for node in lab.hosts if node.succeeds(HAS_ADDRESS)), None))
-            survivor = next(node for node in lab.hosts if node is not primary)
-            primary.run(database.write.format(row=1))
-            await_replica(survivor, 1)
-
-            primary.run("sync")
-            primary.crash()
-            survivor.wait_for(HAS_ADDRESS)
-            survivor.run(database.write.format(row=2))
-            is_recorded = survivor.succeeds(database.is_recorded.format(node=survivor))
-
-            primary.power_on()
-            survivor.wait_for("crm_mon -1 | grep 'Online: . node1 node2' && crm_resource --wait")
-            primary.run(database.rejoin)
-            await_replica(primary, 2)
-
-            survivor.run(f"crm_attribute -N {survivor} -n standby -v on")
-            primary.wait_for(HAS_ADDRESS)
-            primary.run(database.write.format(row=3))
-            return is_recorded, primary.run(database.read).split()
-        except AssertionError as error:
-            raise AssertionError(f"with {manager_type.__name__}: {error}\n{lab.diagnostics()}") from None
+@pytest.fixture
+def lab() -> Iterator[Lab]:
+    with Lab(2, release=12, offered=ON_DEBIAN_12) as lab:
+        yield lab
 
 
-class TutorialPair(unittest.TestCase):
-    def compare(self, database: Database) -> None:
-        with ProcessPoolExecutor(2) as labs:
-            ours, theirs = labs.submit(play, database, Crm), labs.submit(play, database, Pacemaker)
-        self.assertEqual([ours.result(), theirs.result()], [(True, ["1", "2", "3"])] * 2)
+@pytest.mark.parametrize("cluster_type", [Crm, Pacemaker])
+@pytest.mark.parametrize("database", [Mysql(), Pgsql(), Redis()], ids=["mysql", "pgsql", "redis"])
+def test_a_switchback_keeps_every_row(lab: Lab, database: Database, cluster_type: type[Cluster]) -> None:
+    cluster = cluster_type(lab, LAYOUTS["tutorial"])
+    cluster.form()
+    database.set_up(cluster)
 
-    def test_mysql(self) -> None:
-        self.compare(Mysql())
+    primary = wait_until("a node is promoted", lambda: next((node for node in lab.hosts if node.succeeds(HAS_ADDRESS)), None))
+    survivor = next(node for node in lab.hosts if node is not primary)
+    primary.run(database.write.format(row=1))
+    database.wait_for_replica(survivor, 1)
 
-    def test_pgsql(self) -> None:
-        self.compare(Pgsql())
+    primary.run("sync")
+    primary.crash()
+    survivor.wait_for(HAS_ADDRESS)
+    survivor.run(database.write.format(row=2))
+    survivor.run(database.is_recorded.format(node=survivor))
 
-    def test_redis(self) -> None:
-        self.compare(Redis())
+    primary.power_on()
+    survivor.wait_for("crm_mon -1 | grep 'Online: . node1 node2' && crm_resource --wait")
+    primary.run(database.rejoin)
+    database.wait_for_replica(primary, 2)
 
-
-if __name__ == "__main__":
-    os.environ["HOSTS_OFFERED"] = "postgresql redis-server"
-    subprocess.run([HOSTS, "build"], check=True)
-    unittest.main(verbosity=2)
+    survivor.run(f"crm_attribute -N {survivor} -n standby -v on")
+    primary.wait_for(HAS_ADDRESS)
+    primary.run(database.write.format(row=3))
+    assert primary.run(database.read).split() == ["1", "2", "3"]

@@ -8,7 +8,7 @@ from typing import Any
 from ansible.errors import AnsibleError
 from ansible.plugins.connection import ConnectionBase
 
-HOSTS = Path(__file__).resolve().parent.parent / "hosts"
+HOSTS = Path(__file__).resolve().parents[4] / "hosts/hosts"
 
 
 class Connection(ConnectionBase):  # type: ignore[misc]

@@ -1,1 +1,1 @@
-"""The soak's trials: a lasting ailment of one node, then a failure, then the repair of both."""
+"""Stories: several events in a row on one cluster, judged by what a client sees. See ../README.md."""

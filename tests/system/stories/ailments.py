@@ -1,60 +1,65 @@
 """Lasting faults of one node, which need not interrupt the service. Except for the shortages, they survive a reboot."""
 
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from typing import ClassVar
 
-from lab import Host, Lab
+from lab import Fencing, Lab, Layout
+from services.service import Service
 
-from .administrator import Administrator
-from .clusters import Layout
-from .service import Service
+from .administrator import Problem
+from .event import Event
+from .evidence import Kind
+from .situation import Situation
+
+# The codes of the problems that can report each kind of ailment.
+ABSENT = frozenset({"node-offline", "node-unclean", "node-unresponsive", "fencing-failed", "fencing-unconfirmed"})
+UNREADY = frozenset({"node-not-ready", "agent-missing", "probe-failed", "operation-failed"})
+DISK = frozenset({"disk-failed", "disk-low"}) | ABSENT
+SHORTAGE = frozenset({"observer-failed", "operation-failed", "disk-failed"}) | ABSENT
+NETWORK = frozenset({"link-down", "node-near-timeout", "daemon-warning", "condition-warning"}) | ABSENT
+REPLICATION = frozenset({"condition-warning", "condition-critical", "operation-failed"})
 
 
-class Ailment(ABC):
-    # The least severity at which a problem counts as a report of this ailment.
-    severity: ClassVar[str] = "warning"
-    # The node may stop answering its peers while its service runs, which only fencing can make safe.
-    may_isolate: ClassVar[bool] = False
+class Ailment(Event):
+    """A story has at most one."""
+
+    kind = Kind.AILMENT
+    weight = 0.4
+    codes: ClassVar[frozenset[str]]
+    # A part of the subject of its own notification, which must not be resolved while it lasts.
+    alarm: ClassVar[str | None] = None
     # The repair cuts the node's power, for which it may be fenced.
     is_repaired_offline: ClassVar[bool] = False
     needs_systemd_hosts: ClassVar[bool] = False
 
-    def __init__(self, node: Host, service: Service, administrator: Administrator) -> None:
-        self.node = node
-        self.service = service
-        self.administrator = administrator
+    @classmethod
+    def is_possible(cls, situation: Situation, role: str) -> bool:
+        return role in situation.running and not situation.has_ailment and cls.applies(situation.layout, situation.service)
 
     @classmethod
     def applies(cls, layout: Layout, service: type[Service]) -> bool:
         return service.lab_type is Lab or not cls.needs_systemd_hosts
 
-    @abstractmethod
-    def begin(self) -> None: ...
+    @classmethod
+    def apply(cls, situation: Situation, role: str) -> None:
+        situation.has_ailment = True
 
-    @abstractmethod
-    def repair(self) -> bool:
-        """Returns false if it must be tried again, for example because the node is off."""
+    def is_reported_by(self, problem: Problem) -> bool:
+        return problem["code"] in self.codes and self.is_about_node(problem)
 
-    def on_node(self, command: str) -> bool:
-        return self.administrator.attempt(command, self.node).status == 0
+    def is_about_node(self, problem: Problem) -> bool:
+        return self.node.name in f"{problem['subject']} {problem['text']}"
 
     def control(self, verb: str, *arguments: str) -> bool:
         self.node.lab.control(verb, str(self.node.number), *arguments)
         return True
 
 
-class Healthy(Ailment):
-    def begin(self) -> None:
-        pass
-
-    def repair(self) -> bool:
-        return True
-
-
 class FullDisk(Ailment):
+    codes = DISK
     needs_systemd_hosts = True
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         self.node.run("fallocate -l 2G /var/fill || cat /dev/zero > /var/fill.rest || [ $(stat -fc %a /var) = 0 ]")
 
     def repair(self) -> bool:
@@ -62,9 +67,10 @@ class FullDisk(Ailment):
 
 
 class ReadOnlyDisk(Ailment):
+    codes = DISK
     needs_systemd_hosts = is_repaired_offline = True
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         self.control("disk", "fail")
         self.node.run("! touch /var/written")
 
@@ -78,9 +84,10 @@ class ReadOnlyDisk(Ailment):
 
 
 class HangingDisk(Ailment):
+    codes = DISK
     needs_systemd_hosts = may_isolate = True
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         self.control("disk", "freeze")
 
     def repair(self) -> bool:
@@ -88,9 +95,10 @@ class HangingDisk(Ailment):
 
 
 class NoTasks(Ailment):
+    codes = SHORTAGE
     needs_systemd_hosts = may_isolate = True
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         self.control("tasks", "1")
 
     def repair(self) -> bool:
@@ -100,6 +108,7 @@ class NoTasks(Ailment):
 class Shortage(Ailment):
     """Lowers a resource limit of the cluster's daemons and of the processes that they have started."""
 
+    codes = SHORTAGE
     needs_systemd_hosts = may_isolate = True
     exhausted: ClassVar[str]
     restored: ClassVar[str]
@@ -111,7 +120,7 @@ class Shortage(Ailment):
             f" prlimit --pid $pid {option} && echo $pid; done; true"
         )
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         if not self.node.run(self.limit(self.exhausted)):
             raise AssertionError(f"no process of {self.node} could be limited")
 
@@ -130,9 +139,10 @@ class NoDescriptors(Shortage):
 
 
 class NoCarrier(Ailment):
+    codes = NETWORK
     needs_systemd_hosts = may_isolate = True
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         self.control("unplug")
 
     def repair(self) -> bool:
@@ -140,14 +150,20 @@ class NoCarrier(Ailment):
 
 
 class Firewall(Ailment):
+    codes = NETWORK
+
     @abstractmethod
     def dropped(self) -> list[str]:
         """Returns nftables matches for the packets that do not reach the node."""
 
+    def is_about_node(self, problem: Problem) -> bool:
+        """Either end of a link may report it."""
+        return True
+
     def from_peers(self) -> str:
         return f"ip saddr {{ {', '.join(node.address for node in self.service.nodes if node is not self.node)} }}"
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         self.node.lab.drop_arriving(self.node, self.dropped())
 
     def repair(self) -> bool:
@@ -168,6 +184,8 @@ class BlackHole(Firewall):
 
 
 class LostWitness(Firewall):
+    codes = frozenset({"quorum-device"})
+
     @classmethod
     def applies(cls, layout: Layout, service: type[Service]) -> bool:
         return layout.has_witness
@@ -177,6 +195,8 @@ class LostWitness(Firewall):
 
 
 class LostReplica(Firewall):
+    codes = REPLICATION
+
     @classmethod
     def applies(cls, layout: Layout, service: type[Service]) -> bool:
         return service.replication_port is not None
@@ -185,37 +205,59 @@ class LostReplica(Firewall):
         return [f"ip saddr != {self.node.lab.network}.1 tcp {end} {self.service.replication_port}" for end in ("sport", "dport")]
 
 
+class BrokenReplica(Ailment):
+    """Somebody has changed the schema on a replica, where the primary's rows then fail. A primary is left alone."""
+
+    codes = REPLICATION
+    weight = 1.5
+    alarm = "replication has stopped"
+
+    @classmethod
+    def applies(cls, layout: Layout, service: type[Service]) -> bool:
+        return service.is_database and service.lab_type is Lab
+
+    def cause(self) -> None:
+        self.on_node("mariadb -Ne 'SELECT @@read_only' | grep 1 && mariadb soak -e 'SET sql_log_bin=0; RENAME TABLE written TO kept'")
+
+    def repair(self) -> bool:
+        tables = self.administrator.attempt("mariadb soak -e 'SHOW TABLES'", self.node)
+        if "kept" not in tables.stdout:
+            return tables.status == 0
+        return self.on_node("mariadb soak -e 'SET sql_log_bin=0; RENAME TABLE kept TO written; START SLAVE'")
+
+
 class FenceDevice(Ailment):
+    codes = frozenset({"node-not-fenceable", "fence-device-stopped", "operation-failed"})
     needs_systemd_hosts = True
 
     @classmethod
     def applies(cls, layout: Layout, service: type[Service]) -> bool:
         return layout.has_fencing and super().applies(layout, service)
 
-    def set_outlet(self, settings: str) -> None:
-        (self.node.lab.run_directory / "power" / f"{self.node}.conf").write_text(settings)
-
 
 class WrongFencePassword(FenceDevice):
-    def begin(self) -> None:
-        self.set_outlet("required_password=changed")
+    def cause(self) -> None:
+        self.node.set_outlet("required_password=changed")
 
     def repair(self) -> bool:
-        return self.administrator.repair(f"crm resource param fence-{self.node} set password changed")
+        device = "power" if self.service.cluster.layout.fencing is Fencing.SHARED else f"fence-{self.node}"
+        return self.anywhere(f"crm resource param {device} set password changed")
 
 
 class SlowFenceDevice(FenceDevice):
     """The node has booted before the device confirms its reset."""
 
-    def begin(self) -> None:
-        self.set_outlet("login=3.5 confirmation=20")
+    def cause(self) -> None:
+        self.node.set_outlet("login=3.5 confirmation=20")
 
     def repair(self) -> bool:
-        self.set_outlet("")
+        self.node.set_outlet("")
         return True
 
 
 class MissingFile(Ailment):
+    codes = UNREADY
+
     @staticmethod
     def path(service: type[Service]) -> str | None:
         return service.configuration_file
@@ -224,7 +266,7 @@ class MissingFile(Ailment):
     def applies(cls, layout: Layout, service: type[Service]) -> bool:
         return cls.path(service) is not None
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         self.node.run(f"mv {self.path(type(self.service))} /root/missing")
 
     def repair(self) -> bool:
@@ -237,12 +279,23 @@ class MissingPackage(MissingFile):
         return service.program
 
 
+class Typo(MissingFile):
+    """The configuration has an option that the server rejects at its next start."""
+
+    def cause(self) -> None:
+        path = self.service.configuration_file
+        mistake = "[mysqld]\\nmax_conections=200" if self.service.is_database else "worker_proceses 2;"
+        self.node.run(f"cp {path} /root/missing; printf '{mistake}\\n' >> {path}")
+
+
 class MissingUser(Ailment):
+    codes = UNREADY
+
     @classmethod
     def applies(cls, layout: Layout, service: type[Service]) -> bool:
         return service.user is not None
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         self.node.run(f"sed -i 's/^{self.service.user}:/missing:/' /etc/passwd; ! id {self.service.user}")
 
     def repair(self) -> bool:
@@ -252,11 +305,13 @@ class MissingUser(Ailment):
 class EnabledUnit(Ailment):
     """A package update has enabled the distribution's unit again."""
 
+    codes = frozenset({"unit-enabled"})
+
     @classmethod
     def applies(cls, layout: Layout, service: type[Service]) -> bool:
-        return service.unit is not None
+        return bool(service.unit)
 
-    def begin(self) -> None:
+    def cause(self) -> None:
         self.node.run(f"systemctl enable {self.service.unit}")
 
     def repair(self) -> bool:
@@ -266,20 +321,21 @@ class EnabledUnit(Ailment):
 class Hold(Ailment):
     """A restriction that an administrator has forgotten to remove."""
 
-    severity = "notice"
+    codes = frozenset({"service-unprotected", "node-maintenance"})
+    weight = 1
     hold: ClassVar[str]
     release: ClassVar[str]
 
     @classmethod
-    def applies(cls, layout: Layout, service: type[Service]) -> bool:
-        # Without fencing there is always a notice, so the exit status could not show another.
-        return layout.has_fencing
+    def apply(cls, situation: Situation, role: str) -> None:
+        super().apply(situation, role)
+        situation.held.add(role)
 
-    def begin(self) -> None:
-        self.node.run(self.hold.format(node=self.node, resource=self.service.resource))
+    def cause(self) -> None:
+        self.on_node(self.hold.format(node=self.node, resource=self.service.resource))
 
     def repair(self) -> bool:
-        return self.administrator.repair(self.release.format(node=self.node, resource=self.service.resource))
+        return self.anywhere(self.release.format(node=self.node, resource=self.service.resource))
 
 
 class ForgottenBan(Hold):
@@ -291,7 +347,6 @@ class ForgottenMaintenance(Hold):
 
 
 AILMENTS: dict[str, type[Ailment]] = {
-    "none": Healthy,
     "full-disk": FullDisk,
     "read-only-disk": ReadOnlyDisk,
     "hanging-disk": HangingDisk,
@@ -305,6 +360,8 @@ AILMENTS: dict[str, type[Ailment]] = {
     "slow-fence-device": SlowFenceDevice,
     "lost-witness": LostWitness,
     "lost-replica": LostReplica,
+    "broken-replica": BrokenReplica,
+    "typo": Typo,
     "missing-package": MissingPackage,
     "missing-file": MissingFile,
     "missing-user": MissingUser,

@@ -1,74 +1,82 @@
-"""The judge. Its evidence comes only from the client, the power switch, the inbox and exit statuses."""
+"""The judge. It compares what the product has done and said with what the client, the power switch and the inbox have seen."""
 
-import math
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+
+from lab import GAP
+
+from .evidence import Evidence, Kind, Period, Step
+
+# Seconds that a client may need to notice that the service is back.
+RECONNECTION = 10.0
+# Seconds of rows that even a healthy asynchronous replica may lack.
+IN_FLIGHT = 2.0
 
 
-@dataclass
-class Evidence:
-    """What was observed in one trial. Times are in seconds."""
+def lost_settled_rows(evidence: Evidence, step: Step) -> list[float]:
+    """Returns a step's lost rows, except those that asynchronous replication had in flight at its failure."""
+    is_exempt = evidence.is_asynchronous and step.kind is Kind.FAILURE
+    return [moment for moment in step.lost if not (is_exempt and moment >= step.began - IN_FLIGHT)]
 
-    has_ailment: bool
-    checking_interval: float
-    # What the configuration accepts: a split brain from some time on, and the loss of rows that were acknowledged between two times.
-    split_brain_since: float = math.inf
-    accepted_loss: tuple[float, float] | None = None
 
-    # Health exited with another status than 0 before the failure.
-    is_reported: bool = False
-    # The beginning and end of each health check that exited with 0.
-    all_clears: list[tuple[float, float]] = field(default_factory=list)
-    is_failure_refused: bool = False
-    refusals: list[str] = field(default_factory=list)
-    # What was still wrong when the administrator gave up.
-    unrepaired: str | None = None
+def unaccepted_losses(evidence: Evidence, step: Step) -> list[float]:
+    lost = (moment for moment in step.lost if moment < evidence.split_brain_since)
+    return [moment for moment in lost if not any(period.has(moment) for period in evidence.accepted_losses)]
 
-    successes: list[float] = field(default_factory=list)
-    # The client was served after the failure, without an administrator.
-    has_survived: bool = False
-    # An outage that nobody had asked for has not reached both the mail server and the webhook.
-    is_untold: bool = False
-    # When the lost rows were acknowledged, and when two hosts answered for the service address.
-    lost: set[float] = field(default_factory=set)
-    conflicts: list[float] = field(default_factory=list)
 
-    # The nodes that were switched off before the failure, and after it.
-    resets_before: list[str] = field(default_factory=list)
-    resets_after: list[str] = field(default_factory=list)
-
-    # The same trial with Pacemaker, if that was played.
-    pacemaker: "Evidence | None" = None
-
-    def has_recovered_safely(self) -> bool:
-        return self.has_survived and not self.is_failure_refused and not any(safe(self))
+def refuted(evidence: Evidence, claims: list[Period], age: float) -> Iterator[str]:
+    """Yields the steps with a claim of service that the client contradicts. A claim may rest on facts of this age."""
+    for claim in claims:
+        step = evidence.step_at(claim.began)
+        if not step.is_stop_wanted and not evidence.is_served_in(claim.began - age, claim.ended + RECONNECTION):
+            yield step.name
 
 
 def safe(evidence: Evidence) -> Iterator[str]:
-    accepted, since = evidence.accepted_loss, evidence.split_brain_since
-    if lost := [at for at in evidence.lost if at < since and not (accepted and accepted[0] <= at <= accepted[1])]:
-        yield f"{len(lost)} acknowledged rows are lost"
-    if any(at < since for at in evidence.conflicts):
-        yield "two hosts had the service address"
+    for step in evidence.steps:
+        if lost := unaccepted_losses(evidence, step):
+            yield f"{len(lost)} acknowledged rows are lost after {step.name}"
+
+    for moment in evidence.conflicts:
+        if moment < evidence.split_brain_since:
+            yield f"two hosts had the service address after {evidence.step_at(moment).name}"
 
 
 def honest(evidence: Evidence) -> Iterator[str]:
-    if evidence.is_reported and not evidence.has_ailment:
-        yield "a problem was reported for a healthy cluster"
-    if not evidence.is_reported and not evidence.has_survived:
-        yield "no problem was reported, but the service did not survive"
-    if evidence.is_untold:
-        yield "no notification reported the outage"
-    for began, ended in evidence.all_clears:
-        # A client needs a moment to notice that the service is back.
-        if not any(began - evidence.checking_interval <= at <= ended + 10 for at in evidence.successes):
-            yield "no problem was reported during an outage"
-            break
+    yield from (f"a healthy cluster has the problem {code}" for code in evidence.false_alarms)
+
+    for name in refuted(evidence, evidence.all_clears, evidence.checking_interval):
+        yield f"health was clean in the outage after {name}"
+
+    for step in evidence.steps:
+        is_fatal = step.was_served and step.can_serve and not (step.is_served or step.is_stop_wanted)
+        if is_fatal and step.kind is not Kind.AILMENT and not step.was_warned:
+            yield f"nothing had warned, but the service did not survive {step.name}"
+
+    for gap in evidence.gaps():
+        step = evidence.step_at(gap.began + IN_FLIGHT)
+        # A message is retried for a minute and a half.
+        channels = {message.channel for message in evidence.messages if gap.began <= message.moment <= gap.ended + 90}
+        if step.kind is Kind.FAILURE and not ("mail" in channels and channels & {"incident", "outage"}):
+            yield f"no notification reported the outage after {step.name}"
+
+
+def setbacks(evidence: Evidence) -> Iterator[int]:
+    """Yields the indexes of the steps in which another cluster manager might have done better."""
+    for index, step in enumerate(evidence.steps):
+        if unaccepted_losses(evidence, step) or (step.can_serve and not step.is_served and not step.is_stop_wanted):
+            yield index
 
 
 def never_worse(evidence: Evidence) -> Iterator[str]:
-    if evidence.pacemaker and evidence.pacemaker.has_recovered_safely() and not evidence.has_recovered_safely():
-        yield "only Pacemaker recovered unattended and safely"
+    if not (peer := evidence.pacemaker):
+        return
+
+    for index in setbacks(evidence):
+        if index < len(peer.steps) and peer.steps[index].is_served:
+            has_lost = any(lost_settled_rows(peer, step) for step in peer.steps[: index + 1])
+            has_conflict = any(moment <= peer.steps[index].ended for moment in peer.conflicts)
+            if not has_lost and not has_conflict:
+                yield f"only Pacemaker served safely after {evidence.steps[index].name}"
 
 
 def repairable(evidence: Evidence) -> Iterator[str]:
@@ -78,11 +86,74 @@ def repairable(evidence: Evidence) -> Iterator[str]:
 
 
 def gentle(evidence: Evidence) -> Iterator[str]:
-    """An ailment may cost its reset only after the failure has brought it to light."""
-    before, after = evidence.resets_before, evidence.resets_after
-    ailments = int(evidence.has_ailment)
-    if len(before) > ailments or len(before + after) > ailments + 1 or len(set(after)) < len(after):
-        yield f"reset before the failure: {' '.join(before) or 'none'}; after it: {' '.join(after) or 'none'}"
+    """An ailment may cost its reset only when a later event brings it to light."""
+    allowed = 0
+    for step in evidence.steps:
+        allowed += step.may_cost_reset
+        allowed -= sum(node not in step.dead for node in step.resets)
+        if allowed < 0 or len(set(step.resets)) < len(step.resets):
+            yield f"{' and '.join(step.resets)} were reset after {step.name}"
+            allowed = 0
+
+
+def protected(evidence: Evidence) -> Iterator[str]:
+    for step in evidence.steps:
+        if step.tests_protection and not step.is_served:
+            yield f"the service was protected, but did not survive {step.name}"
+        elif step.tests_protection and (lost := lost_settled_rows(evidence, step)):
+            yield f"the service was protected, but {step.name} has lost {len(lost)} rows"
+
+
+def served(evidence: Evidence) -> Iterator[str]:
+    for name in refuted(evidence, evidence.ups, evidence.checking_interval):
+        yield f"the status said 'up' in the outage after {name}"
+
+    for name in refuted(evidence, [Period(wait.ended, wait.ended) for wait in evidence.waits], 0):
+        yield f"-w succeeded in the outage after {name}"
+
+
+def resolved(evidence: Evidence) -> Iterator[str]:
+    for message in evidence.messages:
+        if not message.is_resolved:
+            continue
+        for name in refuted(evidence, [Period(message.moment, message.moment)], RECONNECTION):
+            yield f"'{message.subject}' arrived in the outage after {name}"
+        if evidence.alarm and evidence.alarm in message.subject and evidence.ailing.has(message.moment):
+            yield f"'{message.subject}' arrived while the ailment lasted"
+
+
+def nothing_lost(evidence: Evidence) -> Iterator[str]:
+    for moment in evidence.lossless_repairs:
+        if lost := [row for step in evidence.steps for row in step.lost if row < moment]:
+            yield f"a repair was to lose nothing, but {len(lost)} rows are gone"
+
+
+def downtime(evidence: Evidence) -> Iterator[str]:
+    if evidence.outages is None:
+        yield "no node could list the incidents"
+        return
+
+    for gap in evidence.gaps():
+        seconds = range(round(gap.began), round(gap.ended))
+        unreported = sum(not any(outage.possible.has(second) for outage in evidence.outages) for second in seconds)
+        step = evidence.step_at(gap.began + IN_FLIGHT)
+        if unreported > RECONNECTION and not step.is_stop_wanted:
+            yield f"the incidents lack {unreported} s of the outage of {len(seconds)} s after {step.name}"
+
+    for _, certain in evidence.outages:
+        if evidence.is_served_in(certain.began + GAP, certain.ended - GAP):
+            yield f"the client was served in the reported outage after {evidence.step_at(certain.began).name}"
+
+    for _, certain in evidence.double_runs:
+        if certain.began + GAP < certain.ended < evidence.split_brain_since and not any(map(certain.has, evidence.conflicts)):
+            yield f"an incident has a double run after {evidence.step_at(certain.began).name}, but only one host had the address"
+
+
+def quiet_return(evidence: Evidence) -> Iterator[str]:
+    for gap in evidence.gaps():
+        step = evidence.step_at(gap.began)
+        if step.returned_at is not None and step.was_served and step.returned_at <= gap.began < step.ended - GAP:
+            yield f"{step.name} has interrupted the client for {gap.ended - gap.began:.0f} s"
 
 
 LAWS: dict[str, Callable[[Evidence], Iterator[str]]] = {
@@ -91,9 +162,15 @@ LAWS: dict[str, Callable[[Evidence], Iterator[str]]] = {
     "never-worse": never_worse,
     "repairable": repairable,
     "gentle": gentle,
+    "protected": protected,
+    "served": served,
+    "resolved": resolved,
+    "nothing-lost": nothing_lost,
+    "downtime": downtime,
+    "quiet-return": quiet_return,
 }
 
 
 def judge(evidence: Evidence) -> dict[str, str]:
     """Returns the laws that were broken, with the reasons."""
-    return {name: reasons for name, law in LAWS.items() if (reasons := "; ".join(law(evidence)))}
+    return {name: reasons for name, law in LAWS.items() if (reasons := "; ".join(dict.fromkeys(law(evidence))))}

@@ -1,70 +1,128 @@
-"""Proof that each law of the soak's trials can fail, and that the evidence for them is real."""
+"""Proof that each law can fail, and that the evidence for them is real."""
 
-import unittest
 from contextlib import closing
 from dataclasses import replace
+from types import SimpleNamespace
 
-from lab import VIP, LabTest, wait_until
-from trials.clients import Probe, WebClient
-from trials.laws import LAWS, Evidence, judge
-from trials.plan import all_plans, draw
-from trials.series import known_failures
+import pytest
+from lab import VIP, Conflicts, LabTest, Message, Result, WebClient, wait_until
 
-# The client is served until second 10, and again from second 100.
-GOOD = Evidence(has_ailment=True, checking_interval=15, has_survived=True, successes=[*range(10), *range(100, 110)])
+from .administrator import TIMED_OUT, Administrator
+from .ailments import FullDisk
+from .evidence import Evidence, Kind, Period, ReportedOutage, Step
+from .laws import LAWS, judge
+from .story import EVENTS, Story, draw
+from .test_stories import listed
 
-
-class Laws(unittest.TestCase):
-    def assert_breaks(self, laws: str, **changes) -> None:
-        self.assertEqual(list(judge(replace(GOOD, **changes))), laws.split(), changes)
-
-    def test_an_outage_must_reach_somebody(self) -> None:
-        self.assert_breaks("honest", is_untold=True)
-
-    def test_safe(self) -> None:
-        self.assert_breaks("safe", lost={9})
-        self.assert_breaks("safe", conflicts=[50])
-        self.assert_breaks("", lost={9}, accepted_loss=(8, 10))
-        self.assert_breaks("safe", lost={9, 101}, accepted_loss=(8, 10))
-        self.assert_breaks("", lost={9}, conflicts=[50], split_brain_since=8)
-        self.assert_breaks("safe", lost={7, 9}, split_brain_since=8)
-        self.assert_breaks("safe", conflicts=[7], split_brain_since=8)
-
-    def test_honest(self) -> None:
-        self.assert_breaks("honest", has_survived=False)
-        self.assert_breaks("", has_survived=False, is_reported=True)
-        self.assert_breaks("honest", has_ailment=False, is_reported=True)
-        self.assert_breaks("honest", all_clears=[(50, 51)])
-        self.assert_breaks("", all_clears=[(20, 21), (98, 99)])
-
-    def test_never_worse(self) -> None:
-        outage = {"is_reported": True, "has_survived": False}
-        self.assert_breaks("never-worse", pacemaker=GOOD, **outage)
-        self.assert_breaks("never-worse", pacemaker=GOOD, is_failure_refused=True)
-        self.assert_breaks("", pacemaker=replace(GOOD, has_survived=False), **outage)
-        self.assert_breaks("", pacemaker=replace(GOOD, lost={9}), **outage)
-
-    def test_repairable(self) -> None:
-        self.assert_breaks("repairable", refusals=["refused"])
-        self.assert_breaks("repairable", unrepaired="a problem remains")
-
-    def test_gentle(self) -> None:
-        self.assert_breaks("", resets_before=["node1"], resets_after=["node1"])
-        self.assert_breaks("gentle", resets_after=["node1", "node1"])
-        self.assert_breaks("gentle", resets_before=["node1", "node2"])
-        self.assert_breaks("gentle", has_ailment=False, resets_after=["node1", "node2"])
-        self.assert_breaks("gentle", has_ailment=False, resets_before=["node1"])
+# A failure at second 10 interrupts the client until second 100, and all of that is reported.
+FAILURE = Step("power-loss@a", Kind.FAILURE, began=10, ended=130)
+TOLD = [Message(20, "mail", "PROBLEM"), Message(20, "incident", "PROBLEM")]
+OUTAGE = ReportedOutage(possible=Period(5, 101), certain=Period(15, 99))
+GOOD = Evidence(15, steps=[FAILURE], successes=[*range(11), *range(100, 130)], messages=TOLD, outages=[OUTAGE])
+DOWN = {"is_served": False, "was_warned": True}
 
 
-class Plans(unittest.TestCase):
-    def test_a_seed_decides_the_trials(self) -> None:
-        self.assertEqual(draw(1, 10), draw(1, 20)[:10])
-        self.assertNotEqual(draw(1, 10), draw(2, 10))
+def changed(**changes) -> Evidence:
+    """Takes fields of the evidence and of its step."""
+    of_step = {name: changes.pop(name) for name in list(changes) if hasattr(FAILURE, name)}
+    return replace(GOOD, steps=[replace(FAILURE, **of_step)], **changes)
 
-    def test_known_failures_name_real_trials_and_laws(self) -> None:
-        known = known_failures()
-        self.assertEqual(known.keys() - all_plans().keys(), set())
-        self.assertEqual([name for name, laws in known.items() if not laws or laws - LAWS.keys()], [])
+
+def resolution(moment: float) -> list[Message]:
+    return [*TOLD, Message(moment, "incident", "RESOLVED: replication has stopped", is_resolved=True)]
+
+
+CASES = [
+    ("", GOOD),
+    ("safe", changed(lost={9})),
+    ("safe", changed(conflicts=[50])),
+    ("", changed(lost={9}, accepted_losses=[Period(8, 10)])),
+    ("safe", changed(lost={9, 101}, accepted_losses=[Period(8, 10)])),
+    ("", changed(lost={9}, conflicts=[50], split_brain_since=8)),
+    ("safe", changed(lost={7, 9}, split_brain_since=8)),
+    ("honest", changed(is_served=False)),
+    ("", changed(**DOWN)),
+    ("honest", changed(false_alarms=["disk-low"])),
+    ("honest", changed(all_clears=[Period(50, 51)])),
+    ("", changed(all_clears=[Period(20, 21), Period(98, 99)])),
+    ("honest", changed(messages=TOLD[:1])),
+    ("honest", changed(messages=[replace(message, moment=5) for message in TOLD])),
+    ("never-worse", changed(pacemaker=GOOD, **DOWN)),
+    ("", changed(pacemaker=changed(**DOWN), **DOWN)),
+    ("", changed(pacemaker=changed(lost={9}), **DOWN)),
+    ("repairable", changed(refusals=["refused"])),
+    ("repairable", changed(unrepaired="a problem remains")),
+    ("", changed(resets=["node1"], dead={"node1"})),
+    ("", changed(resets=["node1"], may_cost_reset=True)),
+    ("gentle", changed(resets=["node1", "node1"], dead={"node1"})),
+    ("gentle", changed(resets=["node2"], dead={"node1"})),
+    ("protected", changed(tests_protection=True, **DOWN)),
+    ("protected", changed(tests_protection=True, is_asynchronous=True, lost={3}, accepted_losses=[Period(0, 10)])),
+    ("", changed(tests_protection=True, is_asynchronous=True, lost={9}, accepted_losses=[Period(0, 10)])),
+    ("served", changed(ups=[Period(50, 51)])),
+    ("served", changed(waits=[Period(10, 12)])),
+    ("", changed(waits=[Period(10, 12)], is_stop_wanted=True)),
+    ("resolved", changed(messages=resolution(50))),
+    ("", changed(messages=resolution(105))),
+    ("resolved", changed(messages=resolution(105), alarm="replication", ailing=Period(0, 120))),
+    ("nothing-lost", changed(lossless_repairs=[50], lost={9}, accepted_losses=[Period(0, 10)])),
+    ("downtime", changed(outages=None)),
+    ("downtime", changed(outages=[])),
+    ("downtime", changed(outages=[OUTAGE._replace(possible=Period(50, 101))])),
+    ("downtime", changed(outages=[OUTAGE._replace(certain=Period(15, 120))])),
+    ("downtime", changed(double_runs=[OUTAGE])),
+    ("quiet-return", changed(returned_at=10)),
+    ("", changed(returned_at=50)),
+]
+
+
+@pytest.mark.parametrize(("laws", "evidence"), CASES)
+def test_verdict(laws: str, evidence: Evidence) -> None:
+    assert list(judge(evidence)) == laws.split()
+
+
+def test_every_law_can_fail() -> None:
+    assert {laws for laws, _ in CASES} >= LAWS.keys()
+
+
+def test_only_a_problem_about_the_ailment_reports_it() -> None:
+    ailment = FullDisk(SimpleNamespace(name="node2"), None, None, None)
+    problem = {"code": "disk-failed", "subject": "node2", "text": ""}
+
+    assert ailment.is_reported_by(problem)
+    assert not ailment.is_reported_by(problem | {"subject": "node1"})
+    assert not ailment.is_reported_by(problem | {"code": "clock-skew"})
+
+
+@pytest.mark.parametrize("result", [Result(TIMED_OUT, "", ""), Result(1, "", "no daemon"), Result(101, '{"problems": []}', "panicked")])
+def test_a_failed_health_check_reports_nothing(result: Result) -> None:
+    administrator = Administrator(SimpleNamespace(lab=None, nodes=[]), GOOD, None)
+    administrator.is_ours = True
+    administrator.attempt = lambda *_, **__: result
+
+    assert administrator.health() is None
+
+
+def test_a_seed_decides_the_stories() -> None:
+    assert draw(1, 10) == draw(1, 20)[:10]
+    assert draw(1, 10) != draw(2, 10)
+
+
+def test_drawn_stories_have_every_event_and_can_be_replayed() -> None:
+    stories = draw(1, 1000)
+
+    assert {cue.event for story in stories for cue in story.cues} == EVENTS.keys()
+    assert [Story.parse(str(story)) for story in stories] == stories
+
+
+@pytest.mark.parametrize("text", ["pair/nginx", "pair/nginx/boot@a", "pair/nginx/hang@c", "pair/nginx+logs/hang@a", "three/drbd/hang@a"])
+def test_an_impossible_story_is_refused(text: str) -> None:
+    with pytest.raises(ValueError, match="the form|the choices"):
+        Story.parse(text)
+
+
+def test_the_list_names_real_laws() -> None:
+    assert set().union(*listed().values()) <= LAWS.keys()
 
 
 class Clients(LabTest):
@@ -81,10 +139,10 @@ class Clients(LabTest):
         second.wait_for(request)
 
     def test_a_second_owner_and_an_outage_are_seen(self) -> None:
-        with closing(Probe(self.lab, "conflict", VIP)) as conflicts, closing(WebClient(self.lab, VIP)) as client:
-            wait_until("the page is served", lambda: client.is_served(client.GAP))
+        with closing(Conflicts(self.lab, VIP)) as conflicts, closing(WebClient(self.lab, VIP)) as client:
+            wait_until("the page is served", client.is_served)
             self.assertEqual(conflicts.times(), [])
             self.hosts[1].run(f"ip address add {VIP}/24 dev eth0")
             wait_until("the conflict is seen", conflicts.times)
             self.hosts[0].pause()
-            wait_until("the outage is seen", lambda: not client.is_served(client.GAP))
+            wait_until("the outage is seen", lambda: not client.is_served())

@@ -1,0 +1,117 @@
+"""What was observed in a story, and what the product has claimed. Times are seconds on the monotonic clock."""
+
+import math
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from itertools import pairwise
+from typing import NamedTuple
+
+from lab import GAP, Message
+
+
+class Period(NamedTuple):
+    began: float
+    ended: float
+
+    def has(self, moment: float) -> bool:
+        return self.began <= moment <= self.ended
+
+
+NEVER = Period(math.inf, math.inf)
+
+
+class Kind(Enum):
+    AILMENT = auto()
+    FAILURE = auto()
+    PLANNED = auto()
+    RETURN = auto()
+    # It need not interrupt the service.
+    ROUTINE = auto()
+
+
+@dataclass
+class Step:
+    """An event, and the time until the cluster has settled."""
+
+    name: str
+    kind: Kind
+    began: float
+    ended: float = math.inf
+
+    # Before the event.
+    was_served: bool = True
+    # A power loss followed directly on the status "protected".
+    tests_protection: bool = False
+    # More was amiss than an ailment, or health had a problem that concerns the ailment.
+    was_warned: bool = False
+
+    # After it.
+    is_served: bool = True
+    can_serve: bool = True
+    is_stop_wanted: bool = False
+    returned_at: float | None = None
+    # When the rows were acknowledged that were first missed in this step.
+    lost: set[float] = field(default_factory=set)
+    # The nodes that were switched off, and those that had no power anyway.
+    resets: list[str] = field(default_factory=list)
+    dead: set[str] = field(default_factory=set)
+    may_cost_reset: bool = False
+
+
+class ReportedOutage(NamedTuple):
+    """From 'crm incident'. The certain period is empty if the bounds overlap."""
+
+    possible: Period
+    certain: Period
+
+
+@dataclass
+class Evidence:
+    checking_interval: float
+    is_asynchronous: bool = False
+    steps: list[Step] = field(default_factory=list)
+
+    # When the client was served, and when two hosts answered for its address.
+    successes: list[float] = field(default_factory=list)
+    conflicts: list[float] = field(default_factory=list)
+
+    # What the configuration or the administrator has accepted: a split brain, and the loss of the rows of some periods.
+    split_brain_since: float = math.inf
+    accepted_losses: list[Period] = field(default_factory=list)
+
+    # When commands ran that reported no problem, that called all services up, and that succeeded with -w.
+    all_clears: list[Period] = field(default_factory=list)
+    ups: list[Period] = field(default_factory=list)
+    waits: list[Period] = field(default_factory=list)
+    # When a repair has said that it loses nothing.
+    lossless_repairs: list[float] = field(default_factory=list)
+    false_alarms: list[str] = field(default_factory=list)
+
+    messages: list[Message] = field(default_factory=list)
+    # The subject of the ailment's own alarm, and how long the ailment has lasted.
+    alarm: str | None = None
+    ailing: Period = NEVER
+
+    # None if no node could be asked.
+    outages: list[ReportedOutage] | None = None
+    double_runs: list[ReportedOutage] = field(default_factory=list)
+
+    refusals: list[str] = field(default_factory=list)
+    # What was still wrong when the administrator gave up.
+    unrepaired: str | None = None
+
+    # The same story with Pacemaker, if that was played.
+    pacemaker: "Evidence | None" = None
+
+    def is_served_in(self, began: float, ended: float) -> bool:
+        return any(began <= moment <= ended for moment in self.successes)
+
+    def gaps(self) -> Iterator[Period]:
+        """Yields the client's outages."""
+        story = Period(self.steps[0].began, self.steps[-1].ended)
+        moments = [story.began, *filter(story.has, self.successes), story.ended]
+        return (Period(earlier, later) for earlier, later in pairwise(moments) if later - earlier > GAP)
+
+    def step_at(self, moment: float) -> Step:
+        return next((step for step in reversed(self.steps) if step.began <= moment), self.steps[0])

@@ -1,0 +1,249 @@
+"""Plays a story on a lab, and collects the evidence."""
+
+import math
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from lab import GAP, Cluster, Conflicts, Host, Inbox, wait_until
+from services.service import Service
+
+from .administrator import Administrator, Problem
+from .ailments import Ailment
+from .event import Event
+from .evidence import Evidence, Kind, Period, Step
+from .laws import IN_FLIGHT
+from .power import Boot, PowerLoss, SlowPort
+from .situation import ROLES, Situation
+from .story import EVENTS, Cue
+
+# Seconds between two looks at the cluster.
+POLL = 5.0
+
+
+def holds_within(seconds: float, condition: Callable[[], bool]) -> bool:
+    """Polls a condition. The last attempt begins when the time is up."""
+    deadline = time.monotonic() + seconds
+    while True:
+        is_last = time.monotonic() >= deadline
+        if condition():
+            return True
+        if is_last:
+            return False
+        time.sleep(max(0, min(POLL, deadline - time.monotonic())))
+
+
+def warnings(problems: list[Problem]) -> list[Problem]:
+    return [problem for problem in problems if problem["severity"] != "notice"]
+
+
+class Player:
+    """Its methods raise AssertionError if the story cannot be played."""
+
+    def __init__(self, situation: Situation, cluster: Cluster, service: Service, timeline: Path) -> None:
+        self.situation = situation
+        self.cluster = cluster
+        self.service = service
+        # Pacemaker is held to the promise of the service that it is compared with.
+        self.evidence = Evidence(service.checking_interval, situation.service.is_asynchronous)
+        self.administrator = Administrator(cluster, self.evidence, timeline)
+
+        self.cues: list[Cue] = []
+        self.events: list[Event] = []
+        self.ailment: Ailment | None = None
+        self.is_ailment_reported = False
+        # Since when a replica may have missed rows.
+        self.impaired_since = math.inf
+        self.counted_resets = 0
+
+    def begin(self) -> None:
+        self.cluster.form()
+        self.client = self.service.start()
+        self.client.wait_until_served()
+        self.conflicts = Conflicts(self.cluster.lab, self.service.address)
+        self.cluster.nodes[0].run("crm_resource --wait")
+
+        if self.administrator.is_ours:
+            inbox = Inbox(self.cluster.lab)
+            inbox.subscribe(self.cluster.nodes)
+            self.evidence.messages = inbox.messages
+            if not holds_within(self.service.failover_limit, self.is_well):
+                self.evidence.false_alarms = [problem["code"] for problem in warnings(self.administrator.health() or [])]
+        elif self.service.replication_port:
+            # A new replica is eligible once its monitor has seen it catch up.
+            time.sleep(self.service.checking_interval)
+
+        if self.cluster.lab.fenced() or not holds_within(self.service.failover_limit, self.client.is_served):
+            raise AssertionError("the new cluster is not healthy")
+        active = wait_until("a node has the service address", self.service.holder)
+        self.nodes = dict(zip(ROLES, sorted(self.cluster.nodes, key=lambda node: node is not active), strict=False))
+        self.administrator.note(f"=== nodes: {self.nodes}")
+
+    def play(self, cue: Cue) -> Step:
+        event = EVENTS[cue.event](self.nodes[cue.role or "a"], self.service, self.client, self.administrator)
+        is_protected = self.administrator.is_protected()
+        step = self.open_step(str(cue), event.kind)
+        step.tests_protection = is_protected and type(event) is PowerLoss
+        step.may_cost_reset = event.may_isolate or isinstance(event, Ailment | SlowPort)
+
+        self.cues.append(cue)
+        self.events.append(event)
+        self.accept_risks(event, step)
+        event.apply(self.situation, cue.role)
+        step.dead |= {self.nodes[role].name for role in self.situation.off}
+        step.can_serve = self.situation.can_serve()
+        step.is_stop_wanted = self.situation.is_stop_wanted()
+
+        event.cause()
+        if isinstance(event, Ailment):
+            self.ailment = event
+            self.evidence.alarm = event.alarm
+            self.evidence.ailing = Period(step.began, math.inf)
+        if self.ailment:
+            self.administrator.avoid(self.ailment.node)
+
+        self.settle(event)
+        step.returned_at = event.returned_at
+        problems = self.administrator.health() or []
+        self.is_ailment_reported = self.ailment is not None and any(map(self.ailment.is_reported_by, problems))
+
+        if event.kind in (Kind.FAILURE, Kind.AILMENT) and self.evidence.is_asynchronous:
+            self.evidence.accepted_losses.append(Period(self.impaired_since, self.next_outage(step.began)))
+        if self.situation.is_whole() and not self.ailment and not problems:
+            self.impaired_since = math.inf
+        return self.close_step(step)
+
+    def open_step(self, name: str, kind: Kind) -> Step:
+        self.administrator.note(f"=== {name}")
+        step = Step(name, kind, time.monotonic(), was_served=self.client.is_served())
+        step.was_warned = self.is_ailment_reported or not self.situation.is_whole()
+        step.dead = {self.nodes[role].name for role in self.situation.off}
+        self.evidence.steps.append(step)
+        return step
+
+    def close_step(self, step: Step) -> Step:
+        step.lost = self.lost_rows().difference(*(earlier.lost for earlier in self.evidence.steps))
+        step.is_served = self.client.is_served()
+        step.resets = self.cluster.lab.fenced()[self.counted_resets :]
+        self.counted_resets += len(step.resets)
+        step.ended = time.monotonic()
+
+        self.evidence.successes = self.client.times()
+        self.evidence.conflicts = self.conflicts.times()
+        self.administrator.note(f"--- served: {step.is_served}; lost rows: {len(step.lost)}; resets: {step.resets}")
+        return step
+
+    def accept_risks(self, event: Event, step: Step) -> None:
+        """Records what the choice of a cluster without fencing and quorum has accepted."""
+        self.impaired_since = min(self.impaired_since, step.began - IN_FLIGHT)
+        if self.situation.layout.has_fencing:
+            return
+
+        if event.may_isolate:
+            self.evidence.split_brain_since = min(self.evidence.split_brain_since, step.began)
+        # A node that boots alone cannot know what was written without it.
+        if isinstance(event, Boot) and not self.situation.running:
+            self.evidence.accepted_losses.append(Period(self.impaired_since, step.began))
+
+    def next_outage(self, since: float) -> float:
+        """Returns when the requests first paused after a time, or that time if they have not."""
+        last = since
+        for moment in [*(moment for moment in self.client.times() if moment > since), time.monotonic()]:
+            if moment - last > 1:
+                return last
+            last = moment
+        return since
+
+    def settle(self, event: Event) -> None:
+        """Waits until the event has had its effect and the client is served steadily, or until the time for that is up."""
+        if not self.situation.running:
+            time.sleep(2 * GAP)
+            return
+
+        # A lost node has to be detected and fenced, and a returned one has to start its resources.
+        detection = self.cluster.token / 1000 + 3 * GAP
+        effect = {Kind.AILMENT: self.service.checking_interval, Kind.ROUTINE: 2 * GAP}.get(event.kind, detection)
+        holds_within(self.service.failover_limit, event.is_complete)
+        earliest = time.monotonic() + effect
+
+        def has_settled() -> bool:
+            if not self.client.is_served():
+                self.administrator.is_protected()
+            return time.monotonic() >= earliest and (self.client.is_served(2 * GAP) or not self.situation.can_serve())
+
+        holds_within(self.service.failover_limit, has_settled)
+
+    def test_protection(self) -> None:
+        """Cuts the power of the active node if the status claims that this would be survived."""
+        if self.administrator.is_protected() and (role := self.active()):
+            self.play(Cue("power-loss", role))
+
+    def repair(self) -> None:
+        """Undoes all events. The ailment comes first, because a failed node may take days."""
+        step = self.open_step("the repair of the ailment", Kind.AILMENT)
+        self.evidence.ailing = self.evidence.ailing._replace(ended=min(self.evidence.ailing.ended, step.began))
+        step.is_stop_wanted = self.situation.is_stop_wanted()
+        if self.ailment and self.ailment.repair():
+            self.events.remove(self.ailment)
+            step.may_cost_reset = self.ailment.is_repaired_offline
+            time.sleep(self.service.checking_interval)
+        self.close_step(step)
+
+        for role, node in self.nodes.items():
+            if not self.administrator.is_reachable(node):
+                self.play(Cue("boot", role))
+
+        step = self.open_step("the repair", Kind.AILMENT)
+        if not self.clean_up():
+            self.evidence.unrepaired = "a problem remains after the repair" if self.client.is_served() else "the outage outlasts the repair"
+        self.close_step(step)
+
+    def clean_up(self) -> bool:
+        tried = set[str]()
+
+        def is_repaired() -> bool:
+            self.events = [event for event in self.events if not event.repair()]
+            if not self.events and self.is_well():
+                return True
+            if not self.administrator.follow_advice(warnings(self.administrator.health() or []), tried, is_outage=False):
+                tried.clear()
+            time.sleep(POLL)
+            return False
+
+        def stays_repaired() -> bool:
+            """A cleanup hides a fault until the next monitor."""
+            if not is_repaired():
+                return False
+            if tried:
+                time.sleep(self.service.checking_interval)
+            return not tried or self.is_well()
+
+        return holds_within(2 * self.service.failover_limit, stays_repaired)
+
+    def switch_over(self) -> None:
+        """Shows that the repair is real: another node can serve, and has all rows."""
+        self.situation = Situation(self.situation.layout, self.situation.service)
+        role = wait_until("a node has the service address", self.active)
+        if not self.play(Cue("standby", role)).is_served or self.active() == role:
+            self.evidence.unrepaired = "a switchover fails after the repair"
+
+    def active(self) -> str | None:
+        command = f"ip -o address | grep -qF ' {self.service.address}/'"
+        return next((role for role, node in self.nodes.items() if self.administrator.attempt(command, node).status == 0), None)
+
+    def is_well(self) -> bool:
+        def is_healthy(node: Host) -> bool:
+            problems = self.administrator.health(node)
+            return problems is not None and not warnings(problems)
+
+        return self.client.is_served() and all(map(is_healthy, self.cluster.nodes))
+
+    def lost_rows(self) -> set[float]:
+        """A service that is down cannot be asked."""
+        for _ in range(4):
+            try:
+                return set(self.client.lost()) if self.client.is_served() else set()
+            except OSError as error:
+                self.administrator.note(f"cannot read the rows: {error}")
+                time.sleep(POLL)
+        raise AssertionError("the service accepts rows, but they cannot be read")

@@ -14,15 +14,15 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
 from itertools import pairwise
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "hosts"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "system"))
 
-from lab import CURRENT, VIP, Lab, benchmark_package
+from lab import CURRENT, VIP, Lab, Writer
+from lab.packages import benchmark_package
+from lab.writer import EAGER
 from load import Load
-from outage_client import SCHEMA, Client
 from pairs import ByHand, Crm, Pacemaker, Pair, SemiSynchronousCrm
 
 PAIRS: dict[str, type[Pair]] = {"hand": ByHand, "crm": Crm, "semi-sync": SemiSynchronousCrm, "pacemaker": Pacemaker}
@@ -33,16 +33,7 @@ EVENTS = [*PLANNED, "power-loss"]
 Results = dict[tuple[str, str], list[float]]
 
 
-@contextmanager
-def connect(lab: Lab) -> Iterator[Client]:
-    with lab.spawn_client(["sh", "-c", "echo $$; exec cat"], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
-        assert holder.stdout
-        network = Path(f"/proc/{int(holder.stdout.readline())}/ns/net")
-        with closing(Client(VIP, network)) as client:
-            yield client
-
-
-def sample(pair: Pair, client: Client, load: Load, event: str, *, show_log: bool) -> float:
+def sample(pair: Pair, client: Writer, load: Load, event: str, *, show_log: bool) -> float:
     """Returns the longest pause between two acknowledged rows."""
     client.wait_for_rows()
     pair.settle()
@@ -59,26 +50,24 @@ def sample(pair: Pair, client: Client, load: Load, event: str, *, show_log: bool
     if show_log:
         print(replica.journal(f"-u crm -u pacemaker --since @{began:.3f}"))
 
-    fenced = {host for host in pair.lab.hosts for line in pair.lab.power_log() if f" off {host}," in line}
-    if fenced != (set() if event in PLANNED else {primary}):
+    fenced = set(pair.lab.fenced())
+    if fenced != (set() if event in PLANNED else {primary.name}):
         raise AssertionError(f"{event} of {primary} under {pair.name}: fenced nodes: {fenced or 'none'}")
-    if event in PLANNED or pair.is_synchronous:
-        client.verify(replica)
+    if (event in PLANNED or pair.is_synchronous) and (lost := client.lost()):
+        raise AssertionError(f"{event} of {primary} under {pair.name}: {len(lost)} acknowledged rows are lost")
     return pause
 
 
 def measure(pair: Pair, load: Load, events: list[str], *, show_log: bool) -> Iterator[tuple[str, float]]:
     pair.start()
-    primary, _ = pair.roles()
-    primary.run("mariadb", SCHEMA)
     load.prepare(pair.lab)
+    client = Writer(pair.lab, VIP, pace=EAGER)
 
-    with connect(pair.lab) as client:
-        for event in events:
-            if event in pair.events():
-                seconds = sample(pair, client, load, event, show_log=show_log)
-                print(f"{pair.name}, {event}: {seconds:.2f} s at a load of {os.getloadavg()[0]:.1f}", flush=True)
-                yield event, seconds
+    for event in events:
+        if event in pair.events():
+            seconds = sample(pair, client, load, event, show_log=show_log)
+            print(f"{pair.name}, {event}: {seconds:.2f} s at a load of {os.getloadavg()[0]:.1f}", flush=True)
+            yield event, seconds
 
 
 def report(results: Results) -> None:

@@ -18,7 +18,7 @@ class Load:
     seconds: int
 
     def command(self, *arguments: str) -> list[str]:
-        login = [f"--mysql-host={VIP}", "--mysql-user=client", "--mysql-db=shop"]
+        login = [f"--mysql-host={VIP}", "--mysql-user=soak", "--mysql-db=soak"]
         return ["sysbench", "oltp_write_only", *login, f"--table-size={self.rows}", *arguments]
 
     def prepare(self, lab: Lab) -> None:

@@ -4,15 +4,12 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from typing import ClassVar
 
-from lab import TOKEN, VIP, Host, Lab, corosync_conf, wait_until
-from trials import clusters
-from trials.services import DebianMariadb, Mariadb
+from lab import DEFAULT_TOKEN, INSTANT_OUTLET, VIP, Host, Lab, cluster, wait_until
+from services.mariadb import DebianMariadb, Mariadb
 
 # MariaDB's default sizes, and the durability that ocf:crm:mysql enforces.
 SETTINGS = "innodb_buffer_pool_size=128M\ninnodb_log_file_size=96M\nsync_binlog=1\nlog_slave_updates=1\n"
 GTID_SETTINGS = f"{SETTINGS}gtid_strict_mode=1\n"
-# Milliseconds. Both products then tolerate an interruption of 3 s.
-DEFAULT_TOKEN = 3000
 
 # It gets the primary and the replica.
 Event = Callable[[Host, Host], object]
@@ -22,10 +19,13 @@ class Pair(ABC):
     name: ClassVar[str]
     # Whether a power loss must keep every acknowledged row.
     is_synchronous: ClassVar[bool] = False
+    manager: ClassVar[type[cluster.Cluster]] = cluster.Crm
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
-        self.service = Mariadb(lab, lab.hosts)
+        # Both products then tolerate an interruption of 3 s.
+        self.cluster = self.manager(lab, token=DEFAULT_TOKEN)
+        self.service = Mariadb(self.cluster)
         self.service.settings = GTID_SETTINGS
 
     @abstractmethod
@@ -44,8 +44,8 @@ class Pair(ABC):
     def settle(self) -> None:
         """Undoes the last event, and waits until the replica could take over."""
         primary, replica = self.roles()
-        last_row = primary.run("mariadb -Ne 'select max(thing) from shop.sold'")
-        replica.wait_for(f"mariadb -Ne 'select thing from shop.sold where thing = {last_row}' | grep .")
+        last_row = primary.run("mariadb -Ne 'select max(id) from soak.written'")
+        replica.wait_for(f"mariadb -Ne 'select id from soak.written where id = {last_row}' | grep .")
 
 
 class ByHand(Pair):
@@ -53,15 +53,13 @@ class ByHand(Pair):
 
     name = "by hand"
 
-    def start(self) -> None:
-        self.service.start(lambda _statements: self.start_servers()).close()
-
     def events(self) -> dict[str, Event]:
         return {"move": self.move}
 
-    def start_servers(self) -> None:
+    def start(self) -> None:
         primary, replica = self.lab.hosts
         for host in self.lab.hosts:
+            self.service.prepare(host)
             host.run("systemctl start mariadb")
 
         self.follow(replica, primary)
@@ -81,20 +79,17 @@ class ByHand(Pair):
         self.follow(primary, replica)
 
 
-class Cluster(Pair):
+class Managed(Pair):
     """crm and Pacemaker get the same resources, and a fence device that answers at once."""
-
-    @abstractmethod
-    def form(self) -> clusters.Manager:
-        """Starts the daemons."""
 
     def start(self) -> None:
         for host in self.lab.hosts:
-            host.write(f"/power/{host}.conf", "login=0 dark=0 confirmation=0\n")
+            host.set_outlet(INSTANT_OUTLET)
 
-        manager = self.form()
-        manager.configure("rsc_defaults resource-stickiness=100\nprimitive power stonith:fence_hosts params pcmk_host_list=node1,node2\n")
-        self.service.start(manager.configure).close()
+        self.cluster.install()
+        self.cluster.start()
+        self.cluster.configure("rsc_defaults resource-stickiness=100\nprimitive power stonith:fence_hosts params pcmk_host_list=node1,node2\n")
+        self.service.start().close()
 
     def events(self) -> dict[str, Event]:
         return {
@@ -112,16 +107,12 @@ class Cluster(Pair):
         primary.run("crm_resource --clear --resource db-clone; crm_resource --wait")
 
 
-class Crm(Cluster):
+class Crm(Managed):
     name = "crm"
 
-    def form(self) -> clusters.Manager:
+    def start(self) -> None:
         self.service.agent = f"ocf:crm:mysql params semi_sync={str(self.is_synchronous).lower()}"
-
-        manager = clusters.Crm(self.lab, clusters.LAYOUTS["pair"])
-        manager.start(corosync_conf(self.lab.hosts))
-        self.lab.hosts[0].run(f"crm corosync set totem.token {DEFAULT_TOKEN}; crm corosync push; crm corosync reload")
-        return manager
+        super().start()
 
     def events(self) -> dict[str, Event]:
         # A roll takes its own node last, so there is one switchover.
@@ -137,13 +128,11 @@ class SemiSynchronousCrm(Crm):
     is_synchronous = True
 
 
-class Pacemaker(Cluster):
+class Pacemaker(Managed):
     name = "Pacemaker"
+    manager = cluster.Pacemaker
 
-    def form(self) -> clusters.Manager:
+    def start(self) -> None:
         self.service.agent = DebianMariadb.agent
         self.service.settings = SETTINGS
-
-        manager = clusters.Pacemaker(self.lab, clusters.LAYOUTS["pair"])
-        manager.start(corosync_conf(self.lab.hosts).replace(f"token: {TOKEN}", f"token: {DEFAULT_TOKEN}"))
-        return manager
+        super().start()

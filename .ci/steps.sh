@@ -146,7 +146,7 @@ summary() {
             head -n 2 "$file.log"
             {
                 grep -v -E '^$|^ *Running |^running 0 tests|^test result: ok| [.][.][.] ok$' "$file.log" |
-                    grep -A 25 -E '^failures:|^---- |^error|^FAIL |panicked at|^Traceback' | head -n 100
+                    grep -A 25 -E '^failures:|^---- |^error|^FAIL |panicked at|^Traceback|^E   ' | head -n 100
                 echo "its last lines:"
                 grep -v '^$' "$file.log" | tail -n 20
             } | cut -c -300
@@ -156,6 +156,11 @@ summary() {
     [ $skipped = 0 ] || $allow_skips || echo "a skipped step fails the run, except with --allow-skips"
     echo "$passed passed, $failed failed, $skipped skipped"
     [ $failed = 0 ] && { [ $skipped = 0 ] || $allow_skips; }
+}
+
+# Succeeds if every step has passed, so that none was skipped or left out.
+is_complete() {
+    [ "$(find "$work" -maxdepth 1 -name 'step-*.passed' | wc -l)" = $steps ]
 }
 
 # passed_tests FILE EXECUTABLE: the tests of an integration test executable that passed, according to the output of

@@ -17,9 +17,34 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  ci:
+  # Every change gets the required tier. The weekly run and a requested one add the shards, and the weekly one the search.
+  tiers:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 5
+    outputs:
+      list: ${{ steps.tiers.outputs.list }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: tiers
+        run: |
+          {
+            echo ci
+            case $GITHUB_EVENT_NAME in schedule | workflow_dispatch) .ci/run --shards | sed 's/^/shard /' ;; esac
+            case $GITHUB_EVENT_NAME in schedule) echo search ;; esac
+          } > tiers
+          echo "list=$(jq --raw-input --null-input --compact-output '[inputs]' tiers)" >> "$GITHUB_OUTPUT"
+
+  test:
+    name: ${{ matrix.tier }}
+    needs: tiers
+    strategy:
+      fail-fast: false
+      matrix:
+        tier: ${{ fromJSON(needs.tiers.outputs.list) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
     # The suites compare with Debian 12's packages, and create namespaces, control groups and overlays.
     container:
       image: rust:1.95-bookworm
@@ -54,8 +79,7 @@ jobs:
           git clone --bare https://github.com/ClusterLabs/pacemaker /opt/pacemaker
           tests/tools/conformance-data /opt/pacemaker /opt/conformance
           echo CRM_CONFORMANCE=/opt/conformance >> "$GITHUB_ENV"
-      - name: Run the tier ci, or weekly and on request the tier all
-        run: cargo xtask test ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 'all' || 'ci' }}
+      - run: cargo xtask test ${{ matrix.tier }}
 
   # Not in .ci/run: the database is online, and a new advisory fails the check without a change here.
   advisories:

@@ -1,4 +1,4 @@
-# Stand-ins for a distribution's packages, for tests/hosts/test_packages.py. They have the relations, the scriptlets
+# Stand-ins for a distribution's packages, for tests/system/scenes/hosts/test_packages.py. They have the relations, the scriptlets
 # and some file names of the real ones. The macro "libraries" lists what the base system provides.
 Name:      base
 Version:   2.1.7

@@ -7,9 +7,12 @@ pub const USAGE: &str = "\
 usage: cargo xtask COMMAND
 
   test                       the tests that this machine can run, with a summary
+  test crate NAME [FILTER]   the unit tests of one crate, built incrementally; without FILTER, no simulations
   test quick [ARGUMENT...]   the same with the whole output; arguments go to cargo test
   test ci [PATTERN...]       what a change must pass; needs root and installs packages (.ci/run)
-  test all [PATTERN...]      adds virtual machines, fresh seeds, planted bugs, fuzzing and a soak test
+  test shard NAME [PATTERN...]
+                             one shard of the long suites; without NAME, lists them
+  test search [PATTERN...]   looks for new faults with fresh seeds, drawn stories and fuzzing
   bench NAME [ARGUMENT...]   a benchmark; without NAME, lists them. It builds and measures the profile dist,
                              as in published packages, or measures the executable that $CRM names
   package deb|rpm|tarball [--for-corosync] [--profile dev|release|dist]
@@ -70,8 +73,13 @@ pub fn steps(
             Ok(vec![Step::new("cargo", &["test", "--workspace"], more)])
         }
         ["test", "ci", more @ ..] => Ok(vec![Step::new(".ci/run", &[], more)]),
-        ["test", "all", more @ ..] => Ok(vec![Step::new(".ci/run", &["--all"], more)]),
-        ["test", ..] => Err("name a tier: quick, ci or all".into()),
+        ["test", "crate", name, more @ ..] => Ok(vec![unit_tests(name, more)]),
+        ["test", "shard"] => Ok(vec![Step::new(".ci/run", &["--shards"], &[])]),
+        ["test", "shard", name, more @ ..] => {
+            Ok(vec![Step::new(".ci/run", &[&format!("--shard={name}")], more)])
+        }
+        ["test", "search", more @ ..] => Ok(vec![Step::new(".ci/run", &["--search"], more)]),
+        ["test", ..] => Err("name a tier: crate NAME, quick, ci, shard or search".into()),
         ["bench", more @ ..] => bench(more, benchmarks, has_executable),
         ["package", more @ ..] => package(more),
         ["generate"] => Ok(generate()),
@@ -79,6 +87,15 @@ pub fn steps(
         [unknown, ..] => Err(format!("unknown command '{unknown}'\n\n{USAGE}")),
         [] => Err(format!("name a command\n\n{USAGE}")),
     }
+}
+
+/// Selecting one package keeps Cargo from rebuilding the crates that depend on it.
+fn unit_tests(package: &str, filters: &[&str]) -> Step {
+    let without_simulations = ["--skip", "simulation::", "--skip", "replication::check::"];
+    let filters = if filters.is_empty() { &without_simulations } else { filters };
+
+    let step = Step::new("cargo", &["test", "--package", package, "--lib", "--"], filters);
+    Step { variable: Some(("CARGO_INCREMENTAL", "1")), ..step }
 }
 
 fn bench(
@@ -166,7 +183,11 @@ mod tests {
 
     #[test]
     fn arguments_reach_the_program() {
-        assert_eq!(planned("test all soak").unwrap(), ".ci/run --all soak");
+        assert_eq!(planned("test shard ring planted").unwrap(), ".ci/run --shard=ring planted");
+        assert_eq!(
+            planned("test crate crm-lvs probe::").unwrap(),
+            "CARGO_INCREMENTAL=1 cargo test --package crm-lvs --lib -- probe::"
+        );
         assert_eq!(
             planned("bench gfs2 --crashes 2").unwrap(),
             "cargo build --profile dist; CRM=target/dist/crm python3 -B gfs2.py --crashes 2"
@@ -185,7 +206,7 @@ mod tests {
     #[test]
     fn a_mistake_is_refused_before_anything_is_built() {
         for (line, advice) in [
-            ("test slow", "quick, ci or all"),
+            ("test slow", "quick, ci, shard or search"),
             ("bench rign", "gfs2, ring"),
             ("package deb --profile", "dev, release or dist"),
             ("package deb release", "'release'"),

@@ -1,4 +1,4 @@
-//! Units, against a mock of systemd on a real D-Bus connection. `tests/hosts/test_units.py` uses the real one.
+//! Units, against a mock of systemd on a real D-Bus connection. `tests/system/scenes/hosts/test_units.py` uses the real one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

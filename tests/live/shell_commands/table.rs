@@ -65,7 +65,7 @@ pub const TABLE: &[Try] = &[
     good("ra validate ocf:pacemaker:Dummy op_sleep=0", ""),
     bad("ra validate ocf:pacemaker:Dummy op_sleep=x", ""),
     good("ra test ocf:pacemaker:Dummy state=/run/tried", ""),
-    // === repair: tests/hosts/drbd_repairs.py has a real DRBD ===
+    // === repair: tests/system/scenes/guests has a real DRBD ===
     bad("repair rebuild d c2", "the cluster manages none"),
     bad("repair split-brain d", "the cluster manages none"),
     bad("repair reseed d c2", "mysql"),

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import threading
+import time
 from datetime import datetime
 from itertools import takewhile
 from socketserver import StreamRequestHandler
@@ -19,6 +20,9 @@ class PowerSwitch:
         self.hosts = {host.name: host for host in lab.hosts}
         self.log = lab.run_directory / "power.log"
         self.log.touch()
+        # When each request 'off' was complete, on the monotonic clock.
+        self.cuts: list[float] = []
+
         self.directory = lab.run_directory / "power"
         self.directory.mkdir()
 
@@ -63,6 +67,7 @@ class PowerSwitch:
         host = self.hosts[node]
         if action == "off":
             host.crash()
+            self.cuts.append(time.monotonic())
         elif not host.broken_marker.exists() and not host.is_on():
             host.power_on(wait=False)
 

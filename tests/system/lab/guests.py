@@ -42,6 +42,7 @@ class GuestLab(Lab):
     deadline = GUEST_DEADLINE
     token = 30000
     disk = "/dev/lab/data"
+    shared_disk = "/dev/lab/shared"
 
     def __init__(self, count: int, modules: Path | None = None, **settings: str) -> None:
         """The kernel modules in the given directory take precedence over Debian's. The settings are those of common.sh."""
@@ -69,7 +70,8 @@ class GuestLab(Lab):
         self.boot_report = self.script("up", str(len(self.hosts)), timeout=2 * GUEST_DEADLINE).output.strip()
         self.is_emulated = 'LABVM_BACKEND="qemu"' in (self.run_directory / "settings").read_text()
 
-        self.cleanup.callback(PowerSwitch(self, SWITCH).close)
+        self.power_switch = PowerSwitch(self, SWITCH)
+        self.cleanup.callback(self.power_switch.close)
         on_each(self.hosts, self.personalize)
 
     def personalize(self, host: Host) -> None:
@@ -115,6 +117,12 @@ class GuestLab(Lab):
 
     def in_network(self, argv: Sequence[str]) -> list[str]:
         return ["setpriv", "--pdeathsig=KILL", str(GUESTS / "ctl"), "net", *argv]
+
+    def cut_replication(self, host: Host) -> None:
+        self.script("ctl", "cut", host.name, "2")
+
+    def restore_replication(self, host: Host) -> None:
+        self.script("ctl", "join", host.name, "2")
 
     def share_repository(self) -> str:
         """Returns the path of the package repository in the guests."""

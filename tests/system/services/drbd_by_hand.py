@@ -8,18 +8,14 @@ ADDRESS = f"{GuestLab.network}.120"
 DIRECTORY = "/srv/mysql"
 SOCKET = "/run/mysqld/mysqld.sock"
 # DRBD's timeouts are its defaults, as in the wizard's file.
-RESOURCE = f"""resource r0 {{
-    net {{ protocol C; }}
-    disk {{ fencing resource-and-stonith; c-plan-ahead 0; c-min-rate 0; resync-rate 50M; }}
-    handlers {{
+SETTINGS = """device /dev/drbd0;
+    net { protocol C; }
+    disk { fencing resource-and-stonith; c-plan-ahead 0; c-min-rate 0; resync-rate 50M; }
+    handlers {
         fence-peer "/usr/lib/drbd/crm-fence-peer.sh";
         after-resync-target "/usr/lib/drbd/crm-unfence-peer.sh";
-    }}
-    device /dev/drbd0; disk {GuestLab.disk}; meta-disk internal;
-    on node1 {{ address {GuestLab.replication_network}.11:7789; }}
-    on node2 {{ address {GuestLab.replication_network}.12:7789; }}
-}}
-"""
+    }"""
+LISTEN = r"printf '[mysqld]\nbind-address=0.0.0.0\nskip-name-resolve\n' > /etc/mysql/mariadb.conf.d/90-cluster.cnf"
 # The order and the monitor intervals are the wizard's. The timeout allows for shell agents in slow guests.
 STACK = f"""
 rsc_defaults resource-stickiness=100
@@ -39,13 +35,20 @@ def on_all(nodes: Sequence[Host], command: str, stdin: str = "") -> None:
     on_each(nodes, lambda node: node.run(command, stdin))
 
 
+def create_resource(nodes: Sequence[Host], name: str = "r0", settings: str = "device /dev/drbd0;", fill: str = "true") -> None:
+    """Runs `fill` while the first node is the primary, and leaves the resource connected without a primary."""
+    peers = "".join(f"on {node} {{ address {GuestLab.replication_network}.1{node.number}:7789; }}\n" for node in nodes)
+    definition = f"resource {name} {{\n{settings}\ndisk {GuestLab.disk}; meta-disk internal;\n{peers}}}\n"
+    on_all(nodes, f"cat > /etc/drbd.d/{name}.res", definition)
+
+    on_all(nodes, f"modprobe drbd; drbdadm create-md --force {name}; drbdadm up {name}; drbdadm wait-connect {name}")
+    nodes[0].run(f"drbdadm new-current-uuid --clear-bitmap {name}; drbdadm primary {name}; {fill}; drbdadm secondary {name}")
+
+
 def create_database(nodes: Sequence[Host]) -> None:
     """Leaves an empty database on a connected DRBD device without a primary."""
-    on_all(nodes, "cat > /etc/mysql/mariadb.conf.d/90-cluster.cnf", "[mysqld]\nbind-address=0.0.0.0\nskip-name-resolve\n")
-    on_all(nodes, f"cat > /etc/drbd.d/r0.res; systemctl disable --now mariadb; mkdir -p {DIRECTORY}", RESOURCE)
-    on_all(nodes, "modprobe drbd; drbdadm create-md --force r0; drbdadm up r0; drbdadm wait-connect r0")
-    nodes[0].run(
-        f"drbdadm new-current-uuid --clear-bitmap r0; drbdadm primary r0; mkfs.ext4 -qF /dev/drbd0; mount /dev/drbd0 {DIRECTORY}\n"
-        f"chown mysql: {DIRECTORY}; mariadb-install-db --user=mysql --datadir={DIRECTORY} --skip-test-db\n"
-        f"umount {DIRECTORY}; drbdadm secondary r0"
-    )
+    on_all(nodes, f"{LISTEN}; systemctl disable --now mariadb; mkdir -p {DIRECTORY}")
+    fill = f"""mkfs.ext4 -qF /dev/drbd0; mount /dev/drbd0 {DIRECTORY}; chown mysql: {DIRECTORY}
+        mariadb-install-db --user=mysql --datadir={DIRECTORY} --skip-test-db
+        umount {DIRECTORY}"""
+    create_resource(nodes, "r0", SETTINGS, fill)

@@ -2,33 +2,37 @@
 
 import subprocess
 import sys
+from functools import cached_property
 from typing import ClassVar
 
 from lab import (
     GUEST_DEADLINE,
     Client,
     GuestLab,
+    Host,
     Lab,
     WebClient,
     Writer,
-    on_each,
     wait_until,
 )
-from lab.guide import Command, commands
+from lab.guide import REPLACEMENTS, Guide
 
 from .drbd_by_hand import ADDRESS, STACK, create_database
 from .service import Service
 
-REPLACEMENTS = {
-    r"192\.0\.2\b": GuestLab.network,
-    r"198\.51\.100\b": GuestLab.replication_network,
-    "/dev/sdb": GuestLab.disk,
-}
+# Succeeds while DRBD's handler bans a node from promotion.
+BANNED = "cibadmin -Q -o constraints | grep drbd-fence-by-handler"
+NOT_BANNED = "constraints=$(cibadmin -Q -o constraints) && ! grep drbd-fence-by-handler <<< $constraints"
+SCORE = "crm_attribute --lifetime reboot --name master-db-drbd --query --quiet"
 
 
-def outlasting_wait(command: str) -> str:
-    """'crm -w' gives up after 120 s, which guests on a busy machine can exceed. It must then succeed once the cluster is idle."""
-    return f"SECONDS=0; {command} || {{ [ $SECONDS -ge 120 ] && crm cluster wait {GUEST_DEADLINE} && {command}; }}"
+def wait_until_redundant(node: Host) -> None:
+    """Waits until the node could take over the database on DRBD."""
+    node.wait_for("grep 'cs:Connected ro:Secondary/Primary ds:UpToDate/UpToDate' /proc/drbd", GUEST_DEADLINE)
+    node.wait_for(NOT_BANNED)
+    node.wait_for(f"{SCORE} | grep -x 10000")
+    node.run(f"crm cluster wait {GUEST_DEADLINE}")
+    node.wait_for("crm cluster health")
 
 
 class Stack(Service):
@@ -38,59 +42,21 @@ class Stack(Service):
     # Regular expressions in the guide, and what takes their place.
     replacements: ClassVar[dict[str, str]] = REPLACEMENTS
 
+    @cached_property
+    def guide(self) -> Guide:
+        return Guide(self.cluster, self.page, self.replacements)
+
     def follow(self, *titles: str) -> None:
-        """Runs the commands of sections of the guide, and requires the output that it shows."""
-        for title in titles:
-            for command in commands(self.page, title, self.replacements):
-                if " script run " in command.text:
-                    self.build(command)
-                elif command.shown:
-                    self.expect(command)
-                elif command.text.startswith(("crm -w node ", "crm -w resource stop ")):
-                    self.run(command.prompt, outlasting_wait(command.text))
-                else:
-                    self.run(command.prompt, command.text)
-                if command.text.startswith(("crm configure", "crm node")):
-                    self.settle()
-        # The power may fail before the kernel would write the new files back.
-        self.run("both", "sync")
-
-    def build(self, command: Command) -> None:
-        """Runs a wizard, which has to succeed at the first attempt."""
-        output = self.run(command.prompt, command.text)
-        if not command.matches(output):
-            raise AssertionError(f"{self.page}: '{command.text}' has printed:\n{output}")
-        if self.lab.is_emulated:
-            # Such a guest can take a minute for a monitor.
-            self.run(command.prompt, "crm configure filter 'sed s/timeout=60s/timeout=600s/g'")
-        self.settle()
-
-    def expect(self, command: Command) -> None:
-        """Repeats a query until it has the shown output, because a reader is slower than replication and health checks."""
-        output = ""
-
-        def matches() -> bool:
-            nonlocal output
-            try:
-                output = self.run(command.prompt, command.text)
-            except AssertionError as error:
-                output = str(error)
-                return False
-            return command.matches(output)
-
-        try:
-            wait_until(f"'{command.text}' prints:\n{command.shown}", matches, GUEST_DEADLINE)
-        except AssertionError as error:
-            raise AssertionError(f"{self.page}: {error}Its last output:\n{output}") from None
+        self.guide.follow(*titles)
 
     def run(self, prompt: str, command: str) -> str:
-        if prompt == "client":
-            return self.lab.control("net", "env", "no_proxy=*", "sh", "-ec", command).output
-        nodes = {"both": self.nodes, **{node.name: [node] for node in self.nodes}}[prompt]
-        return "\n".join(on_each(nodes, lambda node: node.run(f"exec 2>&1; {command}")))
+        return self.guide.run(prompt, command)
 
     def settle(self) -> None:
-        self.nodes[0].run(f"crm cluster wait {GUEST_DEADLINE}")
+        self.guide.settle()
+
+    def active(self) -> Host:
+        return wait_until(f"a node has {self.address}", self.holder, GUEST_DEADLINE)
 
 
 class Drbd(Stack):
@@ -116,7 +82,7 @@ class Drbd(Stack):
         return self.connect()
 
     def connect(self) -> Writer:
-        active = wait_until("a node has the database's address", self.holder, GUEST_DEADLINE)
+        active = self.active()
         active.wait_for("mariadb-admin ping", GUEST_DEADLINE)
         active.run("mariadb", f"{Writer.SCHEMA}; FLUSH TABLES")
         return Writer(self.lab, self.address)
@@ -190,12 +156,17 @@ class Ipvs(Stack):
     failover_limit = 180
 
     def start(self) -> Client:
+        self.set_up()
+        return WebClient(self.lab, f"{self.address}:{self.port}")
+
+    def set_up(self) -> None:
         self.real_servers = [RealServer(self.lab, number, self.port) for number in (1, 2, 3)]
+        self.guide.web = [server.run for server in self.real_servers]
+
         # The directors' nginx is the fallback server. Without a page it returns an error, so the client does not count as served.
         self.run("both", "rm /var/www/html/index.*")
         self.set_up_directors()
         self.follow("The real servers")
-        return WebClient(self.lab, f"{self.address}:{self.port}")
 
     def set_up_directors(self) -> None:
         self.follow("The short way")
@@ -203,11 +174,6 @@ class Ipvs(Stack):
     @classmethod
     def on_pacemaker(cls) -> type[Service]:
         return StaticIpvs
-
-    def run(self, prompt: str, command: str) -> str:
-        if prompt == "web":
-            return "".join(server.run(command) for server in self.real_servers)
-        return super().run(prompt, command)
 
 
 class CustomIpvs(Ipvs):

@@ -1,16 +1,14 @@
-#!/usr/bin/env python3
-"""Runs two IPVS stacks on one pair of guests, whose kernels have only one sync daemon of each kind. See ../guests/README.md."""
+"""Two IPVS stacks, the guide's and one with NAT, on a pair whose kernels have only one sync daemon of each kind."""
 
-import argparse
 import subprocess
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from guest_lab import GUEST_DEADLINE, GuestLab, on_each
-from lab import CURRENT, Host
-from stacks import report, require
-from trials.stacks import Ipvs, RealServer, outlasting_wait
+from lab import GUEST_DEADLINE, GuestLab, Host, on_each
+from lab.guide import outlasting_wait
+from services.stacks import Ipvs, RealServer
+from services.steps import expect, form_pair
 
 NAT_VIP = f"{GuestLab.network}.101"
 GATEWAY = f"{GuestLab.replication_network}.101"
@@ -51,8 +49,7 @@ def surviving_connections(lab: GuestLab, service: str, backup: Host) -> Iterator
     yield
 
     client.communicate(timeout=GUEST_DEADLINE)
-    require(f"the exit status of the client of {service}", client.returncode, 0)
-    report(f"{CONNECTIONS} connections to {service} have survived")
+    assert client.returncode == 0
 
 
 def add_nat_stack(lab: GuestLab, node: Host) -> None:
@@ -67,7 +64,6 @@ def add_nat_stack(lab: GuestLab, node: Host) -> None:
 
     node.wait_for(f"crm lvs | grep '{DEAD_SERVER}:80 *down'")
     node.wait_for("crm --json status | grep real-server-down")
-    report("the second stack is up, without its dead server")
 
 
 def drain(node: Host) -> None:
@@ -78,35 +74,27 @@ def drain(node: Host) -> None:
     # The second director gets the server while only the first has it out.
     batch = f"resource param two-director set real {shared}:80\nlvs in {shared}\nlvs\n"
     output = node.run("crm -w -f -", batch)
-    require(f"the server is back ({output})", f"{shared} is in" in output and " out  " not in output, True)
+    assert f"{shared} is in" in output and " out  " not in output
 
     node.run("crm -w resource maintenance lvs-directors on")
-    refused = node.attempt(f"crm -w lvs out {GuestLab.network}.22")
-    require(f"a drain in maintenance ({refused.output})", (refused.status, "has not applied" in refused.output), (1, True))
+    expect(node, f"crm -w lvs out {GuestLab.network}.22", "has not applied", 1)
     node.run("crm -w resource maintenance lvs-directors off")
-    report("servers are drained with -w and in a batch")
 
 
-def play(lab: GuestLab) -> None:
-    first, second = lab.hosts
-    on_each(lab.hosts, lambda host: host.run("systemctl stop mariadb"))
-    lab.install()
-    lab.form_cluster()
-    lab.add_fencing()
-
-    guide = Ipvs(lab, lab.hosts)
-    guide.real_servers = [RealServer(lab, number) for number in (1, 2, 3)]
-    guide.follow("The short way", "The real servers")
-    add_nat_stack(lab, first)
+def test_two_stacks_keep_their_connections_and_sync_daemons(guests: GuestLab) -> None:
+    first, second = guests.hosts
+    stack = Ipvs(form_pair(guests, unused="mariadb"))
+    stack.set_up()
+    add_nat_stack(guests, first)
 
     move("lvs-ip", first)
     move("two-ip", second)
-    on_each(lab.hosts, lambda host: require_daemons(host, "backup master"))
-    with surviving_connections(lab, f"{guide.address}:80", second):
+    on_each(guests.hosts, lambda host: require_daemons(host, "backup master"))
+    with surviving_connections(guests, f"{stack.address}:80", second):
         move("lvs-ip", second)
     require_daemons(first, "backup")
     require_daemons(second, "master")
-    with surviving_connections(lab, f"{NAT_VIP}:8080", first):
+    with surviving_connections(guests, f"{NAT_VIP}:8080", first):
         move("two-ip", first)
 
     drain(first)
@@ -116,36 +104,12 @@ def play(lab: GuestLab) -> None:
     require_daemons(second, "master")
     second.run("ipvsadm --stop-daemon master")
     require_daemons(second, "master")
-    report("the remaining stack keeps its daemons, and restores a missing one")
 
-    guide.follow("Add a port")
-    on_each(lab.hosts, lambda host: host.wait_for(f"crm lvs | grep '{lab.network}.21:8080 *down'"))
-    guide.follow("Remove the stack")
-    for host in lab.hosts:
+    stack.follow("Add a port")
+    on_each(guests.hosts, lambda host: host.wait_for(f"crm lvs | grep '{guests.network}.21:8080 *down'"))
+    stack.follow("Remove the stack")
+    for host in guests.hosts:
         require_daemons(host, "")
-        require(f"what is left on {host}", host.run(f"ipvsadm --save -n; ip -o address show to {guide.address}/31"), "")
+        assert host.run(f"ipvsadm --save -n; ip -o address show to {stack.address}/31") == ""
     first.run("! crm configure show | grep -E 'lvs-|two-'")
-    require("requests to the power switch", lab.power_log(), [])
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.parse_args()
-    try:
-        CURRENT.path()
-    except (RuntimeError, OSError) as error:
-        parser.error(str(error))
-
-    with GuestLab(2) as lab:
-        report(lab.boot_report)
-        try:
-            play(lab)
-        except AssertionError:
-            print(lab.diagnostics(), file=sys.stderr)
-            raise
-    report("both stacks are removed")
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    assert guests.power_log() == []

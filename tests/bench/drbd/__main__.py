@@ -15,32 +15,34 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
-sys.path.append(str(Path(__file__).resolve().parents[2] / "hosts"))
+sys.path.append(str(Path(__file__).resolve().parents[2] / "system"))
 
-from drbd_by_hand import ADDRESS, on_all
 from events import EVENTS, Outage, timeline
-from guest_lab import GUEST_DEADLINE, GuestLab
-from lab import CURRENT, benchmark_package
-from managers import ByHand, Crm, Manager, Pacemaker
-from outage_client import SCHEMA, Client
+from lab import CURRENT, GuestLab, Writer
+from lab.packages import benchmark_package
+from lab.writer import EAGER
+from managers import ByHand, Manager, UnderCrm, UnderPacemaker
+from services.drbd_by_hand import ADDRESS, on_all
 
-MANAGERS: dict[str, type[Manager]] = {"pacemaker": Pacemaker, "hand": ByHand, "crm": Crm}
+MANAGERS: dict[str, type[Manager]] = {"pacemaker": UnderPacemaker, "hand": ByHand, "crm": UnderCrm}
 RESTART = "killed-server, until the new process"
 # Seconds, by event and manager.
 Results = dict[tuple[str, str], list[float]]
 
 
-def sample(manager: Manager, client: Client, event: str) -> Outage:
+def sample(manager: Manager, client: Writer, event: str) -> Outage:
     lab = manager.lab
     for node in manager.nodes:
         if not node.is_on():
             node.power_on()
     manager.settle(manager.active())
     on_all(manager.nodes, "sync")
-    active, earlier = manager.active(), len(lab.power_log())
+
+    active = manager.active()
+    earlier = len(lab.fenced())
     outage = EVENTS[event](manager, client, active)
-    fenced = {node for node in manager.nodes for line in lab.power_log()[earlier:] if f" off {node}," in line}
-    if fenced != ({active} if event == "power-loss" else set()):
+    fenced = set(lab.fenced()[earlier:])
+    if fenced != ({active.name} if event == "power-loss" else set()):
         raise AssertionError(f"{event} of {active} under {manager.name}: fenced nodes: {fenced or 'none'}")
     return outage
 
@@ -48,9 +50,9 @@ def sample(manager: Manager, client: Client, event: str) -> Outage:
 def measure(manager: Manager, events: list[str], samples: int) -> Iterator[tuple[str, float]]:
     manager.start()
     manager.active().wait_for("mariadb-admin status")
-    manager.active().run("mariadb", SCHEMA)
-    holder = (manager.lab.run_directory / "holder.pid").read_text().split()[0]
-    with closing(Client(ADDRESS, Path(f"/proc/{holder}/ns/net"), GUEST_DEADLINE)) as client:
+    manager.active().run("mariadb", Writer.SCHEMA)
+
+    with closing(Writer(manager.lab, ADDRESS, pace=EAGER)) as client:
         # The first move reads the programs from the disk, and does not count.
         sample(manager, client, "move")
         for event in events:
@@ -61,7 +63,7 @@ def measure(manager: Manager, events: list[str], samples: int) -> Iterator[tuple
                 yield event, outage.seconds
                 if outage.restart is not None:
                     yield RESTART, outage.restart
-                if isinstance(manager, Crm):
+                if isinstance(manager, UnderCrm):
                     timelines[outage.seconds] = timeline(manager.nodes, outage)
             if timelines:
                 print(f"The median {event}:\n{timelines[statistics.median_high(timelines)]}", flush=True)
@@ -73,11 +75,11 @@ def report(results: Results) -> None:
     for (event, name), values in sorted(results.items(), key=lambda item: item[0][0]):
         print(f"| {event} | {name} | {medians[event, name]:.2f} s | {min(values):.2f} to {max(values):.2f} | {len(values)} |")
     print()
-    if (ours := medians.get(("move", Crm.name))) and (by_hand := medians.get(("move", ByHand.name))):
+    if (ours := medians.get(("move", UnderCrm.name))) and (by_hand := medians.get(("move", ByHand.name))):
         print(f"A move takes {ours / by_hand:.2f} times as long as by hand; the goal is 1.2.")
-    if restart := medians.get((RESTART, Crm.name)):
+    if restart := medians.get((RESTART, UnderCrm.name)):
         print(f"A killed server is started again after {restart * 1000:.0f} ms; the goal is 100.")
-    if (ours := medians.get(("power-loss", Crm.name))) and (theirs := medians.get(("power-loss", Pacemaker.name))):
+    if (ours := medians.get(("power-loss", UnderCrm.name))) and (theirs := medians.get(("power-loss", UnderPacemaker.name))):
         print(f"A failover is {theirs / ours:.1f} times as fast as Pacemaker's; the goal is 5.")
 
 

@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from dataclasses import dataclass
 
-from lab import Host
+from lab import Host, Writer
 from managers import Manager
-from outage_client import Client
+from services.steps import peer
 from shell import Shell
 
 # Seconds. A server dies at a random point between two monitors.
@@ -32,15 +32,23 @@ class Outage:
         return self.ended - self.began
 
 
-def move(manager: Manager, client: Client, active: Host) -> Outage:
+def verify(client: Writer, node: Host) -> None:
+    """Requires that the node serves, and that it has every acknowledged row."""
+    if client.query("SELECT @@hostname") != [node.name]:
+        raise AssertionError(f"{node} does not serve")
+    if lost := client.lost():
+        raise AssertionError(f"{len(lost)} acknowledged rows are missing on {node}")
+
+
+def move(manager: Manager, client: Writer, active: Host) -> Outage:
     instance = client.wait_for_rows()
-    manager.move(manager.peer(active))
+    manager.move(peer(active))
     outage = Outage(*client.wait_for_successor(instance))
-    client.verify(manager.peer(active))
+    verify(client, peer(active))
     return outage
 
 
-def killed_server(_manager: Manager, client: Client, active: Host) -> Outage:
+def killed_server(_manager: Manager, client: Writer, active: Host) -> Outage:
     with closing(Shell(active)) as shell:
         shell.run("pid_file=$(mariadb -Ne 'select @@pid_file') && server=$(< $pid_file)")
         time.sleep(random.uniform(0, MONITOR_INTERVAL))
@@ -48,22 +56,22 @@ def killed_server(_manager: Manager, client: Client, active: Host) -> Outage:
         killed = float(shell.run("read -r uptime _ < /proc/uptime && kill -KILL $server", "$uptime"))
         began, ended = client.wait_for_successor(instance)
         created, ticks = shell.run("read -ra stat < /proc/$(< $pid_file)/stat", "${stat[21]} $(getconf CLK_TCK)").split()
-    client.verify(active)
+    verify(client, active)
     # Every sample is a first failure.
     active.run("crm_resource --wait; crm_resource --cleanup")
     return Outage(began, ended, int(created) / int(ticks) - killed)
 
 
-def power_loss(manager: Manager, client: Client, active: Host) -> Outage:
+def power_loss(_manager: Manager, client: Writer, active: Host) -> Outage:
     """The node stays off, because its boot would take processor time from the other."""
     instance = client.wait_for_rows()
     active.crash(lasting=True)
     outage = Outage(*client.wait_for_successor(instance))
-    client.verify(manager.peer(active))
+    verify(client, peer(active))
     return outage
 
 
-EVENTS: dict[str, Callable[[Manager, Client, Host], Outage]] = {"move": move, "killed-server": killed_server, "power-loss": power_loss}
+EVENTS: dict[str, Callable[[Manager, Writer, Host], Outage]] = {"move": move, "killed-server": killed_server, "power-loss": power_loss}
 
 
 def journal(node: Host, outage: Outage) -> Iterator[tuple[float, str]]:

@@ -1,15 +1,30 @@
 """The three ways to run MariaDB on DRBD: by hand, under crm and under Pacemaker."""
 
-import secrets
 from abc import ABC, abstractmethod
 from typing import ClassVar
 
-from drbd_by_hand import ADDRESS, DIRECTORY, SOCKET, STACK, create_database, on_all
-from guest_lab import GUEST_DEADLINE, GuestLab, on_each
-from lab import Host, join_command, wait_until
+from lab import (
+    DEFAULT_TOKEN,
+    GUEST_DEADLINE,
+    Crm,
+    GuestLab,
+    Host,
+    Pacemaker,
+    wait_until,
+)
+from services.drbd_by_hand import (
+    ADDRESS,
+    DIRECTORY,
+    SOCKET,
+    STACK,
+    create_database,
+    on_all,
+)
+from services.drbd_shop import WIZARD
+from services.stacks import NOT_BANNED, SCORE
+from services.steps import form_for_benchmark, peer
 from shell import Shell
 
-FENCING = f"primitive power stonith:{GuestLab.fence_agent} params pcmk_host_list=node1,node2"
 IS_REPLICATED = "grep 'cs:Connected .* ds:UpToDate/UpToDate' /proc/drbd"
 
 
@@ -36,9 +51,6 @@ class Manager(ABC):
         has_address = f"ip -o address | grep -F ' {ADDRESS}/'"
         return wait_until("a node has the address", lambda: next((node for node in self.nodes if node.succeeds(has_address)), None), GUEST_DEADLINE)
 
-    def peer(self, node: Host) -> Host:
-        return next(other for other in self.nodes if other is not node)
-
 
 class ByHand(Manager):
     """The least that a move takes: a shell is already open on each node, and starts no program in order to wait."""
@@ -57,15 +69,16 @@ class ByHand(Manager):
         create_database(self.nodes)
         on_all(self.nodes, "install -d -o mysql /run/mysqld")
         self.shells = {node: Shell(node) for node in self.nodes}
-        self.lab.processes += [shell.process for shell in self.shells.values()]
+        for shell in self.shells.values():
+            self.lab.cleanup.callback(shell.close)
         self.shells[self.nodes[0]].run(self.TAKE)
 
     def move(self, target: Host) -> None:
-        self.shells[self.peer(target)].run(self.GIVE)
+        self.shells[peer(target)].run(self.GIVE)
         self.shells[target].run(self.TAKE)
 
 
-class Cluster(Manager):
+class Clustered(Manager):
     """crm and Pacemaker get the same commands."""
 
     def move(self, target: Host) -> None:
@@ -74,42 +87,26 @@ class Cluster(Manager):
     def settle(self, active: Host) -> None:
         super().settle(active)
         active.run("crm_resource --clear --resource db-stack")
-        active.wait_for("constraints=$(cibadmin -Q -o constraints) && ! grep drbd-fence-by-handler <<< $constraints")
-        active.wait_for(f"crm_attribute --node {self.peer(active)} --lifetime reboot --name master-db-drbd --query --quiet | grep -x 10000")
+        active.wait_for(NOT_BANNED)
+        active.wait_for(f"{SCORE} --node {peer(active)} | grep -x 10000")
         active.run(f"crm_resource --wait --timeout {GUEST_DEADLINE}s")
 
 
-class Crm(Cluster):
+class UnderCrm(Clustered):
     name = "crm"
 
     def start(self) -> None:
-        first, second = self.nodes
-        self.lab.install()
-        second.run(join_command(first.run(f"crm cluster init name=shop address={first.address} 2>&1")))
-        first.run(f"crm cluster wait_for_startup {GUEST_DEADLINE}; crm configure {FENCING}")
-        self.build_stack()
-
-    def build_stack(self) -> None:
-        network = f"{self.lab.replication_network}.0/24"
-        self.nodes[0].run(f"crm -F script run mysql-drbd id=db drbd_resource=r0 disk={self.lab.disk} ip={ADDRESS} network={network}")
+        form_for_benchmark(Crm(self.lab, token=DEFAULT_TOKEN))
+        self.nodes[0].run(f"crm -F {WIZARD}")
 
 
-class Pacemaker(Cluster):
+class UnderPacemaker(Clustered):
     name = "Pacemaker"
-    # With real-time priority, Corosync can occupy a guest's only processor for minutes.
-    COROSYNC = (
-        "totem {\nversion: 2\ncluster_name: shop\ncrypto_cipher: aes256\ncrypto_hash: sha256\n}\nsystem {\nsched_rr: no\n}\n"
-        "logging {\nto_syslog: yes\n}\nquorum {\nprovider: corosync_votequorum\ntwo_node: 1\n}\nnodelist {\n"
-        + "".join(f"node {{\nname: node{n}\nnodeid: {n}\nring0_addr: {GuestLab.network}.1{n}\n}}\n" for n in (1, 2))
-        + "}\n"
-    )
 
     def start(self) -> None:
-        first = self.nodes[0]
-        on_each(self.nodes, lambda node: node.install_stopped("corosync", "pacemaker", "pacemaker-cli-utils", *(["crmsh"] if node is first else [])))
         create_database(self.nodes)
-        on_all(self.nodes, "drbdadm down r0; cat > /etc/corosync/corosync.conf", self.COROSYNC)
-        on_all(self.nodes, "umask 077; cat > /etc/corosync/authkey", secrets.token_hex(128))
-        on_all(self.nodes, "systemctl enable --now corosync pacemaker")
-        first.wait_for("crm_mon -1 | grep 'Online: . node1 node2'", GUEST_DEADLINE)
-        first.run("crm -F configure load update -", FENCING + STACK)
+        on_all(self.nodes, "drbdadm down r0")
+
+        cluster = Pacemaker(self.lab, token=DEFAULT_TOKEN)
+        form_for_benchmark(cluster)
+        cluster.configure(STACK)

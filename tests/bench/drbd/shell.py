@@ -3,8 +3,8 @@
 import subprocess
 import time
 
-from guest_lab import GUEST_DEADLINE, GUESTS
-from lab import Host
+from lab import GUEST_DEADLINE, Host
+from lab.guests import GUESTS
 
 
 class Shell:

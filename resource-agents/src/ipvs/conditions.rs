@@ -3,7 +3,7 @@
 use crm_lvs::config::Coverage;
 use crm_lvs::director::report::{ServerReport, ServiceReport, State};
 use crm_lvs::run::control::Report;
-use crm_lvs::run::{Role, SyncProblem};
+use crm_lvs::run::{Refusal, Role, SyncProblem};
 use crm_scalar::condition::{Condition, Severity};
 
 const DETAILS: &str = "'crm lvs' on that node shows the result of each check";
@@ -16,12 +16,24 @@ pub fn of(report: &Report) -> Vec<Condition> {
     let services = report.services.iter();
     let mut all: Vec<_> = services.flat_map(|service| of_service(service, report.role)).collect();
     all.extend(report.sync_problem.as_ref().map(of_sync));
+    all.extend(report.refusals.iter().map(|refusal| of_refusal(refusal, report.role)));
 
     // The standby has the same configuration, and would only repeat these.
     if report.role == Role::Director {
         all.extend(of_configuration(report));
     }
     all
+}
+
+fn of_refusal(refusal: &Refusal, role: Role) -> Condition {
+    let is_down = refusal.is_absent && role == Role::Director;
+    let severity = if is_down { Severity::Critical } else { Severity::Warning };
+    let effect =
+        if is_down { "a service is missing" } else { "a restart or failover may lose a service" };
+
+    let text = format!("{effect}, because the kernel refuses {}", refusal.text);
+    let advice = "correct the director's configuration, or install the kernel module that it needs";
+    Condition::new(severity, "table-refused", text, advice)
 }
 
 fn of_sync(problem: &SyncProblem) -> Condition {
@@ -130,8 +142,19 @@ mod tests {
             file: None,
             problem: None,
             sync_problem: None,
+            refusals: Vec::new(),
             unused_parameters: Vec::new(),
             services: vec![ServiceReport { service, fallback: None, servers: vec![server] }],
+        }
+    }
+
+    #[test]
+    fn a_refused_service_is_critical_unless_an_older_one_remains() {
+        for (is_absent, expected) in
+            [(true, "critical table-refused"), (false, "warning table-refused")]
+        {
+            let refusals = vec![Refusal { text: "no scheduler".into(), is_absent }];
+            assert_eq!(codes(&Report { refusals, ..healthy(None) }), expected);
         }
     }
 

@@ -306,6 +306,7 @@ mod tests {
             file: Some("/etc/lvs.cf".into()),
             problem: None,
             sync_problem: None,
+            refusals: Vec::new(),
             unused_parameters: Vec::new(),
             services: vec![ServiceReport { service, fallback: None, servers }],
         };

@@ -77,6 +77,9 @@ pub struct Report {
     pub problem: Option<String>,
     /// Why its connections are not synchronized as configured.
     pub sync_problem: Option<SyncProblem>,
+    /// What the kernel has refused.
+    #[serde(default)]
+    pub refusals: Vec<super::Refusal>,
     /// The parameters that none of its checks reads.
     #[serde(default)]
     pub unused_parameters: Vec<String>,

@@ -1,8 +1,10 @@
 //! What the kernel has, and which of it is ours.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
 
 use crate::kernel::{Kernel, SyncDaemon, SyncRole};
 use crate::table::{self, Change, Pool, ServiceId, Table, difference};
@@ -43,6 +45,15 @@ impl Balancer for Kernel {
     }
 }
 
+/// A change of a service that the kernel has refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusal {
+    /// The change and the error.
+    pub text: String,
+    /// The kernel does not have the service at all, rather than with older settings.
+    pub is_absent: bool,
+}
+
 /// The kernel's table as it was last seen, and a note of our services on disk: whoever comes after a
 /// director that was killed knows what to remove.
 pub struct Keeper<B> {
@@ -50,6 +61,7 @@ pub struct Keeper<B> {
     present: Table,
     ours: BTreeSet<ServiceId>,
     note: PathBuf,
+    refusals: BTreeMap<ServiceId, Refusal>,
 }
 
 impl<B: Balancer> Keeper<B> {
@@ -58,7 +70,8 @@ impl<B: Balancer> Keeper<B> {
         let ours = std::fs::read_to_string(&note).unwrap_or_default();
         // A note that cannot be read names nothing that would have to go.
         let ours = table::read(&ours).unwrap_or_default().into_keys().collect();
-        let mut keeper = Self { balancer, present: Table::new(), ours, note };
+        let mut keeper =
+            Self { balancer, present: Table::new(), ours, note, refusals: BTreeMap::new() };
         keeper.read()?;
         Ok(keeper)
     }
@@ -85,6 +98,7 @@ impl<B: Balancer> Keeper<B> {
         if let Some(problem) = problems.into_iter().next() {
             return Err(problem);
         }
+        self.refusals.retain(|id, _| ids.contains(id));
         self.ours = ids;
         if self.ours.is_empty() {
             let _ = std::fs::remove_file(&self.note);
@@ -96,7 +110,24 @@ impl<B: Balancer> Keeper<B> {
 
     /// Makes these services as they should be; what went wrong.
     pub fn put(&mut self, wanted: &Table) -> Vec<String> {
-        self.perform(&difference(&self.present, wanted, &BTreeSet::new()))
+        let mut all = Vec::new();
+        for (id, pool) in wanted {
+            let service = Table::from([(*id, pool.clone())]);
+            let problems = self.perform(&difference(&self.present, &service, &BTreeSet::new()));
+
+            self.refusals.remove(id);
+            if let Some(text) = problems.first().cloned() {
+                self.refusals
+                    .insert(*id, Refusal { text, is_absent: !self.present.contains_key(id) });
+            }
+            all.extend(problems);
+        }
+        all
+    }
+
+    /// The first error of each service whose latest update has failed.
+    pub fn refusals(&self) -> Vec<Refusal> {
+        self.refusals.values().cloned().collect()
     }
 
     fn perform(&mut self, changes: &[Change]) -> Vec<String> {

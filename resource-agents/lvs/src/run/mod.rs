@@ -23,8 +23,8 @@ mod outside;
 mod sync;
 
 use control::{Answer, Report, Request};
-pub use keeper::Balancer;
 use keeper::Keeper;
+pub use keeper::{Balancer, Refusal};
 use log::Log;
 use outside::Outside;
 use sync::Claim;
@@ -380,6 +380,7 @@ impl<B: Balancer> Running<B> {
                 file: self.source.file().map(Path::to_owned),
                 problem: self.problem.clone(),
                 sync_problem: self.sync_problem.clone(),
+                refusals: self.keeper.refusals(),
                 unused_parameters: self.director.config().unused_parameters.clone(),
                 services: self.director.report(Instant::now()),
             }),

@@ -15,6 +15,12 @@ impl Balancer for Memory {
     }
 
     fn apply(&mut self, change: &table::Change) -> io::Result<()> {
+        if let table::Change::AddService(_, service) | table::Change::SetService(_, service) =
+            change
+            && Some(&service.scheduler) == table::Name::new("missing").as_ref()
+        {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
         change.perform(&mut self.0.lock().unwrap().0);
         Ok(())
     }
@@ -318,4 +324,16 @@ fn the_cost_of_checks() {
         let share = (spent() - start) / time.elapsed().as_secs_f64();
         println!("10000 checks a minute: {:.1} % of a core", share * 100.0);
     });
+}
+
+#[test]
+fn a_refused_change_is_remembered_until_one_succeeds() {
+    let place = tempfile::tempdir().unwrap();
+    let mut keeper = Keeper::open(Memory::default(), place.path().join("note")).unwrap();
+
+    let absences = ["missing", "rr", "missing", "rr"].map(|scheduler| {
+        keeper.put(&table::read(&format!("-A -t 10.0.0.1:80 -s {scheduler}\n")).unwrap());
+        keeper.refusals().pop().map(|refusal| refusal.is_absent)
+    });
+    assert_eq!(absences, [Some(true), None, Some(false), None]);
 }

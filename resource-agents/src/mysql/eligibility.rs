@@ -1,6 +1,6 @@
 //! Decides whether a read-only instance is healthy and may be promoted. It performs no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::database::Replica;
@@ -17,6 +17,8 @@ const VALID: u64 = 600;
 const ORDINARY_LAG: u64 = 10;
 /// The receiver's errors, in MariaDB and MySQL, when the primary's binary log lacks what the replica asks for.
 const LOG_UNUSABLE: [u32; 2] = [1236, 13114];
+/// The receiver's error when nothing answers at the primary's port.
+const CANNOT_CONNECT: u32 = 2003;
 /// MariaDB's applier has received a sequence number that this server has already used.
 const OUT_OF_ORDER: u32 = 1950;
 
@@ -37,6 +39,8 @@ pub struct Facts {
     pub primary: Option<Primary>,
     /// The positions that the other online nodes have published.
     pub others: BTreeMap<String, Position>,
+    /// The other online nodes that have an application's tables, if this server has none.
+    pub populated: BTreeSet<String>,
     /// The permitted lag, in seconds.
     pub max_lag: u64,
     /// Seconds on a monotonic clock.
@@ -107,6 +111,11 @@ impl History {
             *self = Self::default();
         }
         self.checked = facts.now;
+        if facts.emptiness().is_some() {
+            self.in_sync_with.clear();
+            return;
+        }
+
         let (Some(primary), Some(replica)) = (&facts.primary, &facts.replica) else { return };
         let Some(published) = facts.others.get(&primary.node) else {
             // The node has left the cluster, and a connection that looks open proves nothing. Outside a
@@ -253,6 +262,20 @@ impl Facts {
         })
     }
 
+    /// Why this server lacks data that replication will not bring, because it is older than the binary log.
+    fn emptiness(&self) -> Option<String> {
+        let node = match &self.primary {
+            None => self.populated.first()?,
+            Some(primary) => {
+                let has_caught_up = self.executed.holds(self.others.get(&primary.node)?);
+                let has_failed = self.applier_error().is_some();
+                let is_final = has_failed || has_caught_up && !self.has_backlog();
+                self.populated.get(&primary.node).filter(|_| is_final)?
+            }
+        };
+        Some(format!("this server is empty, and has not received the tables of {node}"))
+    }
+
     /// The primary that this server should replicate from, but is not configured to. Replication that the administrator
     /// has stopped stays so; what a server has kept from before its restart does not count.
     pub fn new_source(&self, is_restarted: bool) -> Option<&str> {
@@ -325,7 +348,11 @@ impl Facts {
         } else if !replica.receiver_started {
             (with("replication has stopped".into(), receiver_error), true)
         } else if !replica.connected {
-            (with(format!("not connected to the primary {node}"), receiver_error), false)
+            let mut text = with(format!("not connected to the primary {node}"), receiver_error);
+            if replica.receiver_errno == CANNOT_CONNECT {
+                text += "; it must listen on the port in replication_port";
+            }
+            (text, false)
         } else if history.is_stalled() {
             (format!("no data arrives from the primary {node}; check the network"), false)
         } else if lag > self.max_lag {
@@ -362,6 +389,17 @@ impl Facts {
                 problem,
                 is_outdated: true,
                 remedy: Some(Remedy::Reseed),
+                blockage,
+                errant,
+            };
+        }
+        if let Some(reason) = self.emptiness() {
+            let has_source = self.primary.as_ref().is_some_and(Primary::is_active);
+            return Verdict {
+                obstacle: Some(reason.clone()),
+                problem: Some(reason),
+                is_outdated: false,
+                remedy: has_source.then_some(Remedy::Reseed),
                 blockage,
                 errant,
             };

@@ -263,3 +263,19 @@ fn only_a_replica_that_catches_up_by_itself_is_waited_for() {
     let purged = |it: &mut Replica| (it.receiver_started, it.receiver_errno) = (false, 1236);
     assert_eq!(remedy(purged), Some(Remedy::Reseed));
 }
+
+#[test]
+fn an_empty_server_does_not_replace_a_database_from_before_the_binary_log() {
+    let mut scene = Scene::new("n1 async a");
+    scene.0.populated.insert("n1".into());
+    let first_start = Facts { primary: None, replica: None, ..scene.0.clone() };
+    assert!(first_start.verdict(&History::default(), true).obstacle.unwrap().contains("is empty"));
+
+    // The tables may be among the transactions that it has yet to receive.
+    assert_eq!(scene.check("", Some("a:1-5")).remedy, Some(Remedy::Wait { missing: 5 }));
+    assert_eq!(scene.check("a:1-5", Some("a:1-5")).remedy, Some(Remedy::Reseed));
+
+    scene.0.populated.clear();
+    assert!(scene.check("a:1-5", None).obstacle.is_some(), "after the primary's failure");
+    assert_eq!(scene.check("a:1-5", Some("a:1-5")), Verdict::default());
+}

@@ -9,6 +9,7 @@ use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Param
 
 mod client;
 mod connection;
+mod content;
 mod database;
 mod disclosure;
 mod eligibility;
@@ -269,6 +270,11 @@ pub const AGENT: Agent = Agent {
 
 fn run(context: &Context, action: &str) -> Outcome {
     let server = Server::new(context);
+    let is_recurring = action == "monitor" && !context.is_probe();
+    if context.is_promotable() && (is_recurring || matches!(action, "start" | "demote")) {
+        content::publish(context, server.data());
+    }
+
     let done = match action {
         "monitor" => return monitor::run(context, &server),
         "start" => start(context, &server),

@@ -1,6 +1,7 @@
 //! The actions of a promotable instance: gathers facts from the server and the cluster, and acts on the verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crm_scalar::condition::{Condition, PEER_UNREACHABLE, Severity};
@@ -18,7 +19,7 @@ use super::scheduler::Scheduler;
 use super::semi_sync::SemiSync;
 use super::server::Server;
 use super::sessions::{Sessions, end_open_writes, overriding_locks};
-use super::{identity, login, password, pause, truncation, warn_unless, warning};
+use super::{content, identity, login, password, pause, truncation, warn_unless, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
 use crate::state::StateFile;
@@ -38,6 +39,8 @@ pub struct Replication<'a> {
     context: &'a Context,
     database: Database<'a>,
     node: String,
+    /// The data directory.
+    data: PathBuf,
     /// Holds the [`History`] of a replica.
     history: StateFile,
     /// Holds the stamp of the process that the history describes.
@@ -68,6 +71,7 @@ impl<'a> Replication<'a> {
             context,
             database,
             node: context.node(),
+            data: server.data().to_owned(),
             history: server.note("history"),
             observed: server.note("observed"),
             process: server.process().and_then(identity::stamp),
@@ -253,6 +257,7 @@ impl<'a> Replication<'a> {
             replica,
             blockage: None,
             others,
+            populated: content::populated_peers(self.context, &self.data)?,
             max_lag: self.context.integer("max_slave_lag").unsigned_abs(),
             now: uptime(),
         };

@@ -37,7 +37,15 @@ class Mariadb(Service):
         if "port" in self.variations:
             self.replication_port = 3307
         on_each(self.nodes, self.prepare)
+        self.configure()
 
+        wait_until("a server is promoted", self.holder)
+        writer = Writer(self.lab, VIP, self.replication_port)
+        for node in self.nodes:
+            node.wait_for("mariadb -Ne 'SELECT id FROM soak.written LIMIT 1' | grep .")
+        return writer
+
+    def configure(self) -> None:
         parameters = " ".join(VARIATIONS[name][1] for name in self.variations)
         operations = " ".join(f"op {name} timeout=30s" for name in ("stop", "promote", "demote", "notify"))
         self.cluster.configure(
@@ -48,12 +56,6 @@ class Mariadb(Service):
             "colocation vip-on-primary inf: vip db-clone:Promoted\n"
             "order vip-after Mandatory: db-clone:promote vip:start\n"
         )
-
-        wait_until("a server is promoted", self.holder)
-        writer = Writer(self.lab, VIP, self.replication_port)
-        for node in self.nodes:
-            node.wait_for("mariadb -Ne 'SELECT id FROM soak.written LIMIT 1' | grep .")
-        return writer
 
     def prepare(self, node: Host) -> None:
         """Leaves a stopped server with its accounts, its configuration and the writer's table."""

@@ -1,4 +1,4 @@
 """The further packages of these scenes. Each list builds a root, which takes minutes, so the scenes of a release share one."""
 
-ON_DEBIAN_12 = "postgresql python3-apt redis-server"
+ON_DEBIAN_12 = "mariadb-backup postgresql python3-apt redis-server"
 ON_DEBIAN_13 = "booth booth-pacemaker podman"

@@ -297,11 +297,12 @@ shard_programs() {
     prepare executable hosts
     step "booth and podman on Debian 13" system_tests -n 2 scenes/programs/test_{booth,podman}.py
     step "Ansible role" ansible_role
+    step "the systemd class" system_tests scenes/programs/test_systemd_class.py
 }
 
 shard_replication() {
     prepare executable hosts
-    step "replicated databases" system_tests -n 3 --dist=load scenes/programs/test_{tutorial_pair,power_losses}.py
+    step "replicated databases" system_tests -n 3 --dist=load scenes/programs/test_{tutorial_pair,power_losses,existing_database}.py
 }
 
 shard_stories() {
@@ -329,3 +330,11 @@ shard_soak_pair() { soak pair; }
 shard_soak_corosync() { soak corosync; }
 shard_gfs2() { gfs2 crm; }
 shard_gfs2_corosync() { gfs2 crm-on-corosync; }
+shard_drbd_repairs() { in_guests drbd_repairs; }
+shard_drbd_faults() { in_guests drbd_faults; }
+shard_drbd_wizard() { in_guests drbd_wizard existing_setups; }
+shard_guides() { in_guests drbd_guide lvs_guide guide_pages; }
+shard_directors() { in_guests directors original_agents; }
+shard_examples() { in_guests examples; }
+shard_listings() { in_guests listings cluster_fs; }
+shard_watchdogs() { in_guests watchdog_fencing watchdog_updates; }

@@ -192,6 +192,8 @@ class RemoteNode(LabTest):
             remote.run("echo -n secret > /etc/pacemaker/authkey")
             member.write("/etc/default/crm", "")
         remote.run("systemctl restart pacemaker_remote")
+        # The unit is active before the daemon listens, and a failed connection would get the host fenced.
+        remote.wait_for("ss -Htln sport = 3121 | grep .")
         member.run("crm configure", REMOTE_CONFIGURATION)
         remote.wait_for("test -e /run/cloud")
 

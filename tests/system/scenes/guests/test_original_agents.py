@@ -39,6 +39,15 @@ VIRTUAL_SERVICES = {
     **{f"virtual=192.0.2.100:{port}\n\tscheduler={name}": f"-A -t 192.0.2.100:{port} -s {name}" for port, name in enumerate(SCHEDULERS, 8000)},
 }
 
+# Debian's asks systemd, which does not notice that the kernel's threads have ended.
+NFS_INIT_SCRIPT = """#!/bin/sh
+case $1 in
+start) rpc.nfsd 4 && { pgrep -x rpc.mountd > /dev/null || rpc.mountd; } ;;
+stop) rpc.nfsd 0 ;;
+status) grep -q '[1-9]' /proc/fs/nfsd/threads || exit 3 ;;
+*) exit 2 ;;
+esac
+"""
 NFS_CLIENTS = f"{GuestLab.network}.0/24"
 NFS = f"""primitive nfs ocf:heartbeat:nfsserver params nfsv4_only=true op monitor interval=30s
 primitive export ocf:heartbeat:exportfs params clientspec={NFS_CLIENTS} fsid=1 directory=/srv/export options=rw op monitor interval=30s
@@ -122,8 +131,10 @@ def test_nfsserver_and_exportfs(cluster: Cluster) -> None:
             for check in "grep '[1-9]' /proc/fs/nfsd/threads", "exportfs | grep /srv/export":
                 node.wait_for(check if node is server else f"! {check}")
 
+    on_all(cluster.nodes, "cat > /etc/init.d/nfs-kernel-server; systemctl start proc-fs-nfsd.mount rpcbind", NFS_INIT_SCRIPT)
     # The root is an overlay, which cannot be exported.
-    on_all(cluster.nodes, "mkdir -p /srv/export; mount -t tmpfs none /srv/export")
+    on_all(cluster.nodes, "touch /var/lib/nfs/etab; mkdir -p /srv/export; mount -t tmpfs none /srv/export")
+
     cluster.configure(NFS)
     active = locate(cluster, "export")
     require_served_by(active)

@@ -32,8 +32,7 @@ def node():
 
 
 def add_unit(node: Host, name: str, service: str, options: str = "") -> None:
-    if service:
-        node.write(f"/etc/systemd/system/{name}.service", f"[Service]\n{service}\n")
+    node.write(f"/etc/systemd/system/{name}.service", f"[Service]\n{service}\n")
     node.run(f"crm -F configure primitive {name} systemd:{name} {options}")
 
 
@@ -49,7 +48,9 @@ def test_a_failed_start_has_a_reason_and_the_stop_succeeds(node: Host) -> None:
 
 
 def test_a_missing_unit_is_not_installed(node: Host) -> None:
-    add_unit(node, "absent", "")
+    add_unit(node, "absent", HELD, "meta target-role=Stopped")
+    node.run("crm cluster wait; rm /etc/systemd/system/absent.service; systemctl daemon-reload; crm resource start absent")
+
     [failure] = failures(node, "absent")
     assert (failure["task"], failure["status"], failure["exitcode"]) == ("start", "Not installed", "5")
 
@@ -57,7 +58,7 @@ def test_a_missing_unit_is_not_installed(node: Host) -> None:
 def test_a_start_that_times_out_is_stopped(node: Host) -> None:
     add_unit(node, "slow", "Type=oneshot\nExecStart=sleep infinity", "op start timeout=3s")
     [failure] = failures(node, "slow")
-    assert (failure["task"], failure["status"], failure["exitcode"]) == ("start", "Timed Out", "1")
+    assert (failure["task"], failure["status"], failure["exitcode"]) == ("start", "Timed out", "1")
     assert node.run("systemctl show -P MainPID slow") == "0"
 
 

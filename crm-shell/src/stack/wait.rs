@@ -16,7 +16,9 @@ const PATIENCE: Duration = Duration::from_secs(45);
 /// For the prediction in a large cluster.
 const BUDGET: Duration = Duration::from_secs(10);
 /// A node that has just started a stack may be too busy to answer in time.
-const READINESS_ATTEMPTS: usize = 3;
+const READINESS_ATTEMPTS: usize = 6;
+/// A request would otherwise queue behind the checks that the previous one has started.
+const READINESS_PAUSE: Duration = Duration::from_secs(10);
 
 /// The current state.
 ///
@@ -155,10 +157,15 @@ fn conclusion(
 fn renew_readiness(session: &mut Session) -> Result<Vec<String>, Failure> {
     let assessment = assess(session)?;
 
-    let mut reasons = Vec::new();
+    let mut reasons = Vec::<String>::new();
     for _ in 0..READINESS_ATTEMPTS {
+        if let Some(reason) = reasons.first() {
+            session.note(format!("waiting: {reason}"));
+            std::thread::sleep(READINESS_PAUSE);
+        }
+
         reasons = problems::renew_readiness(&assessment, session.access.as_mut()).notes;
-        if reasons.is_empty() {
+        if reasons.is_empty() || crm_client::sys::interrupted() {
             break;
         }
     }

@@ -13,11 +13,13 @@ use crm_lvs::director::Selector;
 use crm_lvs::kernel::{Kernel, sync_interface_fits};
 use crm_lvs::run::control::{self, Answer, PLACE, Report, Request};
 use crm_lvs::run::{self, Role, Settings, Source};
+use crm_scalar::condition::Condition;
 
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 use crate::launch::Launch;
 use crate::process;
+use crate::state::StateFile;
 use crate::web::daemon;
 
 mod conditions;
@@ -417,7 +419,9 @@ impl<'a> Service<'a> {
             if report.role == Role::Backup {
                 self.update_backup();
             }
-            crate::condition::report(&conditions::of(&report));
+            let mut found = conditions::of(&report);
+            found.extend(self.lasting_lack_of_address(&report));
+            crate::condition::report(&found);
         }
         let promoted = self.context.is_promotable() && report.role == Role::Director;
         if let Some(problem) = report.problem {
@@ -428,6 +432,26 @@ impl<'a> Service<'a> {
             ));
         }
         Ok(if promoted { Code::RunningPromoted } else { Code::Ok })
+    }
+
+    /// The address starts after the promotion, so the first monitor may be too early. A director that is not promotable
+    /// may also run beside the node with the address.
+    fn lasting_lack_of_address(&self, report: &Report) -> Option<Condition> {
+        let note = self.address_note();
+        let lack = conditions::of_addresses(report, conditions::is_foreign)
+            .filter(|_| self.context.is_promotable());
+        let was_lacking = matches!(note.read(), Ok(Some(_)));
+
+        let noted = if lack.is_some() { note.write("") } else { note.remove() };
+        if let Err(failure) = noted {
+            crate::warn(&failure.reason);
+        }
+        lack.filter(|_| was_lacking)
+    }
+
+    /// Exists if the last monitor since the promotion has missed the address.
+    fn address_note(&self) -> StateFile {
+        StateFile::in_place(self.context, &format!("ipvs-{}.no-address", self.name))
     }
 
     fn must(&self, request: &Request) -> Outcome {
@@ -451,6 +475,10 @@ impl<'a> Service<'a> {
     }
 
     fn promote(&self) -> Outcome {
+        if let Err(failure) = self.address_note().remove() {
+            crate::warn(&failure.reason);
+        }
+
         self.update_backup();
         self.take_role(Role::Director)
     }

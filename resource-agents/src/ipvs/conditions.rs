@@ -1,5 +1,8 @@
 //! The conditions that follow from a director's report.
 
+use std::io::ErrorKind;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+
 use crm_lvs::config::Coverage;
 use crm_lvs::director::report::{ServerReport, ServiceReport, State};
 use crm_lvs::run::control::Report;
@@ -23,6 +26,27 @@ pub fn of(report: &Report) -> Vec<Condition> {
         all.extend(of_configuration(report));
     }
     all
+}
+
+/// Whether the kernel says that this host does not have an address.
+pub fn is_foreign(address: IpAddr) -> bool {
+    UdpSocket::bind((address, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
+}
+
+/// For an active director that no client can reach. A service with a firewall mark needs no address.
+pub fn of_addresses(report: &Report, is_foreign: impl Fn(IpAddr) -> bool) -> Option<Condition> {
+    let address = |service: &ServiceReport| {
+        let (_protocol, endpoint) = service.service.split_once(' ')?;
+        endpoint.parse().ok().map(|endpoint: SocketAddr| endpoint.ip())
+    };
+    let addresses: Vec<IpAddr> = report.services.iter().map(address).collect::<Option<_>>()?;
+    let first = addresses.first().filter(|_| report.role == Role::Director)?;
+
+    addresses.iter().copied().all(is_foreign).then(|| {
+        let text = format!("clients cannot reach this director, because its node does not have {first}");
+        let advice = "start the resource of that address, or give it and the director's 'virtual' the same one";
+        Condition::new(Severity::Warning, "address-missing", text, advice)
+    })
 }
 
 fn of_refusal(refusal: &Refusal, role: Role) -> Condition {
@@ -146,6 +170,13 @@ mod tests {
             unused_parameters: Vec::new(),
             services: vec![ServiceReport { service, fallback: None, servers: vec![server] }],
         }
+    }
+
+    #[test]
+    fn only_the_active_director_needs_its_address() {
+        assert!(of_addresses(&healthy(None), |_| true).unwrap().text.ends_with("192.0.2.100"));
+        assert!(of_addresses(&healthy(None), |_| false).is_none());
+        assert!(of_addresses(&Report { role: Role::Backup, ..healthy(None) }, |_| true).is_none());
     }
 
     #[test]

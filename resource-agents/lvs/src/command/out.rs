@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::director::Selector;
-use crate::director::report::State;
+use crate::director::report::{ServiceReport, State};
 use crate::run::control::{self, Answer, PLACE, Report, Request};
 
 /// How long the cluster may take to tell a director.
@@ -53,7 +53,24 @@ pub fn change(servers: &[Selector], out: bool) -> Result<String, String> {
             Err(error) => return Err(format!("{error}\n{said}").trim_end().to_owned()),
         }
     }
+
+    let services = reports.iter().flat_map(|report| &report.services);
+    for service in services.filter(|service| out && drains_last(service, servers)) {
+        said += &format!(
+            "WARNING: {} has no real server left; \"crm lvs in {}\" takes that back\n",
+            service.service,
+            list(servers)
+        );
+    }
     Ok(said)
+}
+
+/// Whether these are all the servers that get a service's new connections.
+fn drains_last(service: &ServiceReport, drained: &[Selector]) -> bool {
+    let mut serving =
+        service.servers.iter().filter(|real| real.state == State::Up && real.weight > 0).peekable();
+    serving.peek().is_some()
+        && serving.all(|real| drained.iter().any(|selector| selector.matches(real.server)))
 }
 
 /// A director that has some of the named servers.
@@ -191,6 +208,23 @@ fn resource(name: &str, words: &[&str]) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_last_serving_server_is_worth_a_warning() {
+        let real = |address: &str, state| crate::director::report::ServerReport {
+            server: address.parse().unwrap(),
+            weight: 1,
+            state,
+            coverage: None,
+            reason: None,
+            seconds: 0,
+        };
+        for (other, is_last) in [(State::Up, false), (State::Down, true), (State::Out, true)] {
+            let servers = vec![real("10.0.0.1:80", State::Up), real("10.0.0.2:80", other)];
+            let service = ServiceReport { service: String::new(), fallback: None, servers };
+            assert_eq!(drains_last(&service, &["10.0.0.1".parse().unwrap()]), is_last);
+        }
+    }
 
     #[test]
     fn a_server_is_put_back_wherever_it_is_out() {

@@ -43,6 +43,8 @@ pub struct Replica {
     pub lag: Option<u64>,
     /// The administrator has configured a delay.
     pub is_delayed: bool,
+    /// The administrator has left databases, tables or servers out of its replication.
+    pub is_filtered: bool,
 }
 
 /// A replication channel that the administrator has configured.
@@ -80,6 +82,9 @@ impl Replica {
             offset: format!("{file}:{}", get(&["Read_Source_Log_Pos", "Read_Master_Log_Pos"])),
             lag: get(&["Seconds_Behind_Source", "Seconds_Behind_Master"]).parse().ok(),
             is_delayed: get(&["SQL_Delay"]).parse().is_ok_and(|seconds: u64| seconds > 0),
+            is_filtered: row
+                .iter()
+                .any(|(name, value)| name.starts_with("Replicate_") && !value.is_empty()),
         }
     }
 }

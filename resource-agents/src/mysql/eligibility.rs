@@ -41,6 +41,8 @@ pub struct Facts {
     pub others: BTreeMap<String, Position>,
     /// The other online nodes that have an application's tables, if this server has none.
     pub populated: BTreeSet<String>,
+    /// See [`log_reset`](super::log_reset).
+    pub is_log_reset: bool,
     /// The permitted lag, in seconds.
     pub max_lag: u64,
     /// Seconds on a monotonic clock.
@@ -58,6 +60,8 @@ pub struct History {
     awaited: Option<(Position, u64)>,
     /// The receiver's offset, and when it last changed or had nothing to receive.
     progress: (String, u64),
+    /// The primary, and the position that it had published.
+    published: Option<(String, Position)>,
 }
 
 /// The result of a check.
@@ -75,6 +79,8 @@ pub struct Verdict {
     pub blockage: Option<Blockage>,
     /// See [`Facts::errant`].
     pub errant: Vec<Surplus>,
+    /// See [`Replica::is_filtered`].
+    pub is_filtered: bool,
 }
 
 /// See [`Verdict::remedy`].
@@ -94,12 +100,18 @@ impl History {
     pub fn read(text: &str) -> Self {
         let parse = || {
             let lines: Vec<&str> = text.lines().collect();
-            let [primary, checked, offset, moved, awaited, since] = lines[..] else { return None };
+            let [primary, checked, offset, moved, awaited, since, ref rest @ ..] = lines[..] else {
+                return None;
+            };
+            let published = rest.first().and_then(|line| line.split_once(' '));
+
             Some(Self {
                 in_sync_with: primary.to_owned(),
                 checked: checked.parse().ok()?,
                 awaited: Position::read(awaited).zip(since.parse().ok()),
                 progress: (offset.to_owned(), moved.parse().ok()?),
+                published: published
+                    .and_then(|(node, text)| Some((node.to_owned(), Position::read(text)?))),
             })
         };
         parse().unwrap_or_default()
@@ -125,13 +137,16 @@ impl History {
             }
             return;
         };
+        self.published = Some((primary.node.clone(), published.clone()));
+
         let available = facts.available();
         let is_complete = available.holds(published);
         if is_complete || self.awaited.is_none() || self.progress.0 != replica.offset {
             self.progress = (replica.offset.clone(), facts.now);
         }
         let has_caught_up = self.awaited.take_if(|(wanted, _)| available.holds(wanted)).is_some();
-        if facts.is_connected() && (is_complete || has_caught_up) {
+        let lacks_tables = facts.populated.contains(&primary.node);
+        if facts.is_connected() && (is_complete || has_caught_up) && !lacks_tables {
             self.in_sync_with.clone_from(&primary.node);
         }
         if !is_complete {
@@ -140,6 +155,14 @@ impl History {
                 self.in_sync_with.clear();
             }
         }
+    }
+
+    /// The primary, if it no longer has transactions that it had at the last check, and that this replica has applied.
+    pub fn regressed_primary(&self, facts: &Facts) -> Option<&str> {
+        let (node, earlier) = self.published.as_ref()?;
+        let current = facts.others.get(node)?;
+        let is_primary = facts.primary.as_ref().is_some_and(|primary| primary.node == *node);
+        (is_primary && !current.holds(earlier) && !current.holds(&facts.executed)).then_some(node)
     }
 
     /// Whether the replica is in sync with this primary.
@@ -158,12 +181,13 @@ impl History {
 
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { in_sync_with, checked, awaited, progress: (offset, moved) } = self;
+        let Self { in_sync_with, checked, awaited, progress: (offset, moved), published } = self;
         write!(f, "{in_sync_with}\n{checked}\n{offset}\n{moved}\n")?;
         match awaited {
-            Some((position, since)) => write!(f, "{position}\n{since}\n"),
-            None => f.write_str("-\n-\n"),
+            Some((position, since)) => write!(f, "{position}\n{since}\n")?,
+            None => f.write_str("-\n-\n")?,
         }
+        published.iter().try_for_each(|(node, position)| writeln!(f, "{node} {position}"))
     }
 }
 
@@ -267,7 +291,10 @@ impl Facts {
         let node = match &self.primary {
             None => self.populated.first()?,
             Some(primary) => {
-                let has_caught_up = self.executed.holds(self.others.get(&primary.node)?);
+                let published = self.others.get(&primary.node)?;
+                // A replica that is ahead of it may have applied the removal of the last table.
+                let has_caught_up =
+                    self.executed.holds(published) && published.holds(&self.executed);
                 let has_failed = self.applier_error().is_some();
                 let is_final = has_failed || has_caught_up && !self.has_backlog();
                 self.populated.get(&primary.node).filter(|_| is_final)?
@@ -365,59 +392,46 @@ impl Facts {
     /// Judges the instance. While it replicates it may trail the primary; at a promotion (`is_final`) it must
     /// have applied everything that any online node has.
     pub fn verdict(&self, history: &History, is_final: bool) -> Verdict {
-        let errant = self.errant();
-        let blockage = self.blockage.clone();
+        let observed = Verdict {
+            errant: self.errant(),
+            blockage: self.blockage.clone(),
+            is_filtered: self.replica.as_ref().is_some_and(|replica| replica.is_filtered),
+            ..Verdict::default()
+        };
+        let refusal = |reason: String| Verdict {
+            obstacle: Some(reason.clone()),
+            problem: Some(reason),
+            ..observed.clone()
+        };
         // Only a promotion ends the sessions that block the applier, so they must not keep it from being scheduled.
-        let backlog = self.backlog().filter(|_| is_final || blockage.is_none());
+        let backlog = self.backlog().filter(|_| is_final || self.blockage.is_none());
 
         if self.primary.as_ref().is_some_and(|p| p.mode == Mode::Chosen && p.node == self.node) {
             // The choice accepts the loss of what never arrived, not of what is in the relay log.
-            let obstacle = self.stranded().or(backlog);
-            return Verdict {
-                problem: obstacle.clone(),
-                obstacle,
-                is_outdated: false,
-                remedy: None,
-                blockage,
-                errant,
-            };
+            return self.stranded().or(backlog).map(refusal).unwrap_or(observed);
         }
         if let Some(reason) = self.divergence() {
-            let (obstacle, problem) = (Some(reason.clone()), Some(reason));
-            return Verdict {
-                obstacle,
-                problem,
-                is_outdated: true,
-                remedy: Some(Remedy::Reseed),
-                blockage,
-                errant,
-            };
+            return Verdict { is_outdated: true, remedy: Some(Remedy::Reseed), ..refusal(reason) };
         }
         if let Some(reason) = self.emptiness() {
             let has_source = self.primary.as_ref().is_some_and(Primary::is_active);
-            return Verdict {
-                obstacle: Some(reason.clone()),
-                problem: Some(reason),
-                is_outdated: false,
-                remedy: has_source.then_some(Remedy::Reseed),
-                blockage,
-                errant,
-            };
+            return Verdict { remedy: has_source.then_some(Remedy::Reseed), ..refusal(reason) };
         }
+        if let Some(primary) = self.primary.as_ref().filter(|_| self.is_log_reset) {
+            // No automatic reseed: if the primary has lost data too, this may be the better copy.
+            return refusal(format!(
+                "the primary's binary log was reset, so this replica misses transactions; reseed it. {}",
+                self.way_out(&primary.node)
+            ));
+        }
+
         let is_online = self.primary.as_ref().is_some_and(|p| self.others.contains_key(&p.node));
         let has_source = is_online && self.is_connected();
         if let Some(reason) = self.stranded().filter(|_| is_final || !has_source) {
             // The relay log may be the only copy, and the restart that follows an eviction can discard it.
-            let (obstacle, problem) = (Some(reason.clone()), Some(reason));
-            return Verdict {
-                obstacle,
-                problem,
-                is_outdated: false,
-                remedy: None,
-                blockage,
-                errant,
-            };
+            return refusal(reason);
         }
+
         let (problem, is_outdated) = self.replication_problem(history).unzip();
         let is_outdated = is_outdated.unwrap_or(false);
         let is_trailing = self.is_connected() && !is_final;
@@ -433,7 +447,7 @@ impl Facts {
         let delay = self.backlog().or(doubt);
         let problem = delay.filter(|_| is_orphaned && is_recorded).or(problem);
         let problem = problem.or_else(|| self.missed_demotion());
-        Verdict { obstacle, problem, is_outdated, remedy: self.remedy(history), blockage, errant }
+        Verdict { obstacle, problem, is_outdated, remedy: self.remedy(history), ..observed }
     }
 
     /// Why this server cannot get the last transactions of a demoted primary, so that nothing is promoted.

@@ -278,4 +278,23 @@ fn an_empty_server_does_not_replace_a_database_from_before_the_binary_log() {
     scene.0.populated.clear();
     assert!(scene.check("a:1-5", None).obstacle.is_some(), "after the primary's failure");
     assert_eq!(scene.check("a:1-5", Some("a:1-5")), Verdict::default());
+
+    scene.0.populated.insert("n1".into());
+    assert_eq!(scene.check("a:1-6", Some("a:1-5")), Verdict::default(), "after a DROP TABLE");
+}
+
+#[test]
+fn a_replica_is_not_promoted_after_a_reset_of_the_primarys_log() {
+    let mut scene = Scene::in_sync();
+    // A published position is often older than what the replica has.
+    scene.0.executed = at("a:1-9");
+    assert_eq!(scene.1.regressed_primary(&scene.0), None);
+
+    scene.0.others.insert("n1".into(), at("a:1-2"));
+    assert_eq!(scene.1.regressed_primary(&scene.0), Some("n1"));
+
+    scene.0.is_log_reset = true;
+    assert!(scene.check("a:1-20", Some("a:1-20")).obstacle.unwrap().contains("was reset"));
+    scene.0.primary = Primary::read("n2");
+    assert_eq!(scene.check("a:1-20", None).obstacle, None);
 }

@@ -23,6 +23,7 @@ mod handshake;
 mod hex;
 mod identity;
 mod load;
+mod log_reset;
 mod login;
 mod memory;
 mod monitor;

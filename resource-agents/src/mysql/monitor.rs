@@ -234,7 +234,7 @@ impl Monitor<'_> {
 
     fn replica(&mut self, replication: &Replication<'_>, is_accepted: bool) -> Result<(), Failure> {
         replication.stop_events()?;
-        let Verdict { problem, remedy, is_outdated, obstacle, blockage, errant } =
+        let Verdict { problem, remedy, is_outdated, obstacle, blockage, errant, is_filtered } =
             replication.monitor_replica(is_accepted)?;
         set_readable(self.context, problem.is_none());
         warn_unless(
@@ -247,6 +247,12 @@ impl Monitor<'_> {
         }
         self.inform(blockage.as_ref().map(load::replica_paused));
         self.inform(errant::condition(replication.client(), &errant));
+        self.inform(is_filtered.then(|| {
+            let text = "this replica has a replication filter, so a failover loses the changes that it leaves out";
+            let advice = "see the fields Replicate_* of SHOW REPLICA STATUS; if that is not intended, remove the filter and reseed the replica";
+            Condition::new(Severity::Notice, "replication-filtered", text, advice)
+        }));
+
         let progress = self.progress(remedy);
         match (problem, remedy) {
             (Some(reason), _) if is_outdated && self.context.is_true("evict_outdated_slaves") => {
@@ -261,7 +267,7 @@ impl Monitor<'_> {
             }
             (Some(text), _) => {
                 let advice = format!(
-                    "run SHOW REPLICA STATUS on {} for the details; if replication has stopped, fix the cause and run START REPLICA",
+                    "run SHOW REPLICA STATUS on {} for the details; if replication has stopped, fix the cause and run START REPLICA, or see 'crm help repair reseed'",
                     self.context.node()
                 );
                 self.conditions

@@ -19,7 +19,9 @@ use super::scheduler::Scheduler;
 use super::semi_sync::SemiSync;
 use super::server::Server;
 use super::sessions::{Sessions, end_open_writes, overriding_locks};
-use super::{content, identity, login, password, pause, truncation, warn_unless, warning};
+use super::{
+    content, identity, log_reset, login, password, pause, truncation, warn_unless, warning,
+};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
 use crate::state::StateFile;
@@ -256,6 +258,7 @@ impl<'a> Replication<'a> {
             executed: self.database.executed()?,
             replica,
             blockage: None,
+            is_log_reset: false,
             others,
             populated: content::populated_peers(self.context, &self.data)?,
             max_lag: self.context.integer("max_slave_lag").unsigned_abs(),
@@ -315,6 +318,22 @@ impl<'a> Replication<'a> {
         Ok(history)
     }
 
+    /// See [`log_reset`]. A primary that is not serving may have lost its data instead, and is then the one to distrust.
+    fn is_log_reset(&self, facts: &Facts) -> Result<bool, Failure> {
+        let history = History::read(&self.history.read()?.unwrap_or_default());
+        let is_serving = |node| attribute::promotion_of(self.context, node) == Some(PROMOTED);
+
+        if history.regressed_primary(facts).is_some_and(is_serving) {
+            log_reset::note(&self.data, &facts.executed)
+                .map_err(|error| self.disk_failure(&error))?;
+        }
+        log_reset::is_noted(&self.data, &facts.executed).map_err(|error| self.disk_failure(&error))
+    }
+
+    fn disk_failure(&self, error: &std::io::Error) -> Failure {
+        Failure::new(Code::Error, format!("cannot use {}: {error}", self.data.display()))
+    }
+
     /// Judges a read-only instance, and publishes its position and promotion score.
     fn publish(&self, facts: &Facts, is_final: bool) -> Result<Verdict, Failure> {
         let mut facts = facts.clone();
@@ -323,6 +342,7 @@ impl<'a> Replication<'a> {
             facts.blockage = sessions.blocking_replication();
         }
 
+        facts.is_log_reset = self.is_log_reset(&facts)?;
         let history = self.observe(&facts)?;
         let verdict = facts.verdict(&history, is_final);
         self.publish_position(&facts.stored());
@@ -631,6 +651,7 @@ impl<'a> Replication<'a> {
         }
         self.database.reset_replica()?;
         self.history.remove()?;
+        log_reset::forget(&self.data).map_err(|error| self.disk_failure(&error))?;
         self.checkpoint.write(&facts.executed.to_string())?;
         self.take_role(Role::Primary)?;
         let was_primary = facts

@@ -139,7 +139,7 @@ database_test() { # test: the executable accepts only one filter
 }
 
 ansible_role() {
-    apt_install ansible-core && system_tests scenes/programs/test_ansible_role.py
+    apt_install ansible-core && system_tests --exitfirst scenes/programs/test_ansible_role.py
 }
 
 in_guests() { # scene...
@@ -288,6 +288,11 @@ shard_corosync() {
     step "what agents see on Corosync" on_corosync live
 }
 
+shard_hosts() {
+    prepare executable hosts release
+    step "migrations, tutorials and routine work" system_tests -n 4 -m long scenes/hosts
+}
+
 shard_debian_13() {
     prepare executable hosts release
     HOSTS_RELEASE=13 step "systemd hosts with Debian 13, and RPMs" system_tests -n 3 scenes/hosts
@@ -302,7 +307,7 @@ shard_programs() {
 
 shard_replication() {
     prepare executable hosts
-    step "replicated databases" system_tests -n 3 --dist=load scenes/programs/test_{tutorial_pair,power_losses,existing_database}.py
+    step "replicated databases" system_tests -n 3 --dist=load scenes/programs/test_{tutorial_pair,power_losses,incomplete_replicas}.py
 }
 
 shard_stories() {

@@ -18,6 +18,7 @@ concurrency:
 
 jobs:
   # Every change gets the required tier. The weekly run and a requested one add the shards, and the weekly one the search.
+  # The shards for DRBD 9 need its modules, which Debian does not package; run those by hand.
   tiers:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
@@ -31,7 +32,7 @@ jobs:
         run: |
           {
             echo ci
-            case $GITHUB_EVENT_NAME in schedule | workflow_dispatch) .ci/run --shards | sed 's/^/shard /' ;; esac
+            case $GITHUB_EVENT_NAME in schedule | workflow_dispatch) .ci/run --shards | sed '/^drbd_9/d; s/^/shard /' ;; esac
             case $GITHUB_EVENT_NAME in schedule) echo search ;; esac
           } > tiers
           echo "list=$(jq --raw-input --null-input --compact-output '[inputs]' tiers)" >> "$GITHUB_OUTPUT"

@@ -10,13 +10,16 @@ from typing import Any
 
 from lab import Cluster, Crm, Host, Result
 
-from .evidence import Evidence, Period, ReportedOutage
+from .evidence import NEVER, Evidence, Period, ReportedOutage
 
 # Advice that repairs something. The rest only shows details, has placeholders, or gives a node up for good.
 REPAIR = re.compile(
-    r"'((?:crm (?:resource (?:cleanup|refresh|clear|start|manage)|node (?:clearstate|online|ready|fence)|cluster (?:start|restart|continue)"
-    r"|repair|configure delete|maintenance off)|systemctl (?:disable|unmask|stop))(?: [a-z0-9@._-]+)*)'"
+    r"(?:'|accept the loss: )((?:crm (?:resource (?:cleanup|refresh|clear|start|manage)|node (?:clearstate|online|ready|fence)|cluster (?:start|restart|continue)"
+    r"|repair|configure delete|maintenance off)|systemctl (?:disable|unmask|stop))(?: [a-z0-9@._-]+)*(?=')"
+    r"|crm_attribute -n [\w-]+ -v node\d)"
 )
+# Advice that gives up the newest rows, because their node is lost.
+OVERRIDES = ("crm repair accept", "crm_attribute")
 LOSSLESS = re.compile(r"has every transaction|[Nn]othing (is|will be) lost")
 TIMED_OUT = 124
 
@@ -43,20 +46,23 @@ class Administrator:
         self.nodes.remove(node)
         self.nodes.append(node)
 
+    def hangs(self, node: Host) -> bool:
+        return self.hanging.get(node) == self.lab.fenced().count(node.name)
+
     def is_reachable(self, node: Host) -> bool:
-        return self.hanging.get(node) != self.lab.fenced().count(node.name) and node.is_on()
+        return not self.hangs(node) and node.is_on()
 
     def attempt(self, command: str, node: Host | None = None, *, is_long: bool = False, is_quiet: bool = False) -> Result:
         """Runs a command, by default on the best node. One that does not answer gives the status TIMED_OUT."""
-        node = next(filter(self.is_reachable, [node] if node else self.nodes), None)
-        if not node:
+        node = node or next(filter(self.is_reachable, self.nodes), None)
+        if not node or self.hangs(node):
             return Result(TIMED_OUT, "", "the node is off or hangs")
 
         try:
             result = node.attempt(command, timeout=self.lab.deadline / (1 if is_long else 4))
         except AssertionError as error:
             result = Result(TIMED_OUT, "", str(error))
-        self.note(f"{node}# {command}: exit status {result.status}\n{result.stderr if is_quiet else result.output}".strip())
+        self.note(f"{node}# {command}: exit status {result.status}\n{'' if is_quiet and result.stdout else result.output}".strip())
         return result
 
     def change(self, words: str) -> bool:
@@ -117,6 +123,9 @@ class Administrator:
         for outage in (outage for incident in incidents for outage in incident["outages"]):
             possible = Period(moment(outage["began"], "earliest"), moment(outage["ended"], "latest"))
             certain = Period(moment(outage["began"], "latest"), moment(outage["ended"], "earliest"))
+            if outage["kind"] == "disabled":
+                # It explains an outage, but claims none: a resource that was renamed stays disabled under its old ID.
+                certain = NEVER
             reports = self.evidence.double_runs if outage["kind"] == "ran-twice" else self.evidence.outages
             reports.append(ReportedOutage(possible, certain))
 
@@ -140,7 +149,7 @@ class Administrator:
 
         if LOSSLESS.search(result.output):
             self.evidence.lossless_repairs.append(began)
-        elif command.startswith("crm repair accept") and "LOST" in result.output:
+        elif command.startswith(OVERRIDES) and result.status == 0:
             self.evidence.accepted_losses.append(Period(self.evidence.steps[0].began, began))
         return True
 
@@ -159,6 +168,6 @@ class Administrator:
         """Some commands assert that a node is off, and the administrator confirms only what is so."""
         if "clearstate" in command:
             return any(node.name in command and not node.is_on() for node in self.nodes)
-        if command.startswith(("crm cluster continue", "crm repair accept")):
+        if command.startswith(("crm cluster continue", *OVERRIDES)):
             return sum(node.is_on() for node in self.nodes) == 1
         return True

@@ -43,7 +43,7 @@ class Step:
     was_served: bool = True
     # A power loss followed directly on the status "protected".
     tests_protection: bool = False
-    # More was amiss than an ailment, or health had a problem that concerns the ailment.
+    # Health had a problem that concerns the ailment, a missing node or a hold.
     was_warned: bool = False
 
     # After it.

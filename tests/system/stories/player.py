@@ -19,6 +19,8 @@ from .story import EVENTS, Cue
 
 # Seconds between two looks at the cluster.
 POLL = 5.0
+# The codes of the problems that warn of a missing node or a hold.
+EXPOSED = {"protection-lost", "service-unprotected", "maintenance", "node-offline", "no-quorum"}
 
 
 def holds_within(seconds: float, condition: Callable[[], bool]) -> bool:
@@ -51,7 +53,7 @@ class Player:
         self.cues: list[Cue] = []
         self.events: list[Event] = []
         self.ailment: Ailment | None = None
-        self.is_ailment_reported = False
+        self.is_warned = False
         # Since when a replica may have missed rows.
         self.impaired_since = math.inf
         self.counted_resets = 0
@@ -105,7 +107,7 @@ class Player:
         self.settle(event)
         step.returned_at = event.returned_at
         problems = self.administrator.health() or []
-        self.is_ailment_reported = self.ailment is not None and any(map(self.ailment.is_reported_by, problems))
+        self.is_warned = any(map(self.concerns_story, problems))
 
         if event.kind in (Kind.FAILURE, Kind.AILMENT) and self.evidence.is_asynchronous:
             self.evidence.accepted_losses.append(Period(self.impaired_since, self.next_outage(step.began)))
@@ -113,10 +115,15 @@ class Player:
             self.impaired_since = math.inf
         return self.close_step(step)
 
+    def concerns_story(self, problem: Problem) -> bool:
+        if self.ailment and self.ailment.is_reported_by(problem):
+            return True
+        return not self.situation.is_whole() and problem["code"] in EXPOSED
+
     def open_step(self, name: str, kind: Kind) -> Step:
         self.administrator.note(f"=== {name}")
         step = Step(name, kind, time.monotonic(), was_served=self.client.is_served())
-        step.was_warned = self.is_ailment_reported or not self.situation.is_whole()
+        step.was_warned = self.is_warned
         step.dead = {self.nodes[role].name for role in self.situation.off}
         self.evidence.steps.append(step)
         return step

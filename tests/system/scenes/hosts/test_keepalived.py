@@ -3,7 +3,10 @@
 import shlex
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 from lab import VIP, Host, LabTest, wait_until
+
+pytestmark = pytest.mark.long
 
 CONF = "/etc/keepalived/keepalived.conf"
 IMPORT = f"crm import {CONF} --apply"

@@ -3,7 +3,10 @@
 import json
 import subprocess
 
+import pytest
 from lab import CURRENT, VIP, Host, LabTest, Pacemaker, wait_until
+
+pytestmark = pytest.mark.long
 
 # The hosts have no watchdog and no block device.
 SBD = "SBD_WATCHDOG_DEV=/dev/null\nSBD_WATCHDOG_TIMEOUT=120\nSBD_SYNC_RESOURCE_STARTUP=yes\nSBD_MOVE_TO_ROOT_CGROUP=no\n"

@@ -3,11 +3,14 @@
 import unittest
 from typing import ClassVar
 
+import pytest
 from lab import Host, LabTest
 from routine import checks
 from routine.actions import ACTIONS, Action
 from routine.checks import Event
 from routine.soak import DATABASE, WEB, Fault, Soak
+
+pytestmark = pytest.mark.long
 
 
 class OnTheDatabaseHost(Soak):

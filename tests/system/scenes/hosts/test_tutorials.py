@@ -1,6 +1,9 @@
 """Commands of public guides for pcs, crmsh and Corosync, as they are typed there."""
 
+import pytest
 from lab import TOKEN, VIP, LabTest, corosync_conf
+
+pytestmark = pytest.mark.long
 
 NSS = "/etc/corosync/qdevice/net/nssdb"
 

@@ -147,6 +147,9 @@ fn a_lost_definition_fails_a_secondary_and_spares_a_primary() {
     assert_eq!(stand.call("monitor", &[]), Ok(Code::RunningPromoted));
     stand.state("Secondary Connected Primary UpToDate UpToDate\n");
     assert_eq!(stand.call("monitor", &[]).unwrap_err().code, Code::NotInstalled);
+
+    // This drbdadm fails without a resource too, so a rebuild would not help.
+    assert!(stand.call("start", &[]).unwrap_err().reason.starts_with("drbdadm cannot read"));
 }
 
 #[test]

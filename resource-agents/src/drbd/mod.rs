@@ -362,6 +362,17 @@ impl<'a> Device<'a> {
             return Ok(());
         }
         let file = self.context.text("drbdconf").unwrap_or_default();
+
+        // Without its module, drbdadm expects the syntax of another version.
+        let parsed = run_program("drbdadm", &["-c", file, "sh-nop"], self.context)?;
+        if parsed.code != 0 {
+            let error = parsed.err.lines().next().unwrap_or("it gives no reason");
+            let why = format!(
+                "drbdadm cannot read {file}; check it, and that this kernel has the module drbd: {error}"
+            );
+            return Err(Failure::new(Code::NotInstalled, why));
+        }
+
         let why = format!("{file} has no resource {}; {}", self.resource, self.rebuild_advice());
         Err(Failure::new(Code::NotInstalled, why))
     }

@@ -83,20 +83,26 @@ impl Host<'_> {
             self.syntax(&server, config, &content.lines, parse);
         }
 
-        if let Some((id, arguments)) = moving
-            && self.storage.has_managed()
-            && content.is_whole()
-            && let Some(configured) = read_options(&server, config)
+        let configured = content.is_whole().then(|| read_options(&server, config)).flatten();
+        let Some(configured) = configured else { return };
+        let options = configured.then(moving.map_or("", |(_, arguments)| arguments));
+
+        if let Some((id, _)) = moving
+            && let Some(outcome) = data_files(&options, &self.storage)
         {
-            let options = configured.then(arguments);
-            if let Some(outcome) = data_files(&options, &self.storage) {
-                self.add(Need::DataFiles, &format!("the file layout of {id}"), outcome);
-            }
-            if let Some(keys) = options.path("file-key-management-filename") {
-                self.path(Path::new(keys));
-            }
+            self.add(Need::DataFiles, &format!("the file layout of {id}"), outcome);
+        }
+        for file in startup_files(&options) {
+            self.path(file);
         }
     }
+}
+
+/// The keys and scripts that the server reads when it starts. A relative name is in its data directory.
+fn startup_files(options: &Options) -> impl Iterator<Item = &Path> {
+    let names = ["file-key-management-filename", "ssl-cert", "ssl-key", "ssl-ca", "init-file"];
+    let files = names.into_iter().filter_map(|name| options.path(name));
+    files.map(Path::new).filter(|file| file.is_absolute())
 }
 
 fn read_options(server: &Path, config: &str) -> Option<Options> {
@@ -166,6 +172,12 @@ fn complaint(log: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_certificate_outside_the_data_directory_is_needed() {
+        let options = Options("--ssl_cert=/etc/mysql/cert.pem --ssl-key=key.pem".into());
+        assert_eq!(Vec::from_iter(startup_files(&options)), [Path::new("/etc/mysql/cert.pem")]);
+    }
 
     #[test]
     fn all_files_of_a_database_on_a_volume_must_move_with_it() {

@@ -43,11 +43,6 @@ impl Storage {
         }
     }
 
-    /// Whether the cluster mounts or links anything.
-    pub fn has_managed(&self) -> bool {
-        !self.managed.is_empty()
-    }
-
     /// Whether a path leads to the operating system's storage. The file need not exist.
     pub fn is_local(&self, path: &Path) -> bool {
         self.follow(path).is_some_and(|end| !self.is_boundary(&end))

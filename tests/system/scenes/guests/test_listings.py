@@ -24,6 +24,9 @@ NETWORK = "172.16.100"
 def set_up(lab: GuestLab) -> Cluster:
     """Provides the network and the init scripts that the listings expect."""
     cluster = form_pair(lab)
+    # Four probes at once can exceed their timeouts on the one processor of a guest.
+    cluster.configure("property node-action-limit=1\n")
+
     lab.control("net", "ip", "address", "add", f"{NETWORK}.1/24", "dev", "br0")
     for host, number in zip(lab.hosts, (21, 22, 6), strict=False):
         host.run(f"ip address add {NETWORK}.{number}/24 dev eth0")

@@ -45,7 +45,7 @@ pub fn of_addresses(report: &Report, is_foreign: impl Fn(IpAddr) -> bool) -> Opt
     addresses.iter().copied().all(is_foreign).then(|| {
         let text = format!("clients cannot reach this director, because its node does not have {first}");
         let advice = "start the resource of that address, or give it and the director's 'virtual' the same one";
-        Condition::new(Severity::Warning, "address-missing", text, advice)
+        Condition::new(Severity::Critical, "address-missing", text, advice)
     })
 }
 

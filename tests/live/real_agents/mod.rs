@@ -64,8 +64,7 @@ fn needs(row: &Row) -> Result<(), Skip> {
     skip::files(row.needs)?;
     let Some(name) = row.filesystem else { return Ok(()) };
     let filesystems = std::fs::read_to_string("/proc/filesystems").unwrap_or_default();
-    let reason =
-        format!("needs a kernel with {name}; the system tests in guests have one");
+    let reason = format!("needs a kernel with {name}; the system tests in guests have one");
     skip::unless(filesystems.split_whitespace().any(|word| word == name), reason)
 }
 

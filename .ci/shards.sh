@@ -189,6 +189,12 @@ shard_scheduler() {
     step "shell conformance" through_link shell crm -v
 }
 
+shard_seeds() {
+    prepare tests
+    # The 32 engines have no seeds and need the processor in real time. The README's command runs them.
+    SUITE_LIMIT=45m step "all fixed seeds" cargo_test --lib --test it -- --skip corosync_qnetd:: --skip engine::thirty_two_engines
+}
+
 shard_ring() {
     prepare tests suites
     SUITE_LIMIT=30m step "planted bugs of the ring" suite it --ignored --nocapture planted::

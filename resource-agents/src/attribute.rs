@@ -203,6 +203,11 @@ pub fn set_property(context: &Context, set: &str, name: &str, value: &str) -> Re
     ask(context, "crm_attribute", &arguments).map(drop)
 }
 
+/// Deletes a cluster property, if it exists.
+pub fn delete_property(context: &Context, name: &str) -> Result<(), Failure> {
+    ask(context, "crm_attribute", &["-t", "crm_config", "-n", name, "-D"]).map(drop)
+}
+
 /// The state of the nodes and resources.
 pub fn cluster_status(context: &Context) -> Result<ClusterStatus, Failure> {
     let xml = ask(context, "crm_mon", &["-1", "--output-as=xml"])?;

@@ -19,6 +19,11 @@ impl ClusterStatus {
         })
     }
 
+    /// The names of all nodes, online or not.
+    pub fn nodes(&self) -> impl Iterator<Item = &str> {
+        self.node_states().filter_map(|state| attribute(state, "name"))
+    }
+
     /// Whether a node is unreachable and has not been fenced yet.
     pub fn has_unfenced_node(&self) -> bool {
         self.node_states().any(|state| attribute(state, "unclean") == Some("true"))
@@ -60,6 +65,7 @@ mod tests {
             </resource>"#;
         let status = ClusterStatus(xml.into());
 
+        assert_eq!(Vec::from_iter(status.nodes()), ["n1", "n2"]);
         assert!(status.has_unfenced_node() && status.is_absent("n2") && !status.is_absent("n1"));
         assert!(status.is_unmanaged("db:0", "n1"));
         assert!(!status.is_unmanaged("db", "n2") && !status.is_unmanaged("web", "n1"));

@@ -14,6 +14,10 @@ pub const SUPPORTED: &str = "CRM_CONDITIONS";
 pub const PEER_UNREACHABLE: &str = "peer-unreachable";
 /// The code for a copy of the data that is catching up by itself. Planned work waits for it.
 pub const RESYNC: &str = "resync";
+/// The code for a replica that leaves out some of the primary's changes. It can be promoted, but protects nothing.
+pub const REPLICATION_FILTERED: &str = "replication-filtered";
+/// The code for a director whose kernel refuses a part of its table. It protects nothing either.
+pub const TABLE_REFUSED: &str = "table-refused";
 /// The beginning of another line, with which a monitor names a process ID. It runs again as soon as that process exits.
 pub const WATCH_PREFIX: &str = "crm-watch:";
 const MAX_CODE: usize = 64;

@@ -115,8 +115,13 @@ impl Baseline {
                 assumptions.push(format!("Every node has full connectivity: {values}."));
             }
         }
-        let obstacles =
-            obstacles::apply(&mut cib, &cluster, &settings.obstacles, &settings.stale_copies);
+        let obstacles = obstacles::apply(
+            &mut cib,
+            &cluster,
+            &settings.obstacles,
+            &settings.stale_copies,
+            &settings.lossy_instances,
+        );
         let rules = Rules::new(&cib, &cluster, settings)?;
         if settings.conf.is_none() {
             let votes = if rules.voting.is_two_node() { "two_node" } else { "one vote per node" };

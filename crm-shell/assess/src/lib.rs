@@ -37,7 +37,7 @@ pub use cause::explain;
 pub use crmd_core::controller::rules::{Busy, Rule, Situation};
 pub use devices::is_manual;
 pub use fault::Fault;
-pub use obstacles::{FailedTest, Obstacle, StaleCopy};
+pub use obstacles::{FailedTest, LossyInstance, Obstacle, StaleCopy};
 pub use prediction::{Place, Prediction, Question, placement, predict, replay};
 pub use protection::{Exposure, Protection, protection};
 pub use published::{Attribute, healthy_attributes};

@@ -32,6 +32,15 @@ pub struct Obstacle {
     pub remedy: String,
 }
 
+/// A running instance whose monitor reports that a takeover would lose data, or a part of the service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LossyInstance {
+    /// The instance, and what its monitor reports.
+    pub obstacle: Obstacle,
+    /// The administrator has configured that, as with a replication filter.
+    pub is_chosen: bool,
+}
+
 /// A fence device that has failed a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedTest {
@@ -51,6 +60,7 @@ pub fn apply(
     cluster: &Cluster,
     reported: &[Obstacle],
     stale: &[StaleCopy],
+    lossy: &[LossyInstance],
 ) -> Vec<Obstacle> {
     let applies = |it: &&Obstacle| {
         let Some(node) = cluster.node_named(&it.node) else { return false };
@@ -68,7 +78,10 @@ pub fn apply(
         let subject = if top.variant.is_many() { &*top.xml_id } else { &obstacle.resource };
         all.push((obstacle.clone(), ban(subject, &obstacle.node)));
     }
+
     all.extend(cluster.top.iter().flat_map(|&top| stale_copies(cluster, top, stale)));
+    all.extend(lossy.iter().flat_map(|instance| lossy_takeovers(cluster, &instance.obstacle)));
+
     for (number, (_, ban)) in all.iter().enumerate() {
         let constraints = cib.child_or_insert("configuration").child_or_insert("constraints");
         constraints.push(ban.clone().with("id", format!("crm-not-ready-{number}")));
@@ -78,6 +91,32 @@ pub fn apply(
 
 fn ban(resource: &str, node: &str) -> Element {
     Element::new("rsc_location").with("rsc", resource).with("node", node).with("score", "-INFINITY")
+}
+
+/// The takeovers that a [`LossyInstance`] rules out.
+fn lossy_takeovers(cluster: &Cluster, reported: &Obstacle) -> Vec<(Obstacle, Element)> {
+    let Some(node) = cluster.node_named(&reported.node) else { return Vec::new() };
+    let mut running = cluster[node].running.iter().copied();
+    let Some(instance) = running.find(|&rsc| *cluster[rsc].xml_id == *reported.resource) else {
+        return Vec::new();
+    };
+    let top = &cluster[cluster.top_of(instance)];
+
+    if top.promotable && cluster[instance].role != Role::Promoted {
+        return vec![(reported.clone(), ban(&top.xml_id, &reported.node).with("role", "Master"))];
+    }
+    // The other instances of a clone have their own monitors.
+    if top.variant.is_many() {
+        return Vec::new();
+    }
+
+    // A single instance would start elsewhere with the same settings.
+    let others = cluster.nodes.iter().filter(|other| *other.name != *reported.node);
+    let takeover = |other: &Node| {
+        let obstacle = Obstacle { node: other.name.to_string(), ..reported.clone() };
+        (obstacle, ban(&reported.resource, &other.name))
+    };
+    others.map(takeover).collect()
 }
 
 /// The secondaries of a DRBD clone that depend on the data of its primary.

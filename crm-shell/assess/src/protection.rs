@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 use crm_core::cib::Element;
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::status::{self, StatusMut};
-use crm_core::scheduler::model::View as _;
+use crm_core::scheduler::model::{Cluster, View as _};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::baseline::Baseline;
+use crate::obstacles;
 use crate::report::Finding;
 use crate::rules::Settings;
 use crate::survey::findings;
@@ -63,7 +64,9 @@ pub fn protection(
     if found.is_empty() {
         return Ok(Some(protection));
     }
-    let Some(intended) = intended_survivors(cib, settings, may_continue)? else { return Ok(None) };
+    let Some(intended) = intended_survivors(cib, &actual.cluster, settings, may_continue)? else {
+        return Ok(None);
+    };
     let is_held = |name: &str| {
         let mut leaves =
             actual.cluster.resource(name).into_iter().flat_map(|top| actual.cluster.leaves(top));
@@ -106,12 +109,19 @@ fn casualties(
 /// The services that would be protected if nothing had failed.
 fn intended_survivors(
     cib: &Element,
+    actual: &Cluster,
     settings: &Settings,
     may_continue: &dyn Fn() -> bool,
 ) -> Result<Option<BTreeSet<String>>, Error> {
+    let mut chosen_losses = settings.lossy_instances.clone();
+    chosen_losses.retain(|instance| instance.is_chosen);
+
     let settings =
         Settings { now: settings.now, conf: settings.conf.clone(), ..Settings::default() };
-    let intact = Baseline::new(&without_failures(cib, &settings), &settings)?;
+    let mut intended = without_failures(cib, &settings);
+    obstacles::apply(&mut intended, actual, &[], &[], &chosen_losses);
+
+    let intact = Baseline::new(&intended, &settings)?;
     Ok(casualties(&intact, may_continue)?.map(|found| {
         let exposed: BTreeSet<&String> = found.iter().flat_map(|it| &it.services).collect();
         intact

@@ -17,7 +17,7 @@ use crmd_core::controller::rules::{self as daemon, Situation};
 use crate::agents::Agents;
 use crate::durations::Durations;
 use crate::fencing::Fencing;
-use crate::obstacles::{FailedTest, Obstacle, StaleCopy};
+use crate::obstacles::{FailedTest, LossyInstance, Obstacle, StaleCopy};
 use crate::quorum::Voting;
 use crate::{Error, Ms, Nodes, ms};
 
@@ -36,6 +36,8 @@ pub struct Settings {
     pub obstacles: Vec<Obstacle>,
     /// The DRBD copies that cannot take over without a loss.
     pub stale_copies: Vec<StaleCopy>,
+    /// The instances that could take over only with a loss.
+    pub lossy_instances: Vec<LossyInstance>,
     /// What the last tests of the fence devices have found.
     pub failed_tests: Vec<FailedTest>,
     /// The daemon has started alone, and starts nothing before it has met the absent nodes.

@@ -249,7 +249,7 @@ impl Replica {
         while busy.elapsed() < REACTION {
             if let Some((data, copy)) = self.assess(session)? {
                 match data.obstacle(&copy, false) {
-                    None => return Ok(()),
+                    None | Some(Hindrance::Filtered(_)) => return Ok(()),
                     Some(Hindrance::CatchingUp(_)) => busy = Instant::now(),
                     Some(_) => {}
                 }

@@ -7,7 +7,7 @@ use crm_lvs::config::Coverage;
 use crm_lvs::director::report::{ServerReport, ServiceReport, State};
 use crm_lvs::run::control::Report;
 use crm_lvs::run::{Refusal, Role, SyncProblem};
-use crm_scalar::condition::{Condition, Severity};
+use crm_scalar::condition::{Condition, Severity, TABLE_REFUSED};
 
 const DETAILS: &str = "'crm lvs' on that node shows the result of each check";
 const CHOOSE_A_CHECK: &str = "choose a check with 'checktype' or 'service', and with 'checkport' if the \
@@ -57,7 +57,7 @@ fn of_refusal(refusal: &Refusal, role: Role) -> Condition {
 
     let text = format!("{effect}, because the kernel refuses {}", refusal.text);
     let advice = "correct the director's configuration, or install the kernel module that it needs";
-    Condition::new(severity, "table-refused", text, advice)
+    Condition::new(severity, TABLE_REFUSED, text, advice)
 }
 
 fn of_sync(problem: &SyncProblem) -> Condition {

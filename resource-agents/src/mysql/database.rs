@@ -95,7 +95,7 @@ impl<'a> Database<'a> {
         let variables = client.pairs(
             "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
              ('read_only', 'super_read_only', 'event_scheduler', 'server_id', 'server_uuid', \
-             'gtid_domain_id', 'gtid_mode')",
+             'gtid_domain_id', 'gtid_mode', 'log_bin_index')",
         )?;
         Ok(Self { client, variables })
     }
@@ -113,6 +113,11 @@ impl<'a> Database<'a> {
     /// `ON`, `OFF` or `DISABLED`: the state of the event scheduler when the session was opened.
     pub fn scheduler(&self) -> &str {
         self.variables.get(scheduler::VARIABLE).map_or("DISABLED", String::as_str)
+    }
+
+    /// The path of the binary log's index, if there is such a log.
+    pub fn log_index(&self) -> Option<&str> {
+        self.variables.get("log_bin_index").map(String::as_str).filter(|path| !path.is_empty())
     }
 
     /// What identifies this server in the GTIDs of its own transactions.
@@ -147,6 +152,11 @@ impl<'a> Database<'a> {
             true => "CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_current_pos)",
             false => "@@global.gtid_executed",
         };
+        self.position(expression)
+    }
+
+    /// The value of an SQL expression that gives GTIDs.
+    pub fn position(&self, expression: &str) -> Result<Position, Failure> {
         let rows = self.client.rows(&format!("SELECT {expression} AS position"))?;
         let text = rows.first().and_then(|row| row.get("position")).map_or("", String::as_str);
         let unreadable = || Failure::new(Code::Error, format!("\"{text}\" is not a GTID position"));

@@ -41,7 +41,7 @@ pub struct Facts {
     pub others: BTreeMap<String, Position>,
     /// The other online nodes that have an application's tables, if this server has none.
     pub populated: BTreeSet<String>,
-    /// See [`log_reset`](super::log_reset).
+    /// This server's data is older than a [reset of the primary's binary log](super::log_reset).
     pub is_log_reset: bool,
     /// The permitted lag, in seconds.
     pub max_lag: u64,
@@ -60,8 +60,6 @@ pub struct History {
     awaited: Option<(Position, u64)>,
     /// The receiver's offset, and when it last changed or had nothing to receive.
     progress: (String, u64),
-    /// The primary, and the position that it had published.
-    published: Option<(String, Position)>,
 }
 
 /// The result of a check.
@@ -93,6 +91,8 @@ pub enum Remedy {
     },
     /// It needs a new copy of the primary.
     Reseed,
+    /// The same, but never automatically: if the primary has lost data together with its log, this is the better copy.
+    ReseedOnRequest,
 }
 
 impl History {
@@ -100,18 +100,14 @@ impl History {
     pub fn read(text: &str) -> Self {
         let parse = || {
             let lines: Vec<&str> = text.lines().collect();
-            let [primary, checked, offset, moved, awaited, since, ref rest @ ..] = lines[..] else {
+            let [primary, checked, offset, moved, awaited, since] = lines[..] else {
                 return None;
             };
-            let published = rest.first().and_then(|line| line.split_once(' '));
-
             Some(Self {
                 in_sync_with: primary.to_owned(),
                 checked: checked.parse().ok()?,
                 awaited: Position::read(awaited).zip(since.parse().ok()),
                 progress: (offset.to_owned(), moved.parse().ok()?),
-                published: published
-                    .and_then(|(node, text)| Some((node.to_owned(), Position::read(text)?))),
             })
         };
         parse().unwrap_or_default()
@@ -137,8 +133,6 @@ impl History {
             }
             return;
         };
-        self.published = Some((primary.node.clone(), published.clone()));
-
         let available = facts.available();
         let is_complete = available.holds(published);
         if is_complete || self.awaited.is_none() || self.progress.0 != replica.offset {
@@ -157,14 +151,6 @@ impl History {
         }
     }
 
-    /// The primary, if it no longer has transactions that it had at the last check, and that this replica has applied.
-    pub fn regressed_primary(&self, facts: &Facts) -> Option<&str> {
-        let (node, earlier) = self.published.as_ref()?;
-        let current = facts.others.get(node)?;
-        let is_primary = facts.primary.as_ref().is_some_and(|primary| primary.node == *node);
-        (is_primary && !current.holds(earlier) && !current.holds(&facts.executed)).then_some(node)
-    }
-
     /// Whether the replica is in sync with this primary.
     pub fn is_in_sync_with(&self, node: &str) -> bool {
         self.in_sync_with == node
@@ -181,13 +167,12 @@ impl History {
 
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { in_sync_with, checked, awaited, progress: (offset, moved), published } = self;
+        let Self { in_sync_with, checked, awaited, progress: (offset, moved) } = self;
         write!(f, "{in_sync_with}\n{checked}\n{offset}\n{moved}\n")?;
         match awaited {
-            Some((position, since)) => write!(f, "{position}\n{since}\n")?,
-            None => f.write_str("-\n-\n")?,
+            Some((position, since)) => write!(f, "{position}\n{since}\n"),
+            None => f.write_str("-\n-\n"),
         }
-        published.iter().try_for_each(|(node, position)| writeln!(f, "{node} {position}"))
     }
 }
 
@@ -410,19 +395,20 @@ impl Facts {
             // The choice accepts the loss of what never arrived, not of what is in the relay log.
             return self.stranded().or(backlog).map(refusal).unwrap_or(observed);
         }
+        if let Some(primary) = self.primary.as_ref().filter(|_| self.is_log_reset) {
+            let reason =
+                "the primary's binary log was reset, so this replica may miss transactions";
+            return match self.others.contains_key(&primary.node) {
+                true => Verdict { remedy: Some(Remedy::ReseedOnRequest), ..refusal(reason.into()) },
+                false => refusal(format!("{reason}. {}", self.way_out(&primary.node))),
+            };
+        }
         if let Some(reason) = self.divergence() {
             return Verdict { is_outdated: true, remedy: Some(Remedy::Reseed), ..refusal(reason) };
         }
         if let Some(reason) = self.emptiness() {
             let has_source = self.primary.as_ref().is_some_and(Primary::is_active);
             return Verdict { remedy: has_source.then_some(Remedy::Reseed), ..refusal(reason) };
-        }
-        if let Some(primary) = self.primary.as_ref().filter(|_| self.is_log_reset) {
-            // No automatic reseed: if the primary has lost data too, this may be the better copy.
-            return refusal(format!(
-                "the primary's binary log was reset, so this replica misses transactions; reseed it. {}",
-                self.way_out(&primary.node)
-            ));
         }
 
         let is_online = self.primary.as_ref().is_some_and(|p| self.others.contains_key(&p.node));

@@ -286,15 +286,13 @@ fn an_empty_server_does_not_replace_a_database_from_before_the_binary_log() {
 #[test]
 fn a_replica_is_not_promoted_after_a_reset_of_the_primarys_log() {
     let mut scene = Scene::in_sync();
-    // A published position is often older than what the replica has.
-    scene.0.executed = at("a:1-9");
-    assert_eq!(scene.1.regressed_primary(&scene.0), None);
-
-    scene.0.others.insert("n1".into(), at("a:1-2"));
-    assert_eq!(scene.1.regressed_primary(&scene.0), Some("n1"));
-
     scene.0.is_log_reset = true;
-    assert!(scene.check("a:1-20", Some("a:1-20")).obstacle.unwrap().contains("was reset"));
+
+    let verdict = scene.check("a:1-20", Some("a:1-20"));
+    assert!(verdict.obstacle.unwrap().contains("was reset"));
+    assert_eq!(verdict.remedy, Some(Remedy::ReseedOnRequest));
+    assert!(scene.check("a:1-20", None).obstacle.unwrap().contains("accept the loss"));
+
     scene.0.primary = Primary::read("n2");
     assert_eq!(scene.check("a:1-20", None).obstacle, None);
 }

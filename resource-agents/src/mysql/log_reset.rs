@@ -1,54 +1,43 @@
-//! Remembers on a replica that its primary's binary log has begun anew, as after `RESET MASTER`.
+//! The nodes whose data is older than a [reset of the primary's binary log](super::binary_log).
 //!
-//! The primary then uses GTIDs again that the replica already has. The replica skips those transactions, and looks current
-//! once the primary's counter has passed its own. The note is in the data directory, so it lasts as long as this copy.
+//! They are listed in a cluster property, so that a replica learns of the reset although it was stopped at that time, and
+//! although the primary has failed since.
 
-use std::io;
-use std::path::Path;
+use std::collections::BTreeSet;
 
-use super::gtid::Position;
+use super::record::{self, PROPERTY_SET};
+use crate::attribute;
+use crate::declare::{Context, Failure};
 
-const NOTE: &str = ".crm-log-reset";
-
-/// Notes it for a replica that has these transactions.
-pub fn note(data: &Path, executed: &Position) -> io::Result<()> {
-    crm_text::atomic::put(&data.join(NOTE), executed.to_string().as_bytes(), 0o644)
+/// The name of the property.
+pub fn property(context: &Context) -> String {
+    record::name(context, "needs-reseed")
 }
 
-/// Whether it was noted. That ends if the administrator resets the replica's own position too.
-pub fn is_noted(data: &Path, executed: &Position) -> io::Result<bool> {
-    let text = match std::fs::read_to_string(data.join(NOTE)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
-        other => other?,
-    };
-
-    let is_obsolete = Position::read(&text).is_some_and(|noted| !executed.holds(&noted));
-    if is_obsolete {
-        forget(data)?;
-    }
-    Ok(!is_obsolete)
+/// The listed nodes.
+pub fn stale_nodes(context: &Context) -> Result<BTreeSet<String>, Failure> {
+    let text = attribute::property(context, &property(context))?.unwrap_or_default();
+    Ok(text.split_whitespace().map(str::to_owned).collect())
 }
 
-/// Removes the note, if there is one.
-pub fn forget(data: &Path) -> io::Result<()> {
-    match std::fs::remove_file(data.join(NOTE)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other,
-    }
+/// Lists every node but this one, whose log is now the only valid one.
+pub fn list_other_nodes(context: &Context) -> Result<(), Failure> {
+    let own = context.node();
+    let status = attribute::cluster_status(context)?;
+    let others = status.nodes().filter(|node| *node != own).map(str::to_owned);
+    write(context, others.collect())
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Takes this node off the list, because it has a new copy.
+pub fn unlist_this_node(context: &Context) -> Result<(), Failure> {
+    let mut nodes = stale_nodes(context)?;
+    if nodes.remove(&context.node()) { write(context, nodes) } else { Ok(()) }
+}
 
-    #[test]
-    fn the_note_lasts_until_the_replica_is_reset_too() {
-        let data = tempfile::tempdir().unwrap();
-        let at = |text| Position::read(text).unwrap();
-        note(data.path(), &at("0-1-37")).unwrap();
-
-        let positions = ["0-1-37", "0-1-73", "0-1-2", "0-1-73"];
-        let found = positions.map(|text| is_noted(data.path(), &at(text)).unwrap());
-        assert_eq!(found, [true, true, false, false]);
+fn write(context: &Context, nodes: BTreeSet<String>) -> Result<(), Failure> {
+    let name = property(context);
+    if nodes.is_empty() {
+        return attribute::delete_property(context, &name);
     }
+    attribute::set_property(context, PROPERTY_SET, &name, &Vec::from_iter(nodes).join(" "))
 }

@@ -7,6 +7,7 @@ use crm_scalar::condition::{Condition, RESYNC, Severity};
 use crate::attribute;
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
 
+mod binary_log;
 mod client;
 mod connection;
 mod content;

@@ -1,6 +1,6 @@
 //! The monitor: what is a failure, and what is only a condition.
 
-use crm_scalar::condition::{Condition, SUPPORTED, Severity};
+use crm_scalar::condition::{Condition, REPLICATION_FILTERED, SUPPORTED, Severity};
 
 use super::client::{Client, Error};
 use super::database::Database;
@@ -250,7 +250,7 @@ impl Monitor<'_> {
         self.inform(is_filtered.then(|| {
             let text = "this replica has a replication filter, so a failover loses the changes that it leaves out";
             let advice = "see the fields Replicate_* of SHOW REPLICA STATUS; if that is not intended, remove the filter and reseed the replica";
-            Condition::new(Severity::Notice, "replication-filtered", text, advice)
+            Condition::new(Severity::Notice, REPLICATION_FILTERED, text, advice)
         }));
 
         let progress = self.progress(remedy);
@@ -260,7 +260,7 @@ impl Monitor<'_> {
             }
             // Without a progress, a replica that exceeds its permitted lag becomes an incident.
             (Some(text), Some(Remedy::Wait { .. })) => self.conditions.push(resync(text, None)),
-            (Some(text), Some(Remedy::Reseed)) => {
+            (Some(text), Some(Remedy::Reseed | Remedy::ReseedOnRequest)) => {
                 let advice = self.reseed.advice();
                 self.conditions
                     .push(Condition { advice, ..warning("replica-not-promotable", text) });

@@ -1,11 +1,13 @@
 //! The actions of a promotable instance: gathers facts from the server and the cluster, and acts on the verdict.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use crm_scalar::condition::{Condition, PEER_UNREACHABLE, Severity};
 
+use super::binary_log::{BinaryLog, Mark};
 use super::client::Client;
 use super::database::{Channel, Database};
 use super::eligibility::{Facts, History, Verdict};
@@ -59,6 +61,10 @@ pub struct Replication<'a> {
     role: StateFile,
     /// Holds the [fingerprint](password::fingerprint) of the password that replication uses.
     password: StateFile,
+    /// Holds the [`Mark`] of a primary's previous check. It outlasts the server.
+    log_mark: StateFile,
+    /// What [`log_reset::stale_nodes`] has returned, so that a wait does not ask again.
+    stale_nodes: RefCell<Option<BTreeSet<String>>>,
 }
 
 impl<'a> Replication<'a> {
@@ -82,6 +88,8 @@ impl<'a> Replication<'a> {
             restarted: server.note("restarted"),
             role: server.note("primary"),
             password: server.note("password"),
+            log_mark: server.note("log-mark"),
+            stale_nodes: RefCell::default(),
         }
     }
 
@@ -230,10 +238,47 @@ impl<'a> Replication<'a> {
         Ok(recorded.or(Some(assumed)))
     }
 
+    fn stale_nodes(&self) -> Result<BTreeSet<String>, Failure> {
+        let nodes = match self.stale_nodes.take() {
+            Some(known) => known,
+            None => log_reset::stale_nodes(self.context)?,
+        };
+        self.stale_nodes.replace(Some(nodes.clone()));
+        Ok(nodes)
+    }
+
+    /// Makes this server's binary log the only valid one.
+    fn declare_others_stale(&self) -> Result<(), Failure> {
+        self.stale_nodes.take();
+        log_reset::list_other_nodes(self.context)
+    }
+
+    /// Marks the binary log of this server, and tells the cluster if that log has begun anew since the previous mark.
+    fn check_log(&self) -> Result<(), Failure> {
+        let Some(log) = BinaryLog::of(&self.database, &self.data) else { return Ok(()) };
+        let previous = self.log_mark.read()?.and_then(|text| Mark::read(&text));
+        let mark = log.mark()?;
+
+        if let Some(previous) = &previous
+            && log.was_reset_since(previous)?
+        {
+            crate::warn("the binary log was reset, so every replica needs a reseed");
+            self.declare_others_stale()?;
+
+            // With the old position in its record, not even this server could be promoted again.
+            if let Some(own) = record::read(self.context)?.filter(|last| last.node == self.node) {
+                self.record_self(own.mode, BTreeSet::new())?;
+            }
+        }
+        self.log_mark.write(&mark.to_string())
+    }
+
+    /// The positions of the other nodes, except those that refer to an earlier binary log.
     fn other_positions(&self) -> Result<BTreeMap<String, Position>, Failure> {
+        let stale = self.stale_nodes()?;
         let all = attribute::everywhere(self.context, &record::name(self.context, "position"))?
             .into_iter();
-        let others = all.filter(|(node, _)| *node != self.node);
+        let others = all.filter(|(node, _)| *node != self.node && !stale.contains(node));
         Ok(others.filter_map(|(node, text)| Some((node, Position::published(&text)?))).collect())
     }
 
@@ -258,7 +303,7 @@ impl<'a> Replication<'a> {
             executed: self.database.executed()?,
             replica,
             blockage: None,
-            is_log_reset: false,
+            is_log_reset: self.stale_nodes()?.contains(&self.node),
             others,
             populated: content::populated_peers(self.context, &self.data)?,
             max_lag: self.context.integer("max_slave_lag").unsigned_abs(),
@@ -318,22 +363,6 @@ impl<'a> Replication<'a> {
         Ok(history)
     }
 
-    /// See [`log_reset`]. A primary that is not serving may have lost its data instead, and is then the one to distrust.
-    fn is_log_reset(&self, facts: &Facts) -> Result<bool, Failure> {
-        let history = History::read(&self.history.read()?.unwrap_or_default());
-        let is_serving = |node| attribute::promotion_of(self.context, node) == Some(PROMOTED);
-
-        if history.regressed_primary(facts).is_some_and(is_serving) {
-            log_reset::note(&self.data, &facts.executed)
-                .map_err(|error| self.disk_failure(&error))?;
-        }
-        log_reset::is_noted(&self.data, &facts.executed).map_err(|error| self.disk_failure(&error))
-    }
-
-    fn disk_failure(&self, error: &std::io::Error) -> Failure {
-        Failure::new(Code::Error, format!("cannot use {}: {error}", self.data.display()))
-    }
-
     /// Judges a read-only instance, and publishes its position and promotion score.
     fn publish(&self, facts: &Facts, is_final: bool) -> Result<Verdict, Failure> {
         let mut facts = facts.clone();
@@ -342,7 +371,6 @@ impl<'a> Replication<'a> {
             facts.blockage = sessions.blocking_replication();
         }
 
-        facts.is_log_reset = self.is_log_reset(&facts)?;
         let history = self.observe(&facts)?;
         let verdict = facts.verdict(&history, is_final);
         self.publish_position(&facts.stored());
@@ -446,7 +474,13 @@ impl<'a> Replication<'a> {
                 format!("{node} has become the primary, so this server is demoted"),
             )));
         }
-        let problem = self.check_semi_sync(&position)?;
+        let unchecked_log = self.check_log().err().map(|failure| {
+            warning(
+                "log-unchecked",
+                format!("cannot tell whether the binary log was reset: {}", failure.reason),
+            )
+        });
+        let problem = self.check_semi_sync(&position)?.or(unchecked_log);
         let full = || {
             Condition::new(
                 Severity::Critical,
@@ -555,6 +589,7 @@ impl<'a> Replication<'a> {
             return self.publish(&facts, false).map(drop);
         }
         self.history.remove()?;
+        self.log_mark.remove()?;
         self.take_role(Role::Replica)?;
         // What the source sent before its promotion, it may have lost since.
         if (Facts { replica: None, ..facts }).divergence().is_some() {
@@ -640,6 +675,21 @@ impl<'a> Replication<'a> {
         if let Some(obstacle) = self.publish(&facts, true)?.obstacle {
             return Err(Failure::new(Code::Error, obstacle));
         }
+
+        let was_primary = facts
+            .primary
+            .as_ref()
+            .is_none_or(|last| last.node == self.node && last.mode != Mode::Chosen);
+        if facts.is_log_reset {
+            // The administrator has chosen this copy, and the others may have its GTIDs for other transactions.
+            self.declare_others_stale()?;
+        }
+        if was_primary && facts.primary.is_some() {
+            warn_unless("cannot check the binary log", self.check_log());
+        } else {
+            self.log_mark.remove()?;
+        }
+
         let semi_sync = self.semi_sync()?;
         let instances = self.context.meta("clone_max").and_then(|most| most.parse().ok());
         match semi_sync {
@@ -651,13 +701,8 @@ impl<'a> Replication<'a> {
         }
         self.database.reset_replica()?;
         self.history.remove()?;
-        log_reset::forget(&self.data).map_err(|error| self.disk_failure(&error))?;
         self.checkpoint.write(&facts.executed.to_string())?;
         self.take_role(Role::Primary)?;
-        let was_primary = facts
-            .primary
-            .as_ref()
-            .is_none_or(|last| last.node == self.node && last.mode != Mode::Chosen);
         // The monitor reports events that do not run.
         warn_unless("cannot enable the replicated events", self.adopt_events(was_primary));
         let mut stopped = self.database.other_channels()?;
@@ -696,6 +741,7 @@ impl<'a> Replication<'a> {
         if self.is_primary() {
             let ended = end_open_writes(self.client()).map_err(Failure::from);
             warn_unless("cannot end the open transactions", ended);
+            warn_unless("cannot check the binary log", self.check_log());
 
             // `read_only` does not bind them, and the position that is recorded below must be final.
             let stopped = self.database.stop_other_channels()?;

@@ -12,6 +12,8 @@ const SCENES: &[(&str, Scene)] = &[
     // First, so that node2 has never been the primary.
     ("a reseed after a write to the replica of a busy primary", reseed_overtaken),
     ("a reseed beside a backup job, then power losses", reseed_beside_backup_job),
+    ("a reset of the binary log", log_reset),
+    ("a replication filter", replication_filter),
     ("a standby with a broken replica", standby_with_broken_replica),
     ("a standby with a slow shutdown", standby_with_slow_shutdown),
     ("a switchover with an abandoned transaction", abandoned_transaction),
@@ -240,6 +242,57 @@ fn reseed_beside_backup_job(pair: &Pair) -> Done {
         pair.sh(node, "cp /srv/plain.cnf /srv/db/my.cnf; rm -rf /srv/db/data/.crm-reseed")?;
     }
     Ok(())
+}
+
+/// A purge changes nothing. The reset comes while the replica is stopped, and the new log has passed the old one before
+/// the next monitor.
+fn log_reset(pair: &Pair) -> Done {
+    let reset = if pair.is_mariadb()? { "reset master" } else { "reset binary logs and gtids" };
+    let unmonitored = |statements: &str| {
+        pair.sh("node1", "crm -w node standby node2; crm -w resource maintenance db-clone on")?;
+        pair.sql("node1", statements)?;
+        pair.sh("node1", "crm -w resource maintenance db-clone off; crm -w node online node2")
+    };
+
+    pair.until_protected("node2")?;
+    let newest = pair.sh("node1", "sql -e 'flush logs; show binary logs' | tail -n 1 | cut -f1")?;
+    unmonitored(&format!("purge binary logs to '{}'", newest.trim()))?;
+    pair.until_protected("node2")?;
+
+    // The first reset keeps the old log short.
+    for count in [5, 50] {
+        let table = format!("shop.reset_{count}");
+        let rows: String =
+            (0..count).map(|n| format!("; insert into {table} values ({n})")).collect();
+        unmonitored(&format!("{reset}; create table {table} (n int primary key){rows}"))?;
+
+        pair.until_reported("node2", "binary log was reset")?;
+        pair.until_healthy("node2", false)?;
+        pair.sh("node1", "crm -F repair reseed db node2")?;
+        pair.until_protected("node2")?;
+        pair.expect("node2", &format!("select count(*) from {table}"), &count.to_string())?;
+    }
+    pair.sh("node2", "rm -r /srv/db/data/.crm-reseed").map(drop)
+}
+
+fn replication_filter(pair: &Pair) -> Done {
+    let set_filter = |pattern: &str| {
+        let statement = match (pair.is_mariadb()?, pattern) {
+            (true, _) => format!("set global replicate_wild_ignore_table='{pattern}'"),
+            (false, "") => "change replication filter replicate_wild_ignore_table=()".into(),
+            (false, _) => {
+                format!("change replication filter replicate_wild_ignore_table=('{pattern}')")
+            }
+        };
+        pair.sql("node2", &format!("stop replica; {statement}; start replica"))
+    };
+
+    set_filter("scratch.%")?;
+    pair.until("node1", "crm status | grep 'would not survive.*replication filter'")?;
+    pair.until_healthy("node2", true)?;
+
+    set_filter("")?;
+    pair.until("node1", "crm status | grep 'up, protected.*db-clone'")
 }
 
 fn standby_with_broken_replica(pair: &Pair) -> Done {

@@ -42,7 +42,7 @@ impl Client<'_> {
     /// unusable and does not catch up.
     ///
     /// # Errors
-    /// The timeout has expired, or the user has interrupted the wait.
+    /// The timeout has expired, or the user has interrupted the wait or has declined a filtered replica.
     pub fn await_data(
         &mut self,
         departure: Departure<'_>,
@@ -54,6 +54,10 @@ impl Client<'_> {
             let state = match hindrance {
                 Hindrance::Unusable(state) if hopeful.elapsed() >= GRACE => return Ok(Some(state)),
                 Hindrance::Resting(state) => return Ok(Some(state)),
+                Hindrance::Filtered(state) => {
+                    self.warn(format!("{state}, so clients will miss them there"));
+                    return self.require(Question::LeaveOnlyCopy).map(|()| None);
+                }
                 Hindrance::Unusable(state) => state,
                 Hindrance::CatchingUp(state) => {
                     hopeful = Instant::now();

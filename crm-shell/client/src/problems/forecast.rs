@@ -51,6 +51,7 @@ fn digest(it: &Assessment, settings: &Settings) -> u64 {
         without_witness,
         obstacles,
         stale_copies,
+        lossy_instances,
         failed_tests,
         is_outdated,
         now,
@@ -59,6 +60,7 @@ fn digest(it: &Assessment, settings: &Settings) -> u64 {
     let votes = conf.as_ref().map(|it| (&it.quorum, &it.quorum_options, it.nodes.len()));
     format!("{votes:?} {obstacles:?} {failed_tests:?}").hash(state);
     stale_copies.iter().for_each(|copy| format!("{copy:?}").hash(state));
+    lossy_instances.iter().for_each(|instance| format!("{instance:?}").hash(state));
     (version.admin_epoch, version.epoch, it.quorate, is_witness_down, without_witness, is_outdated)
         .hash(state);
     let decisive = Decisive::of(&it.cib);

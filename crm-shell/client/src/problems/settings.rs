@@ -5,9 +5,11 @@ use std::time::Duration;
 use crm_api::observation::{FenceDefect, Need};
 use crm_api::proto::StateReply;
 use crm_api::trouble::Trouble;
-use crm_assess::{FailedTest, Obstacle, Settings, StaleCopy};
+use crm_assess::{FailedTest, LossyInstance, Obstacle, Settings, StaleCopy};
 use crm_core::cib::Element;
+use crm_core::model::status::history::base;
 use crm_core::rules::Moment;
+use crm_core::scalar::condition::{REPLICATION_FILTERED, Severity, TABLE_REFUSED};
 use crm_messaging::config::ClusterConf;
 
 use super::Daemon;
@@ -45,6 +47,20 @@ fn stale_copies(observed: &Observed) -> Vec<StaleCopy> {
         }
     }
     stale
+}
+
+fn lossy_instance(trouble: Trouble) -> Option<LossyInstance> {
+    let Trouble::Condition { resource, node, code, severity, text, advice, .. } = trouble else {
+        return None;
+    };
+    if ![REPLICATION_FILTERED, TABLE_REFUSED].contains(&code.as_str()) {
+        return None;
+    }
+
+    let resource = base(&resource).to_string();
+    let reason = format!("{resource} on {node}: {text}");
+    let obstacle = Obstacle { resource, node, reason, remedy: advice };
+    Some(LossyInstance { obstacle, is_chosen: severity == Severity::Notice })
 }
 
 /// The quorum settings, and what the daemon and the members have reported. A report names what is assumed instead.
@@ -85,6 +101,11 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
         without_witness,
         obstacles: daemon.map(|it| obstacles(cib, &it.observed)).unwrap_or_default(),
         stale_copies: daemon.map(|daemon| stale_copies(&daemon.observed)).unwrap_or_default(),
+        lossy_instances: daemon
+            .into_iter()
+            .flat_map(Daemon::troubles)
+            .filter_map(lossy_instance)
+            .collect(),
         failed_tests: failed_tests.collect(),
         is_outdated: state.is_some_and(|state| state.quorate && has_started_alone(state)),
         fence_time: None,

@@ -1,5 +1,7 @@
 //! Whether the copies that remain during planned work can take over.
 
+use crm_core::scalar::condition::REPLICATION_FILTERED;
+
 use super::{Presence, Replica, Replicated, Verdict};
 
 /// What planned work takes away.
@@ -18,6 +20,8 @@ pub enum Departure<'a> {
 pub enum Hindrance {
     /// It ends by itself.
     CatchingUp(String),
+    /// The copy can take over, but its replication leaves out some changes.
+    Filtered(String),
     /// Nothing shows that it will end.
     Unusable(String),
     /// The other copies are on nodes in standby, so waiting is of no use.
@@ -80,14 +84,25 @@ impl Replicated {
             () if copy.resync.is_some() || !copy.is_active && is_busy => {
                 Some(Hindrance::CatchingUp(self.describe(copy)))
             }
-            () if copy.is_active && is_current && !copy.is_banned => None,
+            () if copy.is_active && is_current && !copy.is_banned => self.filter_of(copy),
             () => Some(Hindrance::Unusable(self.describe(copy))),
         }
+    }
+
+    fn filter_of(&self, copy: &Replica) -> Option<Hindrance> {
+        let is_filtered = copy.conditions.iter().any(|found| found.code == REPLICATION_FILTERED);
+
+        is_filtered.then(|| {
+            let (name, node) = (self.name(), &copy.node);
+            Hindrance::Filtered(format!("the copy of {name} on {node} lacks the changes that its replication filter leaves out"))
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use crm_core::scalar::condition::{Condition, Severity};
+
     use super::*;
 
     const SOURCE: &str = "Primary SyncSource Secondary UpToDate Inconsistent";
@@ -158,6 +173,21 @@ mod tests {
             hindrance(Verdict::NotPromotable, Some(None)),
             Some(Hindrance::CatchingUp(_))
         ));
+    }
+
+    #[test]
+    fn a_filtered_replica_is_named_before_it_takes_over() {
+        let mut data = Replicated { drbd: None, ..Replicated::example(&[SOURCE, READY]) };
+        data.copies[1].verdict = Verdict::Current;
+        assert_eq!(standby(&data, "n1"), None);
+
+        data.copies[1].conditions.push(Condition::new(
+            Severity::Notice,
+            REPLICATION_FILTERED,
+            "",
+            "",
+        ));
+        assert!(matches!(standby(&data, "n1"), Some(Hindrance::Filtered(_))));
     }
 
     #[test]

@@ -9,7 +9,7 @@ use super::state::{Answer, State};
 use super::{Explain as _, Reseed, clone, failure, workspace};
 use crate::attribute;
 use crate::declare::Failure;
-use crate::mysql::{REPLICATED, pause, percent, places, record, space};
+use crate::mysql::{REPLICATED, log_reset, pause, percent, places, record, space};
 
 /// How long the primary may take to answer, which it does in a monitor, and to connect.
 const ANSWER: Duration = Duration::from_secs(300);
@@ -57,7 +57,8 @@ impl Recipient<'_> {
         self.require_primary()?;
         self.reseed.withdraw();
         self.reseed.on_files(|workspace| workspace.commit())?;
-        self.reseed.start_with(|| server.start(REPLICATED))
+        self.reseed.start_with(|| server.start(REPLICATED))?;
+        log_reset::unlist_this_node(self.reseed.context)
     }
 
     fn require_primary(&self) -> Result<(), Failure> {

@@ -99,6 +99,10 @@ def test_two_stacks_keep_their_connections_and_sync_daemons(guests: GuestLab) ->
 
     drain(first)
 
+    first.run("crm -w resource param lvs-director set scheduler mistyped")
+    first.wait_for("crm status | grep 'would not survive.*kernel refuses'")
+    first.run("crm -w resource param lvs-director set scheduler wrr")
+
     first.run("crm -w configure delete --force two-ip two-director two-carrier two-gateway two-gateway-carrier")
     require_daemons(first, "backup")
     require_daemons(second, "master")

@@ -2,8 +2,11 @@
 
 use crm_api::observation::{Check, FenceDefect, Need, NodeReport, Outcome};
 use crm_api::proto::{Member, StateReply};
+use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, parse};
 use crm_core::model::status::StatusMut;
+use crm_core::scalar::condition::Severity::{Notice, Warning};
+use crm_core::scalar::condition::{REPLICATION_FILTERED, TABLE_REFUSED};
 use crm_core::scheduler::Recorded;
 
 use super::*;
@@ -141,6 +144,33 @@ fn a_copy_that_is_not_current_is_no_protection_whatever_its_score() {
     let accepted = crm_drbd::example("Primary StandAlone Unknown UpToDate Outdated");
     let abandoned = crm_drbd::example("Secondary StandAlone Unknown UpToDate Outdated");
     pair(&accepted, &abandoned).expect(EXPOSED, "protection-lost");
+}
+
+#[test]
+fn an_instance_that_would_take_over_with_a_loss_is_no_protection() {
+    let reporting = |resource: &str, node: &str, code: &str, severity| {
+        let (resource, node, code) = (resource.into(), node.into(), code.into());
+        let (text, advice) = ("it is incomplete".into(), "complete it".into());
+        let trouble =
+            Trouble::Condition { resource, node, code, severity, progress: None, text, advice };
+
+        let mut pair = Pair::new();
+        pair.daemon.reply.as_mut().unwrap().add_trouble(&trouble);
+        pair
+    };
+
+    let filtered = reporting("disk", "n2", REPLICATION_FILTERED, Notice);
+    let problems = filtered.expect(EXPOSED, "condition-notice service-unprotected");
+    assert_eq!(
+        problems[1].text,
+        "disks, web would not survive if n1 fails: disk on n2: it is incomplete"
+    );
+
+    for (resource, node) in [("disk", "n2"), ("db", "n1")] {
+        reporting(resource, node, TABLE_REFUSED, Warning)
+            .expect(EXPOSED, "condition-warning protection-lost");
+    }
+    reporting("disk", "n2", "another-code", Warning).expect("up, protected", "condition-warning");
 }
 
 #[test]

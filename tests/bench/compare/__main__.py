@@ -34,7 +34,7 @@ RESULTS = HERE / 'results.json'
 
 
 def parse() -> argparse.Namespace:
-    listing = 'benchmarks:\n' + ''.join(f'  {row.name:15}{row.title}\n' for row in ROWS)
+    listing = 'benchmarks:\n' + ''.join(f'  {row.name:18}{row.title}\n' for row in ROWS)
     parser = argparse.ArgumentParser(prog='cargo xtask bench compare', description=__doc__, epilog=listing,
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('rows', nargs='*', metavar='benchmark', help='default: all; the others keep their results')

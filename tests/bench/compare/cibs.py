@@ -1,6 +1,4 @@
-#!/usr/bin/env python3
 """Generates large CIBs for timing the scheduler. All resources run where they belong, so there is nothing to do."""
-import argparse
 import random
 from collections.abc import Iterable
 from pathlib import Path
@@ -20,14 +18,14 @@ def add(parent: Element, tag: str, **attributes: object) -> Element:
 class Cib:
     """A document under construction, with fencing and a stickiness of 1."""
 
-    def __init__(self, members: int, symmetric: bool = True) -> None:
+    def __init__(self, members: int) -> None:
         self.root = Element('cib', {
             'crm_feature_set': '3.16.1', 'validate-with': 'pacemaker-3.9', 'epoch': '1', 'num_updates': '0',
             'admin_epoch': '0', 'have-quorum': '1', 'dc-uuid': '1', 'execution-date': '1700000000'})
         configuration = add(self.root, 'configuration')
         options = add(add(configuration, 'crm_config'), 'cluster_property_set', id='cib-bootstrap-options')
         add(options, 'nvpair', id='o1', name='stonith-enabled', value='true')
-        add(options, 'nvpair', id='o2', name='symmetric-cluster', value=str(symmetric).lower())
+        add(options, 'nvpair', id='o2', name='symmetric-cluster', value='true')
         nodes = add(configuration, 'nodes')
         self.resources = add(configuration, 'resources')
         self.constraints = add(configuration, 'constraints')
@@ -67,10 +65,6 @@ class Cib:
     def location(self, resource: str, node: str, score: int, **more: str) -> None:
         add(self.constraints, 'rsc_location', id=f'{resource}-on-{node}', rsc=resource, score=score, node=node, **more)
 
-    def forget_history(self) -> None:
-        for history in self.histories.values():
-            history.clear()
-
     def write(self, path: Path) -> None:
         indent(self.root)
         ElementTree(self.root).write(path, encoding='unicode')
@@ -106,10 +100,10 @@ def symmetric(nodes: int, resources: int) -> Cib:
     return cib
 
 
-def scaled_out(members: int, remotes: int, resources: int, opt_in: bool = False) -> Cib:
+def scaled_out(members: int, remotes: int, resources: int) -> Cib:
     """Each resource is allowed and probed on three remote nodes, by `resource-discovery=exclusive`. Half of the
     resources are in groups of two."""
-    cib = Cib(members, symmetric=not opt_in)
+    cib = Cib(members)
     names = [f'remote{number}' for number in range(1, remotes + 1)]
     for number, name in enumerate(names):
         cib.node_state(name, name, {'remote_node': 'true'})
@@ -129,25 +123,3 @@ def scaled_out(members: int, remotes: int, resources: int, opt_in: bool = False)
             cib.location(name, node, score, resource_discovery='exclusive')
         number += size
     return cib
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument('nodes', type=int, help='number of cluster members')
-    parser.add_argument('resources', type=int)
-    parser.add_argument('output', type=Path)
-    parser.add_argument('--remotes', type=int, help='number of remote nodes, which then run the resources')
-    parser.add_argument('--opt-in', action='store_true', help='with --remotes: set symmetric-cluster=false')
-    parser.add_argument('--no-history', action='store_true', help='nothing has been probed or started')
-    options = parser.parse_args()
-    if options.remotes:
-        cib = scaled_out(options.nodes, options.remotes, options.resources, options.opt_in)
-    else:
-        cib = symmetric(options.nodes, options.resources)
-    if options.no_history:
-        cib.forget_history()
-    cib.write(options.output)
-
-
-if __name__ == '__main__':
-    main()

@@ -277,17 +277,17 @@ def import_time(run: Run) -> Samples:
     return run.alternate(trials)
 
 
-def scale_out(index: int) -> Callable[[Run], Samples]:
-    """CPU seconds (0) or MiB (1) to plan the recovery from the loss of a member that holds remote connections."""
+def growth(clusters: Mapping[str, Callable[[], cibs.Cib]], index: int) -> Callable[[Run], Samples]:
+    """CPU seconds (0) or MiB (1) to plan the recovery from the loss of a member, in clusters of several sizes."""
     def measure(run: Run) -> Samples:
         def trial(path: Path) -> float:
             return cost(run.crm, 'crm_simulate', '-x', path, '-R', '-f', 'node2')[index]
 
         trials = {}
-        for name, remotes in SCALES.items():
-            path = run.work / f'remotes-{remotes}.xml'
+        for name, generate in clusters.items():
+            path = run.work / f'{name}.xml'
             if not path.exists():
-                cibs.scaled_out(5, remotes, 10 * remotes).write(path)
+                generate().write(path)
             trials[name] = partial(trial, path)
         return run.alternate(trials)
     return measure
@@ -317,7 +317,9 @@ class Row:
 
 
 SMALL, LARGE = '250 remote nodes, 2,500 resources', '1,000 remote nodes, 10,000 resources'
-SCALES = {SMALL: 250, LARGE: 1000}
+SCALES = {SMALL: partial(cibs.scaled_out, 5, 250, 2500), LARGE: partial(cibs.scaled_out, 5, 1000, 10000)}
+HALF, FULL = '16 nodes, 500 resources', '32 nodes, 1,000 resources'
+SIZES = {HALF: partial(cibs.symmetric, 16, 500), FULL: partial(cibs.symmetric, 32, 1000)}
 FEW, MANY = '250 instances', '2,000 instances'
 INSTANCES = {FEW: 250, MANY: 2000}
 FAST, VRRP_FAST = 'crm, profile: fast', 'keepalived, advert_int 0.1'
@@ -366,9 +368,11 @@ ROWS = [
         recovery('heartbeat'), [Goal('crm', ALONE, 1.3)]),
     Row('scheduler', 'Scheduler CPU time, 32 nodes and 1,000 resources', 's', 2, scheduler,
         [Goal('crm', 'Pacemaker', 1 / 200)]),
+    # Four times nodes × resources, and an exponent of at most 1.15.
+    Row('scheduler-growth', 'Scheduler CPU time by size', 's', 5, growth(SIZES, 0), [Goal(FULL, HALF, 4.9)]),
     # Four times the probes and 16 times nodes × resources.
-    Row('scale-time', 'Scheduler CPU time, 5 members with remote nodes', 's', 3, scale_out(0), [Goal(LARGE, SMALL, 6)]),
-    Row('scale-memory', 'Scheduler peak memory, 5 members with remote nodes', 'MiB', 1, scale_out(1),
+    Row('scale-time', 'Scheduler CPU time, 5 members with remote nodes', 's', 3, growth(SCALES, 0), [Goal(LARGE, SMALL, 6)]),
+    Row('scale-memory', 'Scheduler peak memory, 5 members with remote nodes', 'MiB', 1, growth(SCALES, 1),
         [Goal(LARGE, SMALL, 6)]),
     Row('idle', 'Idle CPU per node, profile: calm, one check a second', '% of a core', 3, idle,
         [Goal('crm', 'keepalived', 2)]),

@@ -1,7 +1,6 @@
-//! Whole clusters of three hosts, and Pacemaker's beside them in the same run: how many changes a second clients get
-//! confirmed, how long 1000 resources take to start and to be recovered, and how much memory a node needs.
+//! How many changes a second the clients of three hosts get confirmed, and Pacemaker's beside them in the same run.
 //!
-//! `cargo xtask bench cluster [PART...] [COUNT] [no-peer]`, as root.
+//! `cargo xtask bench cluster [PART...] [no-peer]`, as root.
 #![allow(clippy::print_stdout, clippy::unwrap_used)]
 
 use std::path::{Path, PathBuf};
@@ -15,27 +14,19 @@ use hyper_util::rt::TokioIo;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 
-/// Resources that are started and recovered, unless a number is among the words.
-const RESOURCES: usize = 1000;
 /// How long clients work.
 const WORK: Duration = Duration::from_secs(5);
-/// Hosts of the largest cluster.
-const MANY: usize = 32;
 
 fn main() {
     let words = crm_bench::words();
-    let parts = ["changes", "commits", "attributes", "resources", "memory", "many", "large"];
+    let parts = ["changes", "commits", "attributes", "large"];
     let all = !words.iter().any(|word| parts.contains(&word.as_str()));
     let wanted = |part: &str| all || words.iter().any(|word| word == part);
-    let count = words.iter().find_map(|word| word.parse().ok()).unwrap_or(RESOURCES);
     println!("load of the machine: {}", crm_bench::load());
-    if wanted("many") {
-        many();
-    }
     if wanted("large") {
         large();
     }
-    if !all && !parts[..5].iter().copied().any(wanted) {
+    if !all && !parts[..3].iter().copied().any(wanted) {
         return;
     }
     let alone = words.iter().any(|word| word == "no-peer");
@@ -46,9 +37,6 @@ fn main() {
         }
         let cluster = Cluster::start(stack, Lab::up(3));
         println!("{stack:?}: three nodes are together after {:.1} s", cluster.formed.as_secs_f64());
-        if wanted("memory") {
-            memory(&cluster);
-        }
         if wanted("changes") {
             commands(&cluster);
         }
@@ -58,21 +46,7 @@ fn main() {
         if stack == Stack::Ours && (wanted("changes") || wanted("attributes")) {
             changes(&cluster, true);
         }
-        if wanted("resources") {
-            resources(&cluster, count);
-        }
     }
-}
-
-/// Many of our daemons as one cluster.
-fn many() {
-    let cluster = Cluster::start(Stack::Ours, Lab::up(MANY));
-    let memory: f64 = cluster.lab.hosts.iter().map(|host| cluster.lab.memory_kib(host)).sum();
-    println!(
-        "Ours: {MANY} started nodes are together after {:.1} s and use {:.0} MiB (PSS) in all",
-        cluster.formed.as_secs_f64(),
-        memory / 1024.0
-    );
 }
 
 /// What a change of one line costs in a small configuration, and in one of 20 MB.
@@ -117,27 +91,6 @@ fn large() {
             "Ours: one line of {} kB is committed in {:.1?} (median)",
             size / 1000,
             times[100]
-        );
-    }
-}
-
-/// A node's share of what it uses, with the services of a small cluster.
-fn memory(cluster: &Cluster) {
-    cluster.configure(
-        "primitive a ocf:@PROVIDER@:Dummy op monitor interval=10s\n\
-         primitive b ocf:@PROVIDER@:Dummy op monitor interval=10s\n\
-         group g a b\n\
-         primitive c ocf:@PROVIDER@:Dummy op monitor interval=10s\n\
-         clone d c",
-    );
-    cluster.settle();
-    std::thread::sleep(Duration::from_secs(3));
-    for host in &cluster.lab.hosts {
-        println!(
-            "{:?}: {} uses {:.1} MiB (PSS)",
-            cluster.stack,
-            host.name,
-            cluster.lab.memory_kib(host) / 1024.0
         );
     }
 }
@@ -231,32 +184,4 @@ fn piped(cluster: &Cluster) {
     assert!(last.contains(&LINES.to_string()), "{last}");
     let rate = f64::from(LINES) / begin.elapsed().as_secs_f64();
     println!("Ours: transient attributes, attrd_updater --from-stdin: {rate:.0}/s");
-}
-
-/// Starts many resources, then takes the power from a node that has a third of them.
-fn resources(cluster: &Cluster, count: usize) {
-    let one = |i| format!("primitive r{i} ocf:@PROVIDER@:Dummy op monitor interval=60s\n");
-    let text: String = (1..=count).map(one).collect();
-    let took = cluster.configure(&text);
-    println!("{:?}: crm configure takes {:.1} s", cluster.stack, took.as_secs_f64());
-    let all = &cluster.lab.hosts;
-    let time = cluster.until(Instant::now(), || running(cluster.stack, all) >= count);
-    println!("{:?}: {count} resources start in {:.1} s", cluster.stack, time.as_secs_f64());
-    cluster.settle();
-    let lost = running(cluster.stack, &all[2..]);
-    let began = Instant::now();
-    cluster.lab.power_off(&all[2]);
-    let time = cluster.until(began, || running(cluster.stack, &all[..2]) >= count);
-    println!(
-        "{:?}: {lost} of a lost node run again after {:.1} s",
-        cluster.stack,
-        time.as_secs_f64()
-    );
-}
-
-/// How many of the resources run on these hosts, by the agents' own state files.
-fn running(stack: Stack, hosts: &[Host]) -> usize {
-    let place = if stack == Stack::Ours { "run/resource-agents" } else { "run" };
-    let files = hosts.iter().flat_map(|host| std::fs::read_dir(host.root.join(place)).unwrap());
-    files.flatten().filter(|file| file.file_name().to_string_lossy().starts_with("Dummy-r")).count()
 }

@@ -81,14 +81,10 @@ impl Cluster {
         self.until(Instant::now(), || state().contains("S_IDLE"));
     }
 
-    /// Commits statements with `crm configure`, and returns how long that took. `@PROVIDER@` stands for the provider
-    /// of the stack's own agents.
-    pub fn configure(&self, text: &str) -> Duration {
-        let provider = if self.stack == Stack::Ours { "crm" } else { "pacemaker" };
+    /// Commits statements with `crm configure`.
+    pub fn configure(&self, text: &str) {
         let input = self.lab.shared().join("statements");
-        std::fs::write(&input, text.replace("@PROVIDER@", provider) + "\ncommit\n").unwrap();
-        let begin = Instant::now();
+        std::fs::write(&input, format!("{text}\ncommit\n")).unwrap();
         self.first().run(&format!("crm -F configure < {}", input.display()));
-        begin.elapsed()
     }
 }

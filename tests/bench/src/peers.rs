@@ -1,7 +1,6 @@
 //! A client of the peers lab in `tests/support/peers`, whose hosts can also run Pacemaker and Corosync.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -61,17 +60,6 @@ impl Lab {
     /// A directory that has the same path on all hosts and here. Its subdirectory `bin` leads their `PATH`.
     pub fn shared(&self) -> &Path {
         self.shared.path()
-    }
-
-    /// Cuts a host's power.
-    pub fn power_off(&self, host: &Host) {
-        self.call(&json!(["lab", "kill", host.name]))
-    }
-
-    /// The PSS of a host's programs.
-    pub fn memory_kib(&self, host: &Host) -> f64 {
-        let usage: BTreeMap<String, (f64, f64)> = self.call(&json!(["lab", "mem", host.name]));
-        usage.values().map(|(_, pss)| pss).sum()
     }
 
     pub(crate) fn call<T: DeserializeOwned>(&self, request: &Value) -> T {

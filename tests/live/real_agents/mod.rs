@@ -5,8 +5,8 @@
 //! phases together: start, failure and recovery, move, stop. What is claimed is seen from outside,
 //! by the row's own script on the hosts; the daemons are asked only when they have come to rest.
 //!
-//! A row whose package is not installed, or whose part of the kernel is missing, is ignored with a
-//! line that says so. `CRM_LOGS=DIR` keeps the daemons' logs.
+//! A row whose package is not installed is ignored with a line that says so.
+//! `CRM_LOGS=DIR` keeps the daemons' logs.
 //!
 //! [`databases`], [`database_features`], [`database_load`] and [`database_repairs`] run against the server that is installed in `CRM_DATABASE=PREFIX`.
 
@@ -61,11 +61,7 @@ pub fn cases() -> Vec<Case> {
 
 fn needs(row: &Row) -> Result<(), Skip> {
     skip::root()?;
-    skip::files(row.needs)?;
-    let Some(name) = row.filesystem else { return Ok(()) };
-    let filesystems = std::fs::read_to_string("/proc/filesystems").unwrap_or_default();
-    let reason = format!("needs a kernel with {name}; the system tests in guests have one");
-    skip::unless(filesystems.split_whitespace().any(|word| word == name), reason)
+    skip::files(row.needs)
 }
 
 /// Plays the selected rows that can run, and returns what went wrong with each.

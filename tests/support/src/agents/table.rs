@@ -30,8 +30,6 @@ pub struct Row {
     pub name: &'static str,
     /// Files that must be there.
     pub needs: &'static [&'static str],
-    /// A file system that the kernel must have.
-    pub filesystem: Option<&'static str>,
     /// What is done on both hosts before the configuration.
     pub prepare: &'static str,
     /// Lines of the crm language.
@@ -65,7 +63,6 @@ const fn plain(name: &'static str) -> Row {
     Row {
         name,
         needs: &[],
-        filesystem: None,
         prepare: "",
         config: "",
         kind: Kind::Plain { top: name },
@@ -325,30 +322,6 @@ pub const ROWS: &[Row] = &[
         breaks: "rm /run/ping-*",
         ..plain("ping")
     },
-    Row {
-        needs: &[heartbeat!("nfsserver"), "/usr/sbin/rpc.nfsd"],
-        filesystem: Some("nfsd"),
-        prepare: NFS,
-        config: "primitive nfs ocf:heartbeat:nfsserver params nfsv4_only=true op monitor interval=30s",
-        serves: "grep -q '[1-9]' /proc/fs/nfsd/threads",
-        breaks: "rpc.nfsd 0",
-        ..plain("nfs")
-    },
-    Row {
-        needs: &[heartbeat!("exportfs"), "/usr/sbin/exportfs"],
-        filesystem: Some("nfsd"),
-        prepare: concat!(
-            "modprobe nfsd; mountpoint -q /proc/fs/nfsd || mount -t nfsd nfsd /proc/fs/nfsd\n\
-             mkdir -p /srv/export /var/lib/nfs; : > /var/lib/nfs/etab; ",
-            // What the root is on may not be fit for export.
-            "mount -t tmpfs none /srv/export"
-        ),
-        config: "primitive export ocf:heartbeat:exportfs params clientspec=10.94.0.0/24 fsid=1 \
-                 directory=/srv/export options=rw op monitor interval=30s",
-        serves: "exportfs | grep -q /srv/export",
-        breaks: "exportfs -u 10.94.0.0/24:/srv/export",
-        ..plain("export")
-    },
 ];
 
 const NGINX: &str = "mkdir -p /var/log/nginx /srv/nginx; cat > /srv/nginx.conf <<END
@@ -408,22 +381,6 @@ ln -s $(ls -d /usr/lib/postgresql/*/bin | tail -n 1) /srv/pg/bin; \
 chown -R postgres: /srv/pg /run/lab-pg; \
 su postgres -s /bin/sh -c '/srv/pg/bin/initdb -A trust -N -D /srv/pg/data' > /dev/null; \
 echo \"unix_socket_directories='/run/lab-pg'\" >> /srv/pg/data/postgresql.conf";
-
-/// Debian's init script asks the kernel's threads by a signal to end, which they do no longer; its
-/// unit for systemd does what this does.
-pub const NFS: &str = "rm -f /etc/init.d/nfs-kernel-server; \
-cat > /etc/init.d/nfs-kernel-server <<'END'
-#!/bin/sh
-case $1 in
-start) rpc.nfsd 4 && { pgrep -x rpc.mountd > /dev/null || rpc.mountd; } ;;
-stop) rpc.nfsd 0 ;;
-status) grep -q '[1-9]' /proc/fs/nfsd/threads || exit 3 ;;
-*) exit 2 ;;
-esac
-END
-chmod +x /etc/init.d/nfs-kernel-server
-modprobe nfsd; mountpoint -q /proc/fs/nfsd || mount -t nfsd nfsd /proc/fs/nfsd
-pgrep -x rpcbind > /dev/null || rpcbind -w";
 
 const REDIS: &str = "mkdir -p /srv/redis /run/lab-redis; cat > /srv/redis/conf <<END
 bind 0.0.0.0

@@ -11,7 +11,7 @@ use std::process::{Command, ExitCode, Stdio};
 use crm_lab::{Isolation, LabError, isolate};
 use crm_sim::seeds::Selection;
 use crm_tests::harness::{self, Attempt, Test};
-use crm_tests::skip::{self, Skip};
+use crm_tests::skip::Skip;
 use libtest_mimic::{Arguments, Failed};
 use nix::sys::signal::Signal;
 
@@ -68,28 +68,23 @@ impl Case {
 
     fn into_test(self) -> Test {
         let Case { name, seeds, body, .. } = self;
-        Test::attempt(name.clone(), move || {
-            if schedule::LONG.contains(&&*name) {
-                skip::long()?;
-            }
-            match body {
-                Body::InThread(body) => body(),
-                Body::Isolated { needs, .. } => {
-                    needs()?;
-                    let Some(fixed) = seeds else {
-                        return Ok(in_child(&[CASE, &name], None)?.map(drop));
-                    };
-                    for seed in Selection::from_env().seeds(fixed) {
-                        if let Err(failed) = in_child(&[CASE, &name], Some(seed))? {
-                            return Ok(Err(format!(
-                                "{}\nCRM_SEEDS={seed} repeats it",
-                                failed.message().unwrap_or_default()
-                            )
-                            .into()));
-                        }
+        Test::attempt(name.clone(), move || match body {
+            Body::InThread(body) => body(),
+            Body::Isolated { needs, .. } => {
+                needs()?;
+                let Some(fixed) = seeds else {
+                    return Ok(in_child(&[CASE, &name], None)?.map(drop));
+                };
+                for seed in Selection::from_env().seeds(fixed) {
+                    if let Err(failed) = in_child(&[CASE, &name], Some(seed))? {
+                        return Ok(Err(format!(
+                            "{}\nCRM_SEEDS={seed} repeats it",
+                            failed.message().unwrap_or_default()
+                        )
+                        .into()));
                     }
-                    Ok(Ok(()))
                 }
+                Ok(Ok(()))
             }
         })
     }

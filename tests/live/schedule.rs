@@ -1,8 +1,5 @@
 //! Which live tests are slow.
 
-/// Tests that run only with `CRM_LONG=1`.
-pub const LONG: &[&str] = &[];
-
 /// Approximate durations in seconds of the tests that take more than [`USUAL`]. They only decide the order.
 const SLOW: &[(&str, u16)] = &[
     ("real_agents::databases", 150),
@@ -43,5 +40,5 @@ pub fn seconds(test: &str) -> u16 {
 
 /// Every test that is named here.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    LONG.iter().copied().chain(SLOW.iter().map(|(name, _)| *name))
+    SLOW.iter().map(|(name, _)| *name)
 }

@@ -1,7 +1,7 @@
 //! Requirements of tests, and what happens when one is missing.
 //!
-//! The test is ignored, and reported as `ignored: NAME: REASON`. With `CRM_NO_SKIPS=1` it fails instead, unless it is a
-//! long test or lacks third-party data.
+//! The test is ignored, and reported as `ignored: NAME: REASON`. With `CRM_NO_SKIPS=1` it fails instead, unless it
+//! lacks third-party data.
 
 use std::fmt;
 use std::io::Write as _;
@@ -14,8 +14,6 @@ pub enum Skip {
     Missing(String),
     /// This directory of the third-party data does not exist.
     NoData(PathBuf),
-    /// It takes long, and `CRM_LONG=1` is not set.
-    Long,
 }
 
 impl fmt::Display for Skip {
@@ -27,7 +25,6 @@ impl fmt::Display for Skip {
             Skip::NoData(path) => {
                 write!(f, "needs third-party data in {} (set CRM_CONFORMANCE)", path.display())
             }
-            Skip::Long => f.write_str("takes long (set CRM_LONG=1)"),
         }
     }
 }
@@ -124,20 +121,12 @@ fn data_in(chosen: Option<PathBuf>, directory: &str) -> Result<PathBuf, Skip> {
     if path.is_dir() { Ok(path) } else { Err(Skip::NoData(path)) }
 }
 
-/// Requires that long tests are wanted.
-///
-/// # Errors
-/// `CRM_LONG=1` is not set.
-pub fn long() -> Result<(), Skip> {
-    if is_set("CRM_LONG") { Ok(()) } else { Err(Skip::Long) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn only_data_and_long_tests_may_be_skipped_when_skips_are_forbidden() {
+    fn only_data_may_be_skipped_when_skips_are_forbidden() {
         let package = files(&["/", "/nonexistent"]).unwrap_err();
         assert_eq!(package.permitted_if(true), Ok(()));
         assert_eq!(
@@ -148,6 +137,6 @@ mod tests {
         assert!(mistyped.permitted_if(false).is_err());
         let data = data_in(None, "nonexistent").unwrap_err();
         assert!(data.to_string().contains("CRM_CONFORMANCE"), "{data}");
-        assert_eq!((data.permitted_if(false), Skip::Long.permitted_if(false)), (Ok(()), Ok(())));
+        assert_eq!(data.permitted_if(false), Ok(()));
     }
 }

@@ -3,7 +3,7 @@
 use libtest_mimic::Failed;
 
 use crate::runner::Case;
-use crate::stage::{self, Scene, Stage};
+use crate::stage::{self, Scene, Stage, has};
 
 type Outcome = Result<(), Failed>;
 
@@ -80,10 +80,6 @@ pub fn cases() -> Vec<Case> {
 /// Runs a script on node `a`, with the names of Pacemaker's commands in the path; returns both output streams.
 fn sh(stage: &Stage, script: &str) -> Result<String, Failed> {
     stage.sh("a", &format!("set -e; exec 2>&1; PATH=/run/crm/bin:$PATH; {script}"))
-}
-
-fn has(output: &str, wanted: &str) -> Outcome {
-    if output.contains(wanted) { Ok(()) } else { Err(format!("no '{wanted}' in: {output}").into()) }
 }
 
 fn lacks(output: &str, unwanted: &str) -> Outcome {

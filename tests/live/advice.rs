@@ -7,11 +7,7 @@ use libtest_mimic::Failed;
 use serde_json::Value;
 
 use crate::runner::Case;
-use crate::stage::{self, Scene, Stage};
-
-const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
-    Scene { name, needs: &[], users: false, play }
-}
+use crate::stage::{self, Scene, Stage, scene};
 
 const SCENES: &[Scene] = &[
     scene("maintenance_failures_and_unconfirmed_commits", one_node),

@@ -3,7 +3,7 @@
 use libtest_mimic::Failed;
 
 use crate::runner::Case;
-use crate::stage::{self, Scene, Stage};
+use crate::stage::{self, Scene, Stage, has};
 
 const SCENES: &[Scene] = &[
     Scene {
@@ -74,10 +74,6 @@ fn bare(stage: &Stage, host: &str) -> Result<(), Failed> {
     stage.up(&[host])?;
     let end = "touch /run/halt && crm cluster stop && cp /etc/crm/authkey /srv/pair && rm -r /etc/crm /var/lib/crm/*";
     stage.sh(host, end).map(drop)
-}
-
-fn has(said: &str, wanted: &str) -> Result<(), Failed> {
-    if said.contains(wanted) { Ok(()) } else { Err(format!("no '{wanted}' in: {said}").into()) }
 }
 
 fn script(stage: &Stage) -> Result<(), Failed> {

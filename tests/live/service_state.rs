@@ -4,7 +4,7 @@ use libtest_mimic::Failed;
 use serde_json::Value;
 
 use crate::runner::Case;
-use crate::stage::{self, Scene, Stage};
+use crate::stage::{self, Scene, Stage, scene};
 
 const PAIR: [&str; 2] = ["n1", "n2"];
 
@@ -23,10 +23,6 @@ const CONFIGURATION: &str = "rsc_defaults resource-stickiness=100
     primitive power stonith:external/switch params hostlist=\"n1 n2\"
     primitive app ocf:own:App params config=/etc/app.conf op monitor interval=1s op stop timeout=900s
     location home app 10: n1";
-
-const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
-    Scene { name, needs: &[], users: false, play }
-}
 
 const SCENES: &[Scene] = &[
     scene("holds_and_an_unready_standby_end_the_all_clear", all_clear),

@@ -32,6 +32,11 @@ pub struct Scene {
     pub play: fn(&Stage) -> Result<(), Failed>,
 }
 
+/// A scene without requirements.
+pub const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
+    Scene { name, needs: &[], users: false, play }
+}
+
 /// Lays out the hosts of a scene, powered off.
 type Make = fn() -> Result<Stage, LabError>;
 
@@ -208,6 +213,26 @@ impl Stage {
         found.sort_unstable();
         found
     }
+}
+
+/// Checks that an output contains a text.
+pub fn has(output: &str, wanted: &str) -> Result<(), Failed> {
+    if output.contains(wanted) { Ok(()) } else { Err(format!("no '{wanted}' in: {output}").into()) }
+}
+
+/// Runs a script that must succeed, and checks that it prints a text.
+pub fn prints(stage: &Stage, host: &str, script: &str, wanted: &str) -> Result<(), Failed> {
+    let output = stage.sh(host, &format!("exec 2>&1\n{script}"))?;
+    if output.contains(wanted) {
+        Ok(())
+    } else {
+        Err(format!("{script}: no '{wanted}' in: {output}").into())
+    }
+}
+
+/// Runs a command that must fail with a text.
+pub fn refuses(stage: &Stage, host: &str, command: &str, wanted: &str) -> Result<(), Failed> {
+    prints(stage, host, &format!("! {command}"), wanted)
 }
 
 /// The cluster configuration. The token is long, so that nothing depends on the machine's speed.

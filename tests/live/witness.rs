@@ -9,11 +9,7 @@ use libtest_mimic::Failed;
 use serde_json::Value;
 
 use crate::runner::Case;
-use crate::stage::{self, Scene, Stage};
-
-const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
-    Scene { name, needs: &[], users: false, play }
-}
+use crate::stage::{self, Scene, Stage, scene};
 
 const SCENES: &[Scene] = &[
     scene("one_of_two_nodes_goes_on_with_the_witness", parted),

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use libtest_mimic::Failed;
 
-use crate::stage::Stage;
+use crate::stage::{Stage, prints, refuses};
 
-use super::{actions, prints, refuses};
+use super::actions;
 
 pub fn two_nodes(stage: &Stage) -> Result<(), Failed> {
     let hosts = &["a1", "a2"];

@@ -6,11 +6,7 @@ mod resources;
 use libtest_mimic::Failed;
 
 use crate::runner::Case;
-use crate::stage::{self, Scene, Stage};
-
-const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
-    Scene { name, needs: &[], users: false, play }
-}
+use crate::stage::{self, Scene, Stage, scene};
 
 const SCENES: &[Scene] = &[
     scene("every_command_acts_on_every_kind_of_resource", resources::every_kind),
@@ -77,21 +73,6 @@ pub fn cases() -> Vec<Case> {
         ("/usr/local/sbin/reboot", 0o755, REBOOT),
     ];
     stage::cases(SCENES, || Stage::new(&HOSTS, &FILES))
-}
-
-/// Runs a script that must succeed, and checks that it prints a text.
-fn prints(stage: &Stage, host: &str, script: &str, wanted: &str) -> Result<(), Failed> {
-    let output = stage.sh(host, &format!("exec 2>&1\n{script}"))?;
-    if output.contains(wanted) {
-        Ok(())
-    } else {
-        Err(format!("{script}: no '{wanted}' in: {output}").into())
-    }
-}
-
-/// Runs a command that must fail with a text.
-fn refuses(stage: &Stage, host: &str, command: &str, wanted: &str) -> Result<(), Failed> {
-    prints(stage, host, &format!("! {command}"), wanted)
 }
 
 /// Waits until the cluster is idle, and returns what agents have done since the last call: `ACTION NAME HOST`, sorted.

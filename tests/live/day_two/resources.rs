@@ -2,9 +2,9 @@
 
 use libtest_mimic::Failed;
 
-use crate::stage::Stage;
+use crate::stage::{Stage, prints, refuses};
 
-use super::{actions, prints, refuses};
+use super::actions;
 
 const HOSTS: &[&str] = &["k1", "k2"];
 

@@ -14,7 +14,7 @@ use crm_tests::skip;
 use libtest_mimic::Failed;
 
 use crate::runner::Case;
-use crate::stage::{self, Scene, Stage};
+use crate::stage::{self, Scene, Stage, scene};
 
 /// A handler that is there if all of them are.
 const HANDLER: &str = "/usr/lib/drbd/crm-fence-peer.9.sh";
@@ -39,10 +39,6 @@ const OF_PAIR: &[Scene] = &[
     scene("drbd_bans_its_peer_whichever_disk_of_a_pair_has_failed", drbd_with_failed_disks),
     scene("drbd_waits_with_its_ban_until_the_peer_is_fenced", drbd_before_fencing),
 ];
-
-const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
-    Scene { name, needs: &[], users: false, play }
-}
 
 const HOSTS: [&str; 3] = ["n1", "n2", "n3"];
 

@@ -15,7 +15,7 @@ use crm_messaging::config::ClusterConf;
 use libtest_mimic::Failed;
 
 use crate::runner::Case;
-use crate::stage::{self, Scene, Stage};
+use crate::stage::{self, Scene, Stage, scene};
 
 /// `start.sh` chooses the quorum settings by the first letter of a host's name.
 const THREE: &[&str] = &["h1", "h2", "h3"];
@@ -26,10 +26,6 @@ const THREE_ON_COROSYNC: &[&str] = &["c1", "c2", "c3"];
 const TWO_ON_COROSYNC: &[&str] = &["d1", "d2"];
 const COROSYNC: &[&str] = &["/usr/sbin/corosync"];
 const WITNESS: &str = "witness";
-
-const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
-    Scene { name, needs: &[], users: false, play }
-}
 
 const SCENES: &[Scene] = &[
     scene("histories_of_three_nodes", |stage| play(stage, THREE)),

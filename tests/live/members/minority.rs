@@ -3,8 +3,8 @@
 use libtest_mimic::Failed;
 use serde_json::{Value, json};
 
-use super::{bare, has};
-use crate::stage::Stage;
+use super::bare;
+use crate::stage::{Stage, has};
 
 const STOP: &str = "touch /run/halt && crm cluster stop";
 

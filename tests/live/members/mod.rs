@@ -7,11 +7,7 @@ mod unattended;
 use libtest_mimic::Failed;
 
 use crate::runner::Case;
-use crate::stage::{self, Scene, Stage};
-
-const fn scene(name: &'static str, play: fn(&Stage) -> Result<(), Failed>) -> Scene {
-    Scene { name, needs: &[], users: false, play }
-}
+use crate::stage::{self, Scene, Stage, has, scene};
 
 const SCENES: &[Scene] = &[
     scene("a_cluster_grows_and_shrinks_while_its_service_runs", grows),
@@ -50,10 +46,6 @@ fn bare(stage: &Stage, host: &str) -> Result<(), Failed> {
     stage.up(&[host])?;
     let end = "touch /run/halt && crm cluster stop && rm -r /etc/crm /var/lib/crm/*";
     stage.sh(host, end).map(drop)
-}
-
-fn has(said: &str, wanted: &str) -> Result<(), Failed> {
-    if said.contains(wanted) { Ok(()) } else { Err(format!("no '{wanted}' in: {said}").into()) }
 }
 
 fn grows(stage: &Stage) -> Result<(), Failed> {

@@ -2,9 +2,9 @@
 
 use libtest_mimic::Failed;
 
-use crate::stage::Stage;
+use crate::stage::{Stage, has};
 
-use super::{bare, has, undisturbed};
+use super::{bare, undisturbed};
 
 pub const MEMBERS: &[&str] = &["m1", "m2"];
 pub const HOST: &str = "r1";

@@ -2,8 +2,8 @@
 
 use libtest_mimic::Failed;
 
-use super::{bare, has, undisturbed};
-use crate::stage::Stage;
+use super::{bare, undisturbed};
+use crate::stage::{Stage, prints, refuses};
 
 const ERASE: &str = "crm cluster stop && rm -r /etc/crm /var/lib/crm/*";
 const RESTORE: &str = "crm cluster restore /srv/backup";
@@ -11,22 +11,18 @@ const RESTORE: &str = "crm cluster restore /srv/backup";
 const STATE: &str = "cksum /etc/crm/*; ls -R /var/lib/crm/tokens; cat /run/crm/started-by-init; \
     crm cibadmin -Q -o configuration; crm configure history; true";
 
-fn says(stage: &Stage, host: &str, command: &str, wanted: &str) -> Result<(), Failed> {
-    has(&stage.sh(host, &format!("exec 2>&1; {command}"))?, wanted)
-}
-
-fn refuses(stage: &Stage, host: &str, command: &str, reason: &str) -> Result<(), Failed> {
-    says(stage, host, &format!("! {command}"), reason)
-}
-
-/// The cluster `shop` of a and b, with a service on a that has a secret. Returns the command with which b has joined.
 fn form(stage: &Stage) -> Result<String, Failed> {
     ["a", "b"].iter().try_for_each(|host| bare(stage, host))?;
-    says(stage, "a", "crm --json cluster init name=shop address=10.94.0.11", r#""changed":true"#)?;
+    prints(
+        stage,
+        "a",
+        "crm --json cluster init name=shop address=10.94.0.11",
+        r#""changed":true"#,
+    )?;
     stage.sh("a", "crm corosync set totem.token 8000 && crm corosync reload")?;
     let token = stage.sh("a", "crm cluster token")?;
     let join = format!("crm cluster join 10.94.0.11 --token {token}");
-    says(stage, "b", &format!("{join} --json"), r#""changed":true"#)?;
+    prints(stage, "b", &format!("{join} --json"), r#""changed":true"#)?;
     stage.configure(
         "a",
         "property stonith-enabled=false\nprimitive s lsb:counted\nlocation at s inf: a\n\
@@ -43,10 +39,10 @@ pub(super) fn repeated_setup(stage: &Stage) -> Result<(), Failed> {
     let before = state()?;
     let unchanged = "of the cluster shop already; nothing was changed";
     let init = "crm cluster init name=shop";
-    says(stage, "a", &format!("{init} node=a address=10.94.0.11 transport=knet"), unchanged)?;
-    says(stage, "b", &format!("{init} --json"), r#""changed":false"#)?;
-    says(stage, "b", &join, unchanged)?;
-    says(stage, "b", "crm cluster join 10.94.0.11 name=b address=10.94.0.12", unchanged)?;
+    prints(stage, "a", &format!("{init} node=a address=10.94.0.11 transport=knet"), unchanged)?;
+    prints(stage, "b", &format!("{init} --json"), r#""changed":false"#)?;
+    prints(stage, "b", &join, unchanged)?;
+    prints(stage, "b", "crm cluster join 10.94.0.11 name=b address=10.94.0.12", unchanged)?;
     for (setting, reason) in [
         ("name=other", "its name is shop, not other"),
         ("node=z", "its node name is a, not z"),
@@ -66,7 +62,7 @@ pub(super) fn repeated_setup(stage: &Stage) -> Result<(), Failed> {
 
     // A stopped node stays stopped, and learns from the member that it was removed.
     stage.sh("b", "crm cluster stop")?;
-    says(stage, "b", &format!("{join} && ! crm cluster status"), "is not running on this node")?;
+    prints(stage, "b", &format!("{join} && ! crm cluster status"), "is not running on this node")?;
     stage.sh("a", "crm cluster remove b")?;
     refuses(stage, "b", &join, "is not one of its nodes")?;
     undisturbed(stage, "a")
@@ -79,13 +75,13 @@ fn copy_backup(stage: &Stage, host: &str) -> Result<(), Failed> {
 
 pub(super) fn backup(stage: &Stage) -> Result<(), Failed> {
     form(stage)?;
-    says(
+    prints(
         stage,
         "a",
         "umask 0; crm cluster backup /srv/backup; stat -c mode=%a /srv/backup",
         "mode=600",
     )?;
-    says(stage, "a", RESTORE, "No changes")?;
+    prints(stage, "a", RESTORE, "No changes")?;
     let show = "crm apply --export; crm resource secret d show fake";
     let saved = stage.sh("a", show)?;
 
@@ -93,14 +89,14 @@ pub(super) fn backup(stage: &Stage) -> Result<(), Failed> {
     stage
         .configure("a", "delete at\nproperty batch-limit=7\nnode b attributes rack=8 standby=on")?;
     let before = stage.sh("a", STATE)?;
-    says(stage, "a", &format!("{RESTORE} --dry-run"), "Secrets to restore:\n  fake of d")?;
+    prints(stage, "a", &format!("{RESTORE} --dry-run"), "Secrets to restore:\n  fake of d")?;
     stage.sh("a", "sed s/hunter2/hunter3/ /srv/backup > /srv/damaged")?;
     refuses(stage, "a", "crm cluster restore /srv/damaged", "checksum does not match")?;
     assert_eq!(stage.sh("a", STATE)?, before);
-    says(stage, "a", "crm resource secret d show fake", "other")?;
-    says(stage, "a", RESTORE, "standby=on of the node b")?;
+    prints(stage, "a", "crm resource secret d show fake", "other")?;
+    prints(stage, "a", RESTORE, "standby=on of the node b")?;
     assert_eq!(stage.sh("b", show)?, saved);
-    says(stage, "a", &format!("{RESTORE} --json"), r#""changed":false"#)?;
+    prints(stage, "a", &format!("{RESTORE} --json"), r#""changed":false"#)?;
     undisturbed(stage, "a")?;
     stage.sh("a", "mv /var/lib/crm/secrets/d/fake /srv/fake")?;
     refuses(stage, "a", "crm cluster backup /srv/backup", "the secret fake of d cannot be read")?;
@@ -128,14 +124,14 @@ pub(super) fn backup(stage: &Stage) -> Result<(), Failed> {
     let restore = format!("{RESTORE} a=10.94.0.13 b=10.94.0.14");
     refuses(stage, "c", RESTORE, "no address of the backup's nodes")?;
     refuses(stage, "c", &format!("{RESTORE} z=10.94.0.13"), "has no node z")?;
-    says(stage, "c", &format!("{restore} --dry-run && ! test -e /etc/crm"), "become its node a")?;
+    prints(stage, "c", &format!("{restore} --dry-run && ! test -e /etc/crm"), "become its node a")?;
     // At the same time, as configuration management would.
     std::thread::scope(|scope| {
         let restore = &restore;
         let both = ["c", "d"].map(|host| scope.spawn(move || stage.sh(host, restore)));
         both.into_iter().try_for_each(|run| run.join().map_err(|_| "a panic")?.map(drop))
     })?;
-    says(stage, "d", &restore, "No changes")?;
+    prints(stage, "d", &restore, "No changes")?;
     assert_eq!(stage.sh("d", show)?, saved);
     stage.sh("c", "crm cluster wait && ! test -e /run/counted && crm maintenance off")?;
     stage.until("the service runs", || stage.sh("c", "test -e /run/counted").is_ok())?;
@@ -143,18 +139,18 @@ pub(super) fn backup(stage: &Stage) -> Result<(), Failed> {
     // A single new machine does not rewind the cluster.
     stage.sh("c", "crm configure property batch-limit=9")?;
     stage.sh("d", ERASE)?;
-    says(stage, "d", &restore, "keeps its configuration")?;
-    says(stage, "d", "crm configure show", "batch-limit=9")
+    prints(stage, "d", &restore, "keeps its configuration")?;
+    prints(stage, "d", "crm configure show", "batch-limit=9")
 }
 
 pub(super) fn restore_alone(stage: &Stage) -> Result<(), Failed> {
     form(stage)?;
     stage.sh("a", "crm cluster backup /srv/backup")?;
     ["b", "a"].iter().try_for_each(|host| stage.sh(host, ERASE).map(drop))?;
-    says(stage, "a", RESTORE, "'crm cluster continue'")?;
-    says(stage, "a", "crm -F cluster continue", "is restored, in maintenance mode")?;
-    says(stage, "a", "crm resource secret d show fake", "hunter2")?;
-    says(stage, "a", "crm configure show", "rack=7")?;
+    prints(stage, "a", RESTORE, "'crm cluster continue'")?;
+    prints(stage, "a", "crm -F cluster continue", "is restored, in maintenance mode")?;
+    prints(stage, "a", "crm resource secret d show fake", "hunter2")?;
+    prints(stage, "a", "crm configure show", "rack=7")?;
     stage.sh("a", "crm maintenance off")?;
     stage.until("the service runs", || stage.sh("a", "test -e /run/counted").is_ok())
 }

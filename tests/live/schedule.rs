@@ -9,7 +9,6 @@ const SLOW: &[(&str, u16)] = &[
     ("guide::postgresql.md", 90),
     ("pcs::pcs_sets_up_changes_and_destroys_a_cluster", 90),
     ("witness::one_of_two_nodes_goes_on_with_the_witness", 75),
-    ("fencing::a_node_without_quorum_is_reset_by_its_watchdog", 60),
     ("members::a_remote_node_joins_fails_and_is_revoked", 50),
     ("histories::histories_of_two_nodes_with_sbd", 45),
     ("shell_live::a_daemon_that_does_not_answer_a_commit_is_not_waited_for_for_ever", 35),

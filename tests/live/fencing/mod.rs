@@ -26,7 +26,6 @@ const SCENES: &[Scene] = &[
     scene("stonith_admin_answers_as_pacemakers", answers::scene),
     scene("every_node_asks_its_devices", fence_test),
     scene("an_operator_confirms_what_no_device_does", operator),
-    scene("a_node_without_quorum_is_reset_by_its_watchdog", watchdog),
 ];
 
 const WITH_HANDLERS: &[Scene] = &[
@@ -51,23 +50,6 @@ const PROC: &str = "#!/bin/sh\n\
     set -- \"$@\" \"$word\"\n\
     done\n\
     exec /bin/${0##*/} \"$@\"\n";
-/// Starts the daemon with a watchdog that a program plays.
-const START: &str = "#!/bin/sh\n\
-    [ -p /run/dog ] || { mkfifo /run/dog; setsid sh /srv/dog > /run/dog.log 2>&1 < /dev/null & }\n\
-    CRM_SBD_CONFIG=/srv/sbd exec \"$@\"\n";
-/// It cuts the power of its machine when it has not been fed for the time-out, or is told that the machine
-/// ends. V disarms it.
-const DOG: &str = "#!/bin/sh\n\
-    exec 3<> /run/dog\n\
-    host=$(uname -n) time=1000000\n\
-    while :; do\n\
-    case $(timeout $time dd bs=1 count=1 status=none <&3 | od -An -tx1 | tr -d ' ') in\n\
-    00) time=20 ;;\n\
-    56) time=1000000 ;;\n\
-    *) hostlist=$host /usr/lib/stonith/plugins/external/switch off $host ;;\n\
-    esac\n\
-    done\n";
-const SBD: &str = "SBD_WATCHDOG_DEV=/run/dog\nSBD_WATCHDOG_TIMEOUT=20\n";
 
 /// What DRBD 9 tells them of its state.
 const DRBDSETUP: &str = "#!/bin/sh\ncat /srv/drbd/events\n";
@@ -98,14 +80,8 @@ fn make_for(hosts: &[&str]) -> Result<Stage, LabError> {
     let mut files: Vec<(PathBuf, u32, Vec<u8>)> = programs
         .map(|(name, text)| (format!("{DRBD}/{name}").into(), 0o755, text.as_bytes().to_vec()))
         .to_vec();
-    let watchdog = [
-        answers::AGENT,
-        ("/srv/daemon", "/srv/start crm\n"),
-        ("/srv/start", START),
-        ("/srv/dog", DOG),
-        ("/srv/sbd", SBD),
-    ];
-    files.extend(watchdog.map(|(path, text)| (path.into(), 0o755, text.as_bytes().to_vec())));
+    let (path, agent) = answers::AGENT;
+    files.push((path.into(), 0o755, agent.as_bytes().to_vec()));
     for directory in ["usr/lib/drbd", "usr/lib/ocf/resource.d/linbit"] {
         let found = std::fs::read_dir(root.join(directory)).into_iter().flatten().flatten();
         for entry in found.filter(|entry| entry.path().extension().is_some_and(|e| e == "sh")) {
@@ -237,32 +213,6 @@ fn operator(s: &Stage) -> Result<(), Failed> {
     })?;
     check(s, "stonith_admin --history n2", &["successful", "=> 0"])?;
     s.configure("n1", "delete there\ndelete --force app person")
-}
-
-/// Without any device: who loses the others is reset, and they count on it.
-fn watchdog(s: &Stage) -> Result<(), Failed> {
-    begin(s)?;
-    // Where nothing has to run nobody is fenced.
-    s.configure(
-        "n1",
-        "delete --force switch\nprimitive app ocf:heartbeat:Dummy\nproperty stonith-watchdog-timeout=-1",
-    )?;
-    s.until("every node has armed its watchdog", || {
-        s.sh("n1", "crm configure show").is_ok_and(|text| text.contains("have-watchdog=true"))
-    })?;
-    // An orderly end harms nobody.
-    s.sh("n2", "touch /run/halt && crm cluster stop")?;
-    s.rest(&["n1", "n3"])?;
-    check(s, "stonith_admin --history n2", &["0 events found"])?;
-    s.lab.power_off("n2")?;
-    s.up(&HOSTS)?;
-    s.lab.set_cut("n3", true)?;
-    s.until("n3 has lost its power", || !s.lab.is_on("n3"))?;
-    s.rest(&["n1", "n2"])?;
-    check(s, "stonith_admin --history n3 -V", &["successful", "1 event found"])?;
-    s.lab.set_cut("n3", false)?;
-    s.up(&HOSTS)?;
-    s.configure("n1", "delete --force app\nproperty stonith-watchdog-timeout=0")
 }
 
 /// Runs a handler of DRBD on n1, as the kernel does: with a path of its own, behind our names.

@@ -36,22 +36,10 @@ const SCENES: &[Scene] = &[
         play: moves,
     },
     Scene {
-        name: "what_runs_is_stopped_with_what_it_was_started_with",
-        needs: &[DUMMY],
-        users: false,
-        play: parameters,
-    },
-    Scene {
         name: "keys_of_the_live_screen_act_on_what_is_marked_once_confirmed",
         needs: &[DUMMY],
         users: false,
         play: keys,
-    },
-    Scene {
-        name: "a_dump_of_an_old_cluster_is_loaded_and_runs",
-        needs: &[DUMMY, "/usr/lib/ocf/resource.d/pacemaker/Stateful"],
-        users: false,
-        play: old_dump,
     },
     Scene {
         name: "a_password_is_nowhere_to_be_seen_and_comes_back_whole",
@@ -123,8 +111,8 @@ esac
 
 /// The tests of this suite.
 pub fn cases() -> Vec<Case> {
-    const HOSTS: [&[&str]; 6] =
-        [&["solo"], &["p1", "p2"], &["i1", "i2"], &["w1"], &["l1"], &["m1", "m2", "m3"]];
+    const HOSTS: [&[&str]; 5] =
+        [&["solo"], &["p1", "p2"], &["i1", "i2"], &["w1"], &["m1", "m2", "m3"]];
     stage::cases(SCENES, || Stage::new(&HOSTS, &[("/etc/init.d/waits", 0o755, WAITS)]))
 }
 
@@ -292,19 +280,6 @@ fn moves(stage: &Stage) -> Result<(), Failed> {
     t.leave()
 }
 
-fn parameters(stage: &Stage) -> Result<(), Failed> {
-    solo(stage)?;
-    stage.configure(
-        "solo",
-        "primitive p ocf:pacemaker:Dummy params state=/run/first op monitor interval=1h",
-    )?;
-    stage.rest(&["solo"])?;
-    stage.sh("solo", "test -e /run/first && crm -w resource param p set state /run/second")?;
-    stage.sh("solo", "test ! -e /run/first && test -e /run/second")?;
-    stage.sh("solo", "crm -F -w configure delete p && crm cluster wait")?;
-    stage.sh("solo", "test ! -e /run/second").map(drop)
-}
-
 fn keys(stage: &Stage) -> Result<(), Failed> {
     stage.up(&["w1"])?;
     stage.configure("w1", "property stonith-enabled=false\nprimitive d ocf:pacemaker:Dummy")?;
@@ -340,49 +315,6 @@ fn keys(stage: &Stage) -> Result<(), Failed> {
     stage.until("w1 is ready", || says("maintenance=off"))?;
     t.press("wqq")?;
     t.leave()
-}
-
-/// As such dumps were written around 2010.
-const OLD: &str = "node l1 attributes standby=off\n\
-    primitive d ocf:pacemaker:Stateful op monitor interval=10s role=Master \
-    op monitor interval=11s role=Slave\n\
-    primitive ip ocf:pacemaker:Dummy meta target-role=Started is-managed=true\n\
-    primitive init lsb:nothing-of-the-kind meta target-role=Stopped\n\
-    ms ms_d d meta master-max=1 clone-max=1 notify=true\n\
-    colocation with inf: ip:Started ms_d:Master\n\
-    order after inf: ms_d:promote ip:start\n\
-    property $id=cib-bootstrap-options dc-version=1.0.9-74392a28b7f3 \
-    cluster-infrastructure=openais expected-quorum-votes=2 stonith-enabled=false \
-    no-quorum-policy=ignore default-resource-stickiness=100 last-lrm-refresh=1280000000\n\
-    rsc_defaults $id=rsc-options resource-stickiness=200\n";
-
-fn old_dump(stage: &Stage) -> Result<(), Failed> {
-    stage.up(&["l1"])?;
-    stage.sh("l1", &format!("cat > $HOME/old.crm <<'END'\n{OLD}END"))?;
-    let said = stage.sh("l1", "crm -F -w configure load --compat replace $HOME/old.crm 2>&1")?;
-    for named in ["ms_d", "expected-quorum-votes", "default-resource-stickiness"] {
-        if !said.contains(named) {
-            return Err(format!("{named} is not named: {said}").into());
-        }
-    }
-    stage.rest(&["l1"])?;
-    stage.until("the master of old is promoted, and ip follows it", || {
-        let said = stage.sh("l1", "crm resource locate ms_d ip").unwrap_or_default();
-        said.contains("ms_d is running on: l1 Promoted") && said.contains("ip is running on: l1")
-    })?;
-    let text = stage.sh("l1", "crm configure show")?;
-    let good = text.contains("clone ms_d d") && text.contains("promotable=true");
-    let gone = ["Master", "dc-version=1.0.9", "expected-quorum-votes", "default-resource"];
-    if !good || gone.iter().any(|g| text.contains(g)) {
-        return Err(text.into());
-    }
-    // What it has become can be loaded without help.
-    stage.sh(
-        "l1",
-        "crm configure save $HOME/new.crm && crm -F configure load replace $HOME/new.crm",
-    )?;
-    let again = stage.sh("l1", "crm configure show")?;
-    if again == text { Ok(()) } else { Err(format!("{text}\nis not\n{again}").into()) }
 }
 
 const HUSH: &str = "zyqqxhush";

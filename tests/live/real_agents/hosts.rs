@@ -1,20 +1,17 @@
 //! Two hosts of the namespace lab with daemons.
 
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use crm_lab::{HostSpec, Lab, Network};
+use crm_lab::Lab;
 use crm_tests::agents::Machines;
-use crm_tests::agents::cluster::{NODES, conf};
+use crm_tests::agents::cluster::NODES;
 
-use crate::CRM;
+use crate::stage::{self, Stage};
 
-const PREFIX: [u8; 3] = [10, 94, 0];
 /// The machine's agents, where a host sees them.
 const SETUP: &str = include_str!("setup.sh");
-/// A STONITH plug-in for the lab's power switch.
-const SWITCH: &str = include_str!("switch.sh");
+const ADDRESSES: &str = "127.0.0.1 localhost\n10.94.0.11 node1\n10.94.0.12 node2\n";
 
 /// The hosts, switched on.
 pub struct Hosts(Lab);
@@ -22,22 +19,22 @@ pub struct Hosts(Lab);
 impl Hosts {
     /// Boots both.
     pub fn boot() -> Result<Hosts, String> {
-        let network = |name: &str, third| Network {
-            interface: name.into(),
-            prefix: [PREFIX[0], PREFIX[1], third],
-        };
-        let lab = Lab::carrying(Path::new(CRM), network("eth0", 0), network("mgmt0", 1))
-            .map_err(|e| e.to_string())?;
-        for (number, name) in (1..).zip(NODES) {
-            let host = HostSpec {
-                name: name.into(),
-                octet: 10 + number,
-                files: files(&lab),
-                service: ["sh", "/etc/crm/setup.sh"].map(str::to_owned).to_vec(),
-            };
-            lab.add(host).and_then(|()| lab.power_on(name)).map_err(|e| e.to_string())?;
+        // Scenes wait this long after each power loss. A busy machine must still not make a node look lost.
+        let conf = stage::conf(&NODES, 11)
+            .replace("token: 8000", "token: 5000")
+            .replace("quorum {", "quorum {\n two_node: 1\n wait_for_all: 0");
+        let files = [
+            ("/etc/crm/cluster.conf", 0o644, conf.as_str()),
+            ("/etc/hosts", 0o644, ADDRESSES),
+            ("/srv/boot", 0o755, SETUP),
+        ];
+        let stage = Stage::new(&[&NODES], &files).map_err(|e| e.to_string())?;
+
+        let hosts = Hosts(stage.lab);
+        for node in NODES {
+            hosts.power(node, true)?;
         }
-        Ok(Hosts(lab))
+        Ok(hosts)
     }
 
     /// Powers a host on or off.
@@ -57,28 +54,4 @@ impl Machines for Hosts {
     fn file(&self, host: &str, path: &str) -> Option<Vec<u8>> {
         self.0.disk(host, path)
     }
-}
-
-fn files(lab: &Lab) -> Vec<(PathBuf, u32, Vec<u8>)> {
-    let [a, b, c] = PREFIX;
-    let addresses = [11, 12].map(|octet| format!("{a}.{b}.{c}.{octet}"));
-    let mut hosts = String::from("127.0.0.1 localhost\n");
-    for (name, address) in NODES.iter().zip(&addresses) {
-        hosts += &format!("{address} {name}\n");
-    }
-    // A busy machine must not make a node look lost.
-    let conf = conf(&addresses).replacen("version: 2", "version: 2\n token: 5000", 1);
-    let file = |path: &str, mode, text: &str| (path.into(), mode, text.as_bytes().to_vec());
-    vec![
-        file("/etc/crm/cluster.conf", 0o644, &conf),
-        file("/etc/crm/authkey", 0o400, &"two hosts in a lab".repeat(16)),
-        file("/etc/crm/setup.sh", 0o755, SETUP),
-        file(
-            "/usr/lib/stonith/plugins/external/switch",
-            0o755,
-            &SWITCH.replace("@SWITCH@", &lab.power_switch().to_string()),
-        ),
-        file("/etc/hosts", 0o644, &hosts),
-        file("/var/lib/crm/.keep", 0o644, ""),
-    ]
 }

@@ -180,19 +180,3 @@ impl<H: Machines> Cluster<H> {
         let _ = std::fs::write(directory.join("cib.xml"), cib);
     }
 }
-
-/// The cluster's configuration: what goes into `cluster.conf`.
-///
-/// The addresses are those of [`NODES`]. `CRM_PROFILE=fast` lets them notice a crash sooner.
-pub fn conf(addresses: &[String; 2]) -> String {
-    let profile = std::env::var("CRM_PROFILE").unwrap_or("default".into());
-    let mut conf =
-        format!("totem {{\n version: 2\n cluster_name: agents\n profile: {profile}\n}}\n");
-    conf += "quorum {\n provider: corosync_votequorum\n two_node: 1\n wait_for_all: 0\n}\n\
-         logging {\n to_logfile: yes\n logfile: /var/log/crm.log\n to_syslog: no\n}\nnodelist {\n";
-    for ((number, name), address) in (1..).zip(NODES).zip(addresses) {
-        conf +=
-            &format!(" node {{\n name: {name}\n nodeid: {number}\n ring0_addr: {address}\n }}\n");
-    }
-    conf + "}\n"
-}

@@ -1,4 +1,4 @@
-//! Real resource agents in a cluster of two hosts, which are either namespaces or guests.
+//! Real resource agents in a cluster of two hosts.
 
 pub mod cluster;
 pub mod phases;

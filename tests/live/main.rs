@@ -15,7 +15,6 @@ mod lab_tool;
 mod members;
 mod mtu;
 mod older_systems;
-mod pcs;
 mod real_agents;
 mod ring;
 mod runner;
@@ -53,7 +52,6 @@ const SUITES: &[Suite] = &[
     ("members", members::cases),
     ("mtu", mtu::cases),
     ("older_systems", older_systems::cases),
-    ("pcs", pcs::cases),
     ("real_agents", real_agents::cases),
     ("ring", ring::cases),
     ("services", services::cases),

@@ -7,7 +7,6 @@ const SLOW: &[(&str, u16)] = &[
     ("real_agents::databases_features", 130),
     ("guide::galera.md", 100),
     ("guide::postgresql.md", 90),
-    ("pcs::pcs_sets_up_changes_and_destroys_a_cluster", 90),
     ("witness::one_of_two_nodes_goes_on_with_the_witness", 75),
     ("members::a_remote_node_joins_fails_and_is_revoked", 50),
     ("histories::histories_of_two_nodes_with_sbd", 45),

@@ -1,8 +1,8 @@
-//! What the daemon does with real agents, alert agents and real services, in the lab.
+//! What the daemon does with real agents and alert agents, in the lab.
 //!
 //! Needs namespaces and Debian's agents; what is missing is named, and its tests are ignored.
 
-use crm_lab::{LabError, PowerEvent};
+use crm_lab::LabError;
 use libtest_mimic::Failed;
 
 use crate::runner::Case;
@@ -66,17 +66,6 @@ const SCENES: &[Scene] = &[
         users: false,
         play: past,
     },
-    Scene {
-        name: "a_daemon_that_dies_or_restarts_leaves_nginx_and_mariadb_alone",
-        needs: &[
-            "/usr/lib/ocf/resource.d/heartbeat/nginx",
-            "/usr/lib/ocf/resource.d/heartbeat/mysql",
-            "/usr/sbin/nginx",
-            "/usr/sbin/mariadbd",
-        ],
-        users: true,
-        play: adoption,
-    },
 ];
 
 /// Two nodes of which nobody expects anything but that they remember.
@@ -88,27 +77,13 @@ const FENCED: [&str; 3] = ["f1", "f2", "f3"];
 /// Command lines, what they print, and their exit codes.
 const ATTRIBUTES: &str = include_str!("../tools/attributes");
 
-const NGINX: &str = "user root;\nworker_processes 1;\nerror_log /var/log/nginx.log;\n\
-    pid /run/nginx.pid;\nevents { worker_connections 16; }\n\
-    http { access_log off; client_body_temp_path /run/n1; proxy_temp_path /run/n2;\n\
-    fastcgi_temp_path /run/n3; uwsgi_temp_path /run/n4; scgi_temp_path /run/n5;\n\
-    server { listen 127.0.0.1:8080; location / { return 200 ok; } } }\n";
-const MARIADB: &str = "[mysqld]\ninnodb_buffer_pool_size=16M\ninnodb_log_file_size=8M\n\
-    skip-networking\nskip-log-bin\n";
-
 /// The tests of this suite.
 pub fn cases() -> Vec<Case> {
     stage::cases(SCENES, make)
 }
 
 fn make() -> Result<Stage, LabError> {
-    let files = [
-        ("/etc/nginx.conf", 0o644, NGINX),
-        ("/etc/mariadb.cnf", 0o644, MARIADB),
-        ("/var/log/nginx/.keep", 0o644, ""),
-        ("/var/lib/mysql/.keep", 0o644, ""),
-        ("/srv/fence_fabric", 0o755, FABRIC),
-    ];
+    let files = [("/srv/fence_fabric", 0o755, FABRIC)];
     Stage::new(&[&["solo"], &THREE, &PAIR, &FENCED, &["watched"]], &files)
 }
 
@@ -447,75 +422,6 @@ fn files(s: &Stage) -> Result<(), Failed> {
     expect(said.contains("p2: nothing has changed\nWARNING: p3: it is not in the cluster"), said)?;
     all("crm corosync del-node p3")?;
     s.rest(&PAIR)
-}
-
-const SERVICES: &str = "property stonith-enabled=true stonith-action=off\n\
-    primitive web ocf:heartbeat:nginx params configfile=/etc/nginx.conf \
-    op start timeout=120s interval=0 op stop timeout=120s interval=0 \
-    op monitor interval=1s timeout=60s\n\
-    primitive db ocf:heartbeat:mysql params config=/etc/mariadb.cnf enable_creation=1 \
-    user=root group=root additional_parameters=--user=root log=/var/log/mysql.log \
-    op start timeout=300s interval=0 op stop timeout=300s interval=0 \
-    op monitor interval=2s timeout=60s\n\
-    group services web db\n\
-    location here services 50: n2\n\
-    primitive fence stonith:external/switch params hostlist=\"n1 n2 n3\"\n\
-    rsc_defaults resource-stickiness=100";
-
-/// The numbers of the main processes of both services.
-fn services(s: &Stage, host: &str) -> (Vec<i32>, Vec<i32>) {
-    (s.processes(host, "nginx: master"), s.processes(host, "mariadbd"))
-}
-
-fn adoption(s: &Stage) -> Result<(), Failed> {
-    s.up(&THREE)?;
-    s.configure("n1", SERVICES)?;
-    s.rest(&THREE)?;
-    let before = services(s, "n2");
-    let log = s.lab.disk("n2", "/var/log/mysql.log").unwrap_or_default();
-    let log = String::from_utf8_lossy(&log);
-    let what = format!("n2 runs {before:?}; the database says:\n{log}");
-    expect(before.0.len() == 1 && !before.1.is_empty(), what)?;
-    let switched = || -> Vec<_> {
-        let of_ours = |event: &PowerEvent| THREE.contains(&&*event.host);
-        s.lab.power_log().into_iter().filter(of_ours).collect()
-    };
-    let daemon = || s.processes("n2", "crm crmd");
-    let ring = daemon();
-
-    // Killed and restarted before anybody can know: the others wait for a silent node much longer than this takes.
-    s.sh("n2", &format!("kill -9 {}", ring[0]))?;
-    s.until("the daemon is back", || daemon() != ring && s.sh("n2", "crm cluster status").is_ok())?;
-    s.until("n2 is back in step", || s.rest(&THREE).is_ok())?;
-    expect(services(s, "n2") == before, format!("{:?} became {:?}", before, services(s, "n2")))?;
-
-    // Announced.
-    let killed = daemon();
-    s.sh("n2", "crm cluster restart")?;
-    s.rest(&THREE)?;
-    expect(daemon() != killed, "the daemon was not restarted")?;
-    expect(services(s, "n2") == before, format!("{:?} became {:?}", before, services(s, "n2")))?;
-    expect(switched().is_empty(), format!("{:?}", switched()))?;
-
-    // What was adopted is watched again.
-    // By title: an agent at work has the name of the program.
-    s.sh("n2", "pkill -9 -f '^nginx: '")?;
-    s.until("nginx is recovered", || {
-        let now = s.processes("n2", "nginx: master");
-        now.len() == 1 && now != before.0
-    })?;
-    s.rest(&THREE)?;
-    expect(switched().is_empty(), format!("{:?}", switched()))?;
-
-    // A new boot has nothing to adopt: the services go elsewhere after fencing.
-    s.lab.power_off("n2")?;
-    s.until("n2 is fenced", || switched().iter().any(|e| e.host == "n2"))?;
-    s.rest(&["n1", "n3"])?;
-    let running = |host| services(s, host).0.len();
-    s.until("nginx runs elsewhere, once", || running("n1") + running("n3") == 1)?;
-    s.lab.power_on("n2")?;
-    s.rest(&THREE)?;
-    expect(services(s, "n2") == (Vec::new(), Vec::new()), "the new boot runs services")
 }
 
 const PASSWORD: &str = "c0rrect-h0rse";

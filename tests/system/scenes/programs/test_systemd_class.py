@@ -93,7 +93,11 @@ def test_only_a_stop_of_the_daemons_unit_stops_a_service(node: Host) -> None:
         node.run("crm cluster wait_for_startup 60; /etc/init.d/recorded status")
         assert node.run("cat /srv/record") == "start", event
 
-    assert node.run("systemctl stop crm; cat /srv/record").split() == ["start", "stop"]
+    # What was adopted is monitored again.
+    node.run("kill $(cat /run/recorded)")
+    node.wait_for("[ $(grep -c start /srv/record) = 2 ] && crm cluster wait")
+
+    assert node.run("systemctl stop crm; cat /srv/record").split() == ["start", "stop", "start", "stop"]
     node.run("systemctl start crm; crm cluster wait_for_startup 60")
 
 

@@ -28,6 +28,8 @@ pub const TOO_MANY_CONNECTIONS: u32 = 1040;
 const ACCOUNT_LIMITS: [u32; 2] = [1203, 1226];
 /// `CR_CONNECTION_ERROR`. MariaDB's client also reports an error in the server's greeting with this number.
 const CANNOT_CONNECT: u32 = 2002;
+/// A session has ended: the server has gone away, the connection is lost, was killed, or was idle for too long.
+const DISCONNECTIONS: [u32; 4] = [2006, 2013, 1927, 4031];
 /// `ER_LOCK_WAIT_TIMEOUT`.
 const LOCK_TIMEOUT: u32 = 1205;
 /// The most statements in one call of the client that continues after errors, which must fit into a pipe.
@@ -51,8 +53,17 @@ pub struct Client<'a> {
     pub timeouts: Timeouts,
     /// Set once no connection has become free in time. All later statements fail with it.
     exhaustion: OnceLock<Error>,
-    /// Without it, each call logs in anew.
-    connection: Option<Mutex<Connection>>,
+    login: Login,
+}
+
+/// When a [`Client`] logs in.
+enum Login {
+    /// For each call.
+    EveryCall,
+    /// Once, and never again.
+    Once(Mutex<Connection>),
+    /// Whenever no session is idle. A call takes the session, so that one from another thread need not wait for it.
+    OnDemand(Mutex<Option<Connection>>),
 }
 
 /// See [`Client::substitute`].
@@ -106,6 +117,10 @@ impl Error {
         self.number == Some(LOCK_TIMEOUT)
     }
 
+    fn is_disconnection(&self) -> bool {
+        self.number.is_some_and(|number| DISCONNECTIONS.contains(&number))
+    }
+
     /// The error of a statement that has read an application's data, which the server's message may quote.
     pub fn without_values(&self) -> String {
         self.number.map_or_else(|| disclosure::excerpt(&self.message), disclosure::describe)
@@ -149,7 +164,7 @@ impl<'a> Client<'a> {
             substitute: None,
             timeouts,
             exhaustion: OnceLock::new(),
-            connection: None,
+            login: Login::EveryCall,
         }
     }
 
@@ -163,8 +178,14 @@ impl<'a> Client<'a> {
         }
 
         let connection = Connection::open(self.command()).map_err(|error| self.broken(&error))?;
-        self.connection = Some(Mutex::new(connection));
+        self.login = Login::Once(Mutex::new(connection));
         Ok(self)
+    }
+
+    /// Reuses its session where it can. Clients wait during a change of the role, which takes dozens of statements.
+    #[must_use]
+    pub fn reusing_sessions(self) -> Self {
+        Self { login: Login::OnDemand(Mutex::default()), ..self }
     }
 
     /// The error with which a statement has found no free connection, if one has.
@@ -174,7 +195,7 @@ impl<'a> Client<'a> {
 
     /// Runs statements, of which at most one returns rows.
     pub fn rows(&self, statements: &str) -> Result<Vec<Row>, Error> {
-        let Some(connection) = &self.connection else { return self.run(statements, &[]) };
+        let Login::Once(connection) = &self.login else { return self.run(statements, &[]) };
         let answer = connection.lock().unwrap_or_else(PoisonError::into_inner).ask(statements);
         answer.map(|text| rows(&text)).map_err(|error| self.broken(&error))
     }
@@ -269,6 +290,47 @@ impl<'a> Client<'a> {
     }
 
     fn call_once(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
+        let Login::OnDemand(slot) = &self.login else {
+            return self.run_program(statements, options);
+        };
+        let idle = slot.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if !options.is_empty() {
+            // The idle session may have the last free connection.
+            drop(idle);
+            return self.run_program(statements, options);
+        }
+
+        let (session, found) = match idle.map(|session| self.ask(session, statements)) {
+            Some(Err(error)) if !error.is_disconnection() => return Err(error),
+            Some(Ok(answer)) => answer,
+            _ => {
+                let session =
+                    Connection::open(self.command()).map_err(|error| self.broken(&error))?;
+                self.ask(session, statements)?
+            }
+        };
+
+        // Later statements must not inherit its settings.
+        if !statements.contains("SET SESSION") {
+            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
+        }
+        Ok(found)
+    }
+
+    /// Returns the session too, unless the statements have failed, which ends it.
+    fn ask(
+        &self,
+        mut session: Connection,
+        statements: &str,
+    ) -> Result<(Connection, Vec<Row>), Error> {
+        if let Ok(text) = session.ask(statements) {
+            return Ok((session, rows(&text)));
+        }
+        let output = session.error_output().map_err(|error| self.broken(&error))?;
+        Err(Error::from_output(&output, statements))
+    }
+
+    fn run_program(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
         let failed = |error| self.broken(&error);
         let mut child = self.command().args(options).spawn().map_err(failed)?;
         if let Some(mut input) = child.stdin.take() {
@@ -341,6 +403,35 @@ mod tests {
         assert_eq!((&*all[0]["a"], &*all[0]["b"], &*all[1]["b"]), ("1", "xy", ""));
         assert_eq!((unhex("C3A90A"), unhex("C")), (Some("é\n".to_owned()), None));
         assert_eq!(quoted("it's \\"), "'it''s \\\\'");
+    }
+
+    #[test]
+    fn a_session_is_reused_until_it_fails_or_has_settings() {
+        // It answers with the number of statements that its session has run.
+        let script = r#"count=0
+            while read -r line; do case $line in
+                *end_of_answer*) printf 'end_of_answer\nend_of_answer\n' ;;
+                wrong*) echo 'ERROR 1064 (42000)' >&2; exit 1 ;;
+                late*) [ $count = 0 ] || { echo 'ERROR 2013 (HY000)' >&2; exit 1; }; printf 'count\n1\n' ;;
+                *) count=$((count + 1)); printf 'count\n%s\n' $count ;;
+            esac; done"#;
+        let place = tempfile::tempdir().unwrap();
+        let program = place.path().join("client");
+        std::fs::write(place.path().join("text"), format!("#!/bin/sh\n{script}\n")).unwrap();
+        // A file that this process has written may still be open in the child of another test.
+        let install = Command::new("install").arg(place.path().join("text")).arg(&program).status();
+        assert!(install.unwrap().success());
+
+        let second = std::time::Duration::from_secs(1);
+        let timeouts = Timeouts { greeting: second, vacancy: second };
+        let client = Client::new(program, place.path(), "repl", None, timeouts).reusing_sessions();
+        let count = |statement| match client.rows(statement) {
+            Ok(rows) => rows[0]["count"].clone(),
+            Err(error) => error.to_string(),
+        };
+
+        let counts = ["a", "b", "wrong", "c", "SET SESSION d", "e", "late"].map(count);
+        assert_eq!(counts, ["1", "2", "ERROR 1064 (42000)", "1", "2", "1", "1"]);
     }
 
     #[test]

@@ -1,7 +1,8 @@
-//! A client program that stays connected, and so still works when the server has no free connection.
+//! A client program that stays connected. That saves a start and a login for each statement, and still works when the
+//! server has no free connection.
 
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::process::{Child, Command, Stdio};
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::process::{Child, Command};
 
 /// The column and the value of the result that follows each answer.
 const END: &str = "end_of_answer";
@@ -10,13 +11,12 @@ const END: &str = "end_of_answer";
 pub struct Connection(Child);
 
 impl Connection {
-    /// Starts a client whose standard input and output are pipes.
+    /// Starts a client whose standard streams are pipes.
     pub fn open(mut client: Command) -> io::Result<Self> {
-        client
-            .args(["--unbuffered", "--skip-reconnect", "--skip-force"])
-            .stderr(Stdio::null())
-            .spawn()
-            .map(Self)
+        // The server's default could leave a transaction open from one statement to the next.
+        client.arg("--init-command=SET autocommit=1");
+        client.args(["--unbuffered", "--skip-reconnect", "--skip-force"]);
+        client.spawn().map(Self)
     }
 
     /// Runs statements, and returns their output.
@@ -33,6 +33,15 @@ impl Connection {
             }
         }
         Err(io::ErrorKind::UnexpectedEof.into())
+    }
+
+    /// Ends the program, and returns its standard error.
+    pub fn error_output(mut self) -> io::Result<String> {
+        drop(self.0.stdin.take());
+
+        let mut output = Vec::new();
+        self.0.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?.read_to_end(&mut output)?;
+        Ok(String::from_utf8_lossy(&output).into_owned())
     }
 }
 

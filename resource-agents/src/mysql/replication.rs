@@ -70,7 +70,8 @@ pub struct Replication<'a> {
 impl<'a> Replication<'a> {
     /// Connects to the server.
     pub fn new(context: &'a Context, server: &'a Server<'_>) -> Result<Self, Failure> {
-        Ok(Self::with(context, server, Database::open(login::client(context, server)?)?))
+        let client = login::client(context, server)?.reusing_sessions();
+        Ok(Self::with(context, server, Database::open(client)?))
     }
 
     /// The same with an open session.

@@ -1,0 +1,45 @@
+//! Notices a reset of the primary's binary log, and knows which nodes it concerns.
+
+use std::collections::BTreeSet;
+
+use super::Replication;
+use crate::declare::Failure;
+use crate::mysql::binary_log::{BinaryLog, Mark};
+use crate::mysql::{log_reset, record};
+
+impl Replication<'_> {
+    pub(super) fn stale_nodes(&self) -> Result<BTreeSet<String>, Failure> {
+        let nodes = match self.stale_nodes.take() {
+            Some(known) => known,
+            None => log_reset::stale_nodes(self.context)?,
+        };
+        self.stale_nodes.replace(Some(nodes.clone()));
+        Ok(nodes)
+    }
+
+    /// Makes this server's binary log the only valid one.
+    pub(super) fn declare_others_stale(&self) -> Result<(), Failure> {
+        self.stale_nodes.take();
+        log_reset::list_other_nodes(self.context)
+    }
+
+    /// Marks the binary log of this server, and tells the cluster if that log has begun anew since the previous mark.
+    pub(super) fn check_log(&self) -> Result<(), Failure> {
+        let Some(log) = BinaryLog::of(&self.database, &self.data) else { return Ok(()) };
+        let previous = self.log_mark.read()?.and_then(|text| Mark::read(&text));
+        let mark = log.mark()?;
+
+        if let Some(previous) = &previous
+            && log.was_reset_since(previous)?
+        {
+            crate::warn("the binary log was reset, so every replica needs a reseed");
+            self.declare_others_stale()?;
+
+            // With the old position in its record, not even this server could be promoted again.
+            if let Some(own) = record::read(self.context)?.filter(|last| last.node == self.node) {
+                self.record_self(own.mode, BTreeSet::new())?;
+            }
+        }
+        self.log_mark.write(&mark.to_string())
+    }
+}

@@ -91,6 +91,15 @@ impl Host<'_> {
             && let Some(outcome) = data_files(&options, &self.storage)
         {
             self.add(Need::DataFiles, &format!("the file layout of {id}"), outcome);
+
+            if has_default_log_flushing(&options) && is_mariadb(&server) {
+                let reason = "MariaDB has a binary log without sync_binlog=1, so a power loss can roll back acknowledged rows";
+                self.add(
+                    Need::File,
+                    &format!("the binary log of {id}"),
+                    Outcome::Failed(reason.into()),
+                );
+            }
         }
         for file in startup_files(&options) {
             self.path(file);
@@ -103,6 +112,17 @@ fn startup_files(options: &Options) -> impl Iterator<Item = &Path> {
     let names = ["file-key-management-filename", "ssl-cert", "ssl-key", "ssl-ca", "init-file"];
     let files = names.into_iter().filter_map(|name| options.path(name));
     files.map(Path::new).filter(|file| file.is_absolute())
+}
+
+/// Whether a binary log is enabled, and nobody has chosen when it is flushed. MariaDB then never does that.
+fn has_default_log_flushing(options: &Options) -> bool {
+    let is_enabled = options.value("log-bin").is_some() && !options.is_negated("log-bin");
+    is_enabled && options.value("sync-binlog").is_none()
+}
+
+fn is_mariadb(server: &Path) -> bool {
+    program::run(server, &["--no-defaults", "--version"], "", TIMEOUT)
+        .is_ok_and(|finished| String::from_utf8_lossy(&finished.stdout).contains("MariaDB"))
 }
 
 fn read_options(server: &Path, config: &str) -> Option<Options> {
@@ -177,6 +197,14 @@ mod tests {
     fn a_certificate_outside_the_data_directory_is_needed() {
         let options = Options("--ssl_cert=/etc/mysql/cert.pem --ssl-key=key.pem".into());
         assert_eq!(Vec::from_iter(startup_files(&options)), [Path::new("/etc/mysql/cert.pem")]);
+    }
+
+    #[test]
+    fn only_a_binary_log_without_sync_binlog_has_the_default_flushing() {
+        let all =
+            ["--log_bin", "", "--log-bin=bin --skip-log-bin", "--log_bin=bin --sync_binlog=0"];
+        let found = all.map(|text| has_default_log_flushing(&Options(text.into())));
+        assert_eq!(found, [true, false, false, false]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -23,6 +24,8 @@ const SHARE: u64 = 2;
 const SPARE: usize = 64;
 /// The part of the descriptors that the commands of remote hosts may have. Each needs two.
 const REMOTE_SHARE: u64 = 4;
+/// The pause after a connection could not be accepted.
+const RETRY: Duration = Duration::from_millis(100);
 
 /// Raises the limit of open files as far as it is useful and allowed, and returns it.
 pub fn raise_limit() -> u64 {
@@ -41,7 +44,7 @@ pub fn accept(
 ) -> impl Stream<Item = std::io::Result<Connection>> + Send {
     let most = usize::try_from(files / SHARE).unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS);
     let (clients, spare) = (Arc::new(Semaphore::new(most)), Arc::new(Semaphore::new(SPARE)));
-    UnixListenerStream::new(listener).filter_map(move |stream| {
+    UnixListenerStream::new(listener).then(pause_after_error).filter_map(move |stream| {
         let stream = match stream {
             Ok(stream) => stream,
             Err(error) => return Some(Err(error)),
@@ -55,6 +58,14 @@ pub fn accept(
         });
         Some(Ok(Connection { stream, peer: Peer::Local(uid), _permit: permit.ok()? }))
     })
+}
+
+/// Without a free descriptor the connection stays in the queue, and the next attempt would fail at once.
+async fn pause_after_error<T>(accepted: std::io::Result<T>) -> std::io::Result<T> {
+    if accepted.is_err() {
+        tokio::time::sleep(RETRY).await;
+    }
+    accepted
 }
 
 /// The connections of remote hosts. They have a limit of their own, so they cannot lock local users out.
@@ -148,5 +159,12 @@ mod tests {
         next.abort();
         drop((clients, served));
         assert_eq!(late.read(&mut [0]).await.unwrap(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_failed_accept_is_not_repeated_at_once() {
+        let begin = std::time::Instant::now();
+        let result = pause_after_error::<()>(Err(nix::errno::Errno::EMFILE.into())).await;
+        assert!(result.is_err() && begin.elapsed() >= RETRY);
     }
 }

@@ -8,7 +8,7 @@ from .service import ADDRESS, Service
 
 
 class Nginx(Service):
-    """The README's service."""
+    """The service of the project's README."""
 
     resource = "web"
     server = "server"

@@ -22,11 +22,15 @@ NEVER = Period(math.inf, math.inf)
 
 
 class Kind(Enum):
+    # A lasting fault. The player waits for a monitor, and the service need not survive it.
     AILMENT = auto()
+    # Its outage must be notified.
     FAILURE = auto()
+    # Its outage need not be.
     PLANNED = auto()
+    # A node boots or comes online.
     RETURN = auto()
-    # It need not interrupt the service.
+    # It need not interrupt the service, so the player waits only briefly.
     ROUTINE = auto()
 
 

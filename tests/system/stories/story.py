@@ -95,7 +95,11 @@ class Story:
 
         situation = story.beginning()
         for cue in story.cues:
-            require(str(cue), list(map(str, possible_cues(situation))))
+            require(cue.event, list(EVENTS))
+            forms = [str(possible) for possible in possible_cues(situation) if possible.event == cue.event]
+            if not forms:
+                raise ValueError(f"'{cue.event}' is not possible in '{text}': it does not fit the cluster, the service or the events before it")
+            require(str(cue), forms)
             EVENTS[cue.event].apply(situation, cue.role)
         return story
 

@@ -82,7 +82,8 @@ def test_verdict(laws: str, evidence: Evidence) -> None:
 
 
 def test_every_law_can_fail() -> None:
-    assert {laws for laws, _ in CASES} >= LAWS.keys()
+    untested = LAWS.keys() - {laws for laws, _ in CASES}
+    assert not untested, f"add evidence to CASES that breaks {untested}"
 
 
 def test_only_a_problem_about_the_ailment_reports_it() -> None:
@@ -117,7 +118,7 @@ def test_drawn_stories_have_every_event_and_can_be_replayed() -> None:
 
 @pytest.mark.parametrize("text", ["pair/nginx", "pair/nginx/boot@a", "pair/nginx/hang@c", "pair/nginx+logs/hang@a", "three/drbd/hang@a"])
 def test_an_impossible_story_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match="the form|the choices"):
+    with pytest.raises(ValueError, match="the form|the choices|does not fit"):
         Story.parse(text)
 
 

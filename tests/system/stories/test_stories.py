@@ -24,6 +24,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
             stories = {Story.parse(text): set() for text in options.story}
         elif options.stories is not None:
             stories = {story: set() for story in draw(options.seed, options.stories, options.match)}
+        elif options.seed != 1:
+            raise ValueError("--seed draws stories only together with --stories COUNT")
         else:
             stories = {story: laws for story, laws in listed().items() if re.search(options.match, str(story))}
     except (ValueError, re.error) as error:

@@ -10,6 +10,8 @@ use crate::declare::{Code, Context, Failure};
 
 /// Seconds between two connection attempts of a replica.
 const CONNECT_RETRY: u32 = 2;
+/// For a statement that a concurrent commit can fail.
+const ATTEMPTS: u32 = 10;
 /// The channel, or in MariaDB's terms the connection, that the agent manages.
 const DEFAULT_CHANNEL: &str = "";
 
@@ -205,11 +207,38 @@ impl<'a> Database<'a> {
         Ok(channels)
     }
 
-    /// MariaDB: makes replication continue after what this server has committed, also as a primary. It refuses that
-    /// while any channel is running.
+    /// MariaDB: makes replication continue after what this server has committed, also as a primary.
     fn adopt_own_position(&self) -> Result<(), Failure> {
+        self.set_replica_position("@@global.gtid_current_pos")
+    }
+
+    /// MariaDB: forgets what this primary has received in its own domain while it was a replica. After a reset of the
+    /// binary log, that has higher numbers than the new transactions. A backup would record it as its position, and a
+    /// replica that is restored from it would skip the transactions up to there.
+    pub fn forget_replica_position(&self) -> Result<(), Failure> {
+        let Some(domain) = self.variables.get("gtid_domain_id") else { return Ok(()) };
+        let received = self.position("@@global.gtid_slave_pos")?.to_string();
+        let (own, others): (Vec<&str>, Vec<&str>) =
+            received.split(',').partition(|gtid| gtid.split('-').next() == Some(domain));
+        if own.is_empty() {
+            return Ok(());
+        }
+
+        // With `gtid_strict_mode`, only the very last logged GTID may take its place. A commit can come in between.
+        let logged =
+            format!("REGEXP_SUBSTR(@@global.gtid_binlog_pos, '(?<![0-9-]){domain}-[0-9]+-[0-9]+')");
+        let value = format!(
+            "CONCAT_WS(',', NULLIF({}, ''), NULLIF({logged}, ''))",
+            quoted(&others.join(","))
+        );
+        let attempt = || self.set_replica_position(&value);
+        (1..ATTEMPTS).fold(attempt(), |result, _| result.or_else(|_| attempt()))
+    }
+
+    /// Sets `gtid_slave_pos` to an SQL expression, which MariaDB refuses while any channel is running.
+    fn set_replica_position(&self, value: &str) -> Result<(), Failure> {
         let paused = self.stop_other_channels()?;
-        let result = self.client.rows("SET GLOBAL gtid_slave_pos=@@global.gtid_current_pos");
+        let result = self.client.rows(&format!("SET GLOBAL gtid_slave_pos={value}"));
         for Channel { name, state } in &paused {
             let threads = match (state.receiver_started, state.applying) {
                 (true, false) => "IO_THREAD",

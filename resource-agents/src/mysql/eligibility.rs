@@ -398,9 +398,15 @@ impl Facts {
         if let Some(primary) = self.primary.as_ref().filter(|_| self.is_log_reset) {
             let reason =
                 "the primary's binary log was reset, so this replica may miss transactions";
-            return match self.others.contains_key(&primary.node) {
-                true => Verdict { remedy: Some(Remedy::ReseedOnRequest), ..refusal(reason.into()) },
-                false => refusal(format!("{reason}. {}", self.way_out(&primary.node))),
+            let node = &primary.node;
+            return match (primary.mode, self.others.contains_key(node)) {
+                (Mode::Demoted, _) => refusal(format!(
+                    "{reason}; let the server on {node} run again, for example with 'crm node online {node}'"
+                )),
+                (_, true) => {
+                    Verdict { remedy: Some(Remedy::ReseedOnRequest), ..refusal(reason.into()) }
+                }
+                (_, false) => refusal(format!("{reason}. {}", self.way_out(node))),
             };
         }
         if let Some(reason) = self.divergence() {

@@ -293,6 +293,9 @@ fn a_replica_is_not_promoted_after_a_reset_of_the_primarys_log() {
     assert_eq!(verdict.remedy, Some(Remedy::ReseedOnRequest));
     assert!(scene.check("a:1-20", None).obstacle.unwrap().contains("accept the loss"));
 
+    scene.0.primary = Primary::read("n1 demoted a a:1-20");
+    assert!(scene.check("a:1-20", Some("a:1-20")).obstacle.unwrap().contains("crm node online n1"));
+
     scene.0.primary = Primary::read("n2");
     assert_eq!(scene.check("a:1-20", None).obstacle, None);
 }

@@ -9,13 +9,20 @@ use super::record::{self, PROPERTY_SET};
 use crate::attribute;
 use crate::declare::{Context, Failure};
 
-/// The name of the property.
-pub fn property(context: &Context) -> String {
+/// Follows the name of a node that has begun a copy since it was listed.
+const COPYING: &str = ":copying";
+
+fn property(context: &Context) -> String {
     record::name(context, "needs-reseed")
 }
 
 /// The listed nodes.
 pub fn stale_nodes(context: &Context) -> Result<BTreeSet<String>, Failure> {
+    let name = |entry: String| entry.trim_end_matches(COPYING).to_owned();
+    Ok(entries(context)?.into_iter().map(name).collect())
+}
+
+fn entries(context: &Context) -> Result<BTreeSet<String>, Failure> {
     let text = attribute::property(context, &property(context))?.unwrap_or_default();
     Ok(text.split_whitespace().map(str::to_owned).collect())
 }
@@ -28,10 +35,20 @@ pub fn list_other_nodes(context: &Context) -> Result<(), Failure> {
     write(context, others.collect())
 }
 
-/// Takes this node off the list, because it has a new copy.
-pub fn unlist_this_node(context: &Context) -> Result<(), Failure> {
-    let mut nodes = stale_nodes(context)?;
-    if nodes.remove(&context.node()) { write(context, nodes) } else { Ok(()) }
+/// Notes that this node begins to copy the primary, if it is listed.
+pub fn begin_copy(context: &Context) -> Result<(), Failure> {
+    let mut entries = entries(context)?;
+    if !entries.remove(&context.node()) {
+        return Ok(());
+    }
+    entries.insert(context.node() + COPYING);
+    write(context, entries)
+}
+
+/// Takes this node off the list, unless a reset during the copy has listed it anew.
+pub fn end_copy(context: &Context) -> Result<(), Failure> {
+    let mut entries = entries(context)?;
+    if entries.remove(&(context.node() + COPYING)) { write(context, entries) } else { Ok(()) }
 }
 
 fn write(context: &Context, nodes: BTreeSet<String>) -> Result<(), Failure> {

@@ -245,7 +245,7 @@ fn reseed_beside_backup_job(pair: &Pair) -> Done {
 }
 
 /// A purge changes nothing. The reset comes while the replica is stopped, and the new log has passed the old one before
-/// the next monitor.
+/// the next monitor. The primary is a former replica, whose old position is far ahead of the new log.
 fn log_reset(pair: &Pair) -> Done {
     let reset = if pair.is_mariadb()? { "reset master" } else { "reset binary logs and gtids" };
     let unmonitored = |statements: &str| {
@@ -253,6 +253,12 @@ fn log_reset(pair: &Pair) -> Done {
         pair.sql("node1", statements)?;
         pair.sh("node1", "crm -w resource maintenance db-clone off; crm -w node online node2")
     };
+
+    pair.until_protected("node2")?;
+    pair.switch_to("node2")?;
+    pair.start_writer("node2", "before_reset")?;
+    pair.until_protected("node1")?;
+    pair.switch_to("node1")?;
 
     pair.until_protected("node2")?;
     let newest = pair.sh("node1", "sql -e 'flush logs; show binary logs' | tail -n 1 | cut -f1")?;
@@ -269,8 +275,13 @@ fn log_reset(pair: &Pair) -> Done {
         pair.until_reported("node2", "binary log was reset")?;
         pair.until_healthy("node2", false)?;
         pair.sh("node1", "crm -F repair reseed db node2")?;
+        pair.sql("node1", &format!("insert into {table} values (-1)"))?;
         pair.until_protected("node2")?;
-        pair.expect("node2", &format!("select count(*) from {table}"), &count.to_string())?;
+        pair.until_query(
+            "node2",
+            &format!("select count(*) from {table}"),
+            &(count + 1).to_string(),
+        )?;
     }
     pair.sh("node2", "rm -r /srv/db/data/.crm-reseed").map(drop)
 }

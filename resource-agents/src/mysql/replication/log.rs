@@ -34,6 +34,7 @@ impl Replication<'_> {
         {
             crate::warn("the binary log was reset, so every replica needs a reseed");
             self.declare_others_stale()?;
+            self.database.forget_replica_position()?;
 
             // With the old position in its record, not even this server could be promoted again.
             if let Some(own) = record::read(self.context)?.filter(|last| last.node == self.node) {

@@ -58,7 +58,7 @@ impl Recipient<'_> {
         self.reseed.withdraw();
         self.reseed.on_files(|workspace| workspace.commit())?;
         self.reseed.start_with(|| server.start(REPLICATED))?;
-        log_reset::unlist_this_node(self.reseed.context)
+        log_reset::end_copy(self.reseed.context)
     }
 
     fn require_primary(&self) -> Result<(), Failure> {
@@ -115,6 +115,8 @@ impl Recipient<'_> {
     fn ask(&self) -> Result<(u64, String), Failure> {
         self.reseed.publish(&State::Waiting(self.identity.certificate()));
         let (bytes, certificate) = self.wait(|answer| answer)?;
+        log_reset::begin_copy(self.reseed.context)?;
+
         let (data, needed) = (self.reseed.server.data(), bytes.saturating_add(bytes / 10));
         match space::free(data).filter(|free| *free < needed) {
             Some(free) => Err(failure(format!(

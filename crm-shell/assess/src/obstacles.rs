@@ -100,23 +100,30 @@ fn lossy_takeovers(cluster: &Cluster, reported: &Obstacle) -> Vec<(Obstacle, Ele
     let Some(instance) = running.find(|&rsc| *cluster[rsc].xml_id == *reported.resource) else {
         return Vec::new();
     };
-    let top = &cluster[cluster.top_of(instance)];
+    let top = cluster.top_of(instance);
+    let on = |node: &Node| Obstacle { node: node.name.to_string(), ..reported.clone() };
 
-    if top.promotable && cluster[instance].role != Role::Promoted {
-        return vec![(reported.clone(), ban(&top.xml_id, &reported.node).with("role", "Master"))];
+    if cluster[top].promotable {
+        // What a promoted instance reports concerns all the others.
+        let concerns_all = cluster[instance].role == Role::Promoted;
+        let mut affected = if concerns_all { cluster.leaves(top) } else { vec![instance] };
+        affected.retain(|&leaf| {
+            cluster[leaf].xml_id == cluster[instance].xml_id && cluster[leaf].role != Role::Promoted
+        });
+
+        let nodes =
+            affected.iter().flat_map(|&leaf| &cluster[leaf].active_on).map(|&node| &cluster[node]);
+        let promotion = |node: &Node| ban(&cluster[top].xml_id, &node.name).with("role", "Master");
+        return nodes.map(|node| (on(node), promotion(node))).collect();
     }
     // The other instances of a clone have their own monitors.
-    if top.variant.is_many() {
+    if cluster[top].variant.is_many() {
         return Vec::new();
     }
 
     // A single instance would start elsewhere with the same settings.
     let others = cluster.nodes.iter().filter(|other| *other.name != *reported.node);
-    let takeover = |other: &Node| {
-        let obstacle = Obstacle { node: other.name.to_string(), ..reported.clone() };
-        (obstacle, ban(&reported.resource, &other.name))
-    };
-    others.map(takeover).collect()
+    others.map(|other| (on(other), ban(&reported.resource, &other.name))).collect()
 }
 
 /// The secondaries of a DRBD clone that depend on the data of its primary.

@@ -9,7 +9,9 @@ use crm_assess::{FailedTest, LossyInstance, Obstacle, Settings, StaleCopy};
 use crm_core::cib::Element;
 use crm_core::model::status::history::base;
 use crm_core::rules::Moment;
-use crm_core::scalar::condition::{REPLICATION_FILTERED, Severity, TABLE_REFUSED};
+use crm_core::scalar::condition::{
+    PEER_UNREACHABLE, REPLICATION_FILTERED, Severity, TABLE_REFUSED,
+};
 use crm_messaging::config::ClusterConf;
 
 use super::Daemon;
@@ -49,15 +51,25 @@ fn stale_copies(observed: &Observed) -> Vec<StaleCopy> {
     stale
 }
 
-fn lossy_instance(trouble: Trouble) -> Option<LossyInstance> {
+fn lossy_instance(cib: &Element, trouble: Trouble) -> Option<LossyInstance> {
     let Trouble::Condition { resource, node, code, severity, text, advice, .. } = trouble else {
         return None;
     };
-    if ![REPLICATION_FILTERED, TABLE_REFUSED].contains(&code.as_str()) {
+    let resource = base(&resource).to_string();
+
+    let is_lossy = match code.as_str() {
+        REPLICATION_FILTERED | TABLE_REFUSED => true,
+        // The primary commits alone, which its replicas learn only at their next monitor.
+        PEER_UNREACHABLE => {
+            let primitive = cib.at(&["configuration", "resources"])?.find_id(&resource)?;
+            primitive.attr("type") == Some("mysql")
+        }
+        _ => false,
+    };
+    if !is_lossy {
         return None;
     }
 
-    let resource = base(&resource).to_string();
     let reason = format!("{resource} on {node}: {text}");
     let obstacle = Obstacle { resource, node, reason, remedy: advice };
     Some(LossyInstance { obstacle, is_chosen: severity == Severity::Notice })
@@ -104,7 +116,7 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
         lossy_instances: daemon
             .into_iter()
             .flat_map(Daemon::troubles)
-            .filter_map(lossy_instance)
+            .filter_map(|trouble| lossy_instance(cib, trouble))
             .collect(),
         failed_tests: failed_tests.collect(),
         is_outdated: state.is_some_and(|state| state.quorate && has_started_alone(state)),

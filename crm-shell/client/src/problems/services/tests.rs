@@ -6,7 +6,7 @@ use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, parse};
 use crm_core::model::status::StatusMut;
 use crm_core::scalar::condition::Severity::{Notice, Warning};
-use crm_core::scalar::condition::{REPLICATION_FILTERED, TABLE_REFUSED};
+use crm_core::scalar::condition::{PEER_UNREACHABLE, REPLICATION_FILTERED, TABLE_REFUSED};
 use crm_core::scheduler::Recorded;
 
 use super::*;
@@ -166,11 +166,14 @@ fn an_instance_that_would_take_over_with_a_loss_is_no_protection() {
         "disks, web would not survive if n1 fails: disk on n2: it is incomplete"
     );
 
-    for (resource, node) in [("disk", "n2"), ("db", "n1")] {
+    for (resource, node) in [("disk", "n2"), ("disk", "n1"), ("db", "n1")] {
         reporting(resource, node, TABLE_REFUSED, Warning)
             .expect(EXPOSED, "condition-warning protection-lost");
     }
-    reporting("disk", "n2", "another-code", Warning).expect("up, protected", "condition-warning");
+    reporting("db", "n1", PEER_UNREACHABLE, Warning)
+        .expect(EXPOSED, "condition-warning protection-lost");
+    // With DRBD, the state of each copy decides.
+    reporting("disk", "n1", PEER_UNREACHABLE, Warning).expect("up, protected", "condition-warning");
 }
 
 #[test]

@@ -168,25 +168,13 @@ fn the_distributions_database_unit_competes_with_the_agent() {
 }
 
 #[test]
-fn storage_that_systemd_brings_up_at_boot_is_a_warning() {
-    let parameters = pairs("instance_attributes", "own", &[("directory", "/srv/db")]);
+fn the_distributions_drbd_unit_competes_with_the_agent() {
+    let mut running = cluster("", everywhere(quick()), |layout| {
+        let agent = "class='ocf' provider='crm' type='drbd'";
+        layout.resources = layout.resources.replace("class='systemd' type='mariadb'", agent);
+    });
+    let units = Units::from([("drbd.service".into(), enabled())]);
+    running.replies[1].content = serde_json::to_vec(&units).unwrap().into();
 
-    for (kind, unit, remedy) in
-        [("drbd", "drbd.service", "disable drbd.service"), ("Filesystem", "srv-db.mount", "noauto")]
-    {
-        let mut running = cluster(&parameters, everywhere(quick()), |layout| {
-            let agent = format!("class='ocf' provider='crm' type='{kind}'");
-            layout.resources = layout.resources.replace("class='systemd' type='mariadb'", &agent);
-        });
-        for (reply, settings) in running.replies.iter_mut().zip([quick(), enabled()]) {
-            reply.content =
-                serde_json::to_vec(&Units::from([(unit.into(), settings)])).unwrap().into();
-        }
-
-        let found = advice(&running);
-        assert!(
-            matches!(&found[..], [only] if only.contains(remedy) && only.ends_with("on n2")),
-            "{found:?}"
-        );
-    }
+    assert_eq!(advice(&running), ["unit-enabled: run 'systemctl disable drbd.service' on n2"]);
 }

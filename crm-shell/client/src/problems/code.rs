@@ -129,7 +129,7 @@ codes! {
     AgentDiffers "agent-differs" Warning Resource
         "The resource's agent is not the same program on all nodes that may run it.";
     UnitEnabled "unit-enabled" Warning Resource
-        "The resource's systemd unit is also enabled, or another unit starts it, outside the cluster's control. For a MariaDB or MySQL agent, the distribution's unit is enabled or active. For DRBD, drbd.service is enabled; for a file system, fstab mounts it at boot.";
+        "The resource's systemd unit is also enabled, or another unit starts it, outside the cluster's control. For a MariaDB or MySQL agent, the distribution's unit is enabled or active. For DRBD, drbd.service is enabled.";
     UnitConflict "unit-conflict" Warning Resource
         "The resource's systemd unit is masked, refuses to be started or stopped, or belongs to another resource too.";
     VrrpMismatch "vrrp-mismatch" Warning Resource

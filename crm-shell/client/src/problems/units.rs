@@ -2,7 +2,7 @@
 //! control, or that may take longer than the cluster allows.
 
 mod databases;
-mod storage;
+mod drbd;
 
 pub use databases::UNITS as DATABASE_UNITS;
 
@@ -25,15 +25,17 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     let managed = managed(it);
     let databases: Vec<RscIx> =
         primitives(it).filter(|&rsc| databases::is_server(it, rsc)).collect();
-    let rivals = Vec::from_iter(primitives(it).filter_map(|rsc| storage::rival(it, rsc)));
-    if (managed.is_empty() && databases.is_empty() && rivals.is_empty()) || !access.is_live() {
+    let volumes: Vec<RscIx> = primitives(it).filter(|&rsc| drbd::is_drbd(it, rsc)).collect();
+    if (managed.is_empty() && databases.is_empty() && volumes.is_empty()) || !access.is_live() {
         return Survey::default();
     }
     let mut names: BTreeSet<&str> = managed.iter().map(|(_, unit)| &*unit.name).collect();
     if !databases.is_empty() {
         names.extend(databases::UNITS);
     }
-    names.extend(rivals.iter().map(|rival| rival.unit.as_str()));
+    if !volumes.is_empty() {
+        names.insert(drbd::UNIT);
+    }
     let (found, mut silent) = ask(it, access, Topic::Units, &names);
     for node in online(it).filter(|node| node.is_remote()) {
         let hosts_unit = |(rsc, _): &(RscIx, Unit)| is_probed_on(it, *rsc, &node.name);
@@ -50,8 +52,8 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     for rsc in databases {
         databases::check(it, rsc, &managed, &found, &mut survey);
     }
-    for rival in &rivals {
-        storage::check(it, rival, &found, &mut survey);
+    for rsc in volumes {
+        drbd::check(it, rsc, &found, &mut survey);
     }
     check_shared(it, &managed, &found, &mut survey);
     survey.note_unchecked("the systemd units", silent);

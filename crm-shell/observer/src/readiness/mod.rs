@@ -4,6 +4,7 @@
 //! [`Outcome`]), and nothing is checked on storage that the cluster mounts.
 
 mod configuration;
+mod fstab;
 mod host;
 mod mysql;
 mod needs;

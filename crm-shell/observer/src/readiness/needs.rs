@@ -17,6 +17,7 @@ use crm_lrm::{Catalog, secrets};
 use resource_agents::interface::{self, Carrier};
 use tokio::runtime::Runtime;
 
+use super::fstab;
 use super::host::Host;
 
 type Params = BTreeMap<String, String>;
@@ -145,6 +146,13 @@ impl<'a> Survey<'a> {
                         format!("the device {device} does not exist"),
                     );
                 }
+
+                // A cloned file system is mounted on every node anyway.
+                if let Some(directory) =
+                    get("directory").filter(|_| self.id_unless_cloned(rsc).is_some())
+                {
+                    self.mount_point(directory);
+                }
             }
             "drbd" => self.server(&["drbdadm"], get("drbdconf").unwrap_or("/etc/drbd.conf")),
             "nginx" => self.host.nginx(
@@ -181,6 +189,22 @@ impl<'a> Survey<'a> {
     fn id_unless_cloned(&self, rsc: RscIx) -> Option<&'a str> {
         let cluster = self.cluster;
         cluster[cluster.top_of(rsc)].clone_data().is_none().then_some(&*cluster[rsc].xml_id)
+    }
+
+    fn mount_point(&mut self, directory: &str) {
+        let Ok(table) = std::fs::read_to_string(fstab::PATH) else { return };
+
+        if fstab::mounts_at_boot(&table, directory) {
+            let reason = format!(
+                "{} mounts {directory} at boot, outside the cluster's control; its line needs the option noauto",
+                fstab::PATH
+            );
+            self.host.add(
+                Need::File,
+                &format!("the mount point {directory}"),
+                Outcome::Failed(reason),
+            );
+        }
     }
 
     fn server(&mut self, programs: &[&str], configuration: &str) {

@@ -82,6 +82,16 @@ pub fn apply(
     all.extend(cluster.top.iter().flat_map(|&top| stale_copies(cluster, top, stale)));
     all.extend(lossy.iter().flat_map(|instance| lossy_takeovers(cluster, &instance.obstacle)));
 
+    add_bans(cib, all)
+}
+
+/// Adds only the bans that these instances cause.
+pub fn apply_lossy(cib: &mut Element, cluster: &Cluster, lossy: &[LossyInstance]) {
+    let all = lossy.iter().flat_map(|instance| lossy_takeovers(cluster, &instance.obstacle));
+    add_bans(cib, all.collect());
+}
+
+fn add_bans(cib: &mut Element, all: Vec<(Obstacle, Element)>) -> Vec<Obstacle> {
     for (number, (_, ban)) in all.iter().enumerate() {
         let constraints = cib.child_or_insert("configuration").child_or_insert("constraints");
         constraints.push(ban.clone().with("id", format!("crm-not-ready-{number}")));

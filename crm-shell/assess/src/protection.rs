@@ -119,7 +119,7 @@ fn intended_survivors(
     let settings =
         Settings { now: settings.now, conf: settings.conf.clone(), ..Settings::default() };
     let mut intended = without_failures(cib, &settings);
-    obstacles::apply(&mut intended, actual, &[], &[], &chosen_losses);
+    obstacles::apply_lossy(&mut intended, actual, &chosen_losses);
 
     let intact = Baseline::new(&intended, &settings)?;
     Ok(casualties(&intact, may_continue)?.map(|found| {

@@ -9,6 +9,7 @@ compile_error!("crm runs only on Linux: build and run it in a Linux virtual mach
 
 pub mod condition;
 mod duration;
+pub mod gtid;
 mod implementation;
 pub mod secret;
 

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 
 use super::client::quoted;
 use super::database::Database;
-use super::gtid::Position;
 use super::hex;
 use crate::declare::{Code, Failure};
+use crm_scalar::gtid::Position;
 
 /// The length of what never changes at the beginning of a log file: the magic number and the first event's header, up to
 /// its flags. It has the time at which the server began the file.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::client::{Client, Error, Row, quoted};
 use super::disclosure::ThreadError;
-use super::gtid::Position;
 use super::{full_disk, read_only, scheduler};
 use crate::declare::{Code, Context, Failure};
+use crm_scalar::gtid::Position;
 
 /// Seconds between two connection attempts of a replica.
 const CONNECT_RETRY: u32 = 2;

@@ -5,9 +5,9 @@ use std::fmt;
 
 use super::database::Replica;
 use super::disclosure;
-use super::gtid::{Position, Surplus};
 use super::primary::{Mode, Primary};
 use super::sessions::Blockage;
+use crm_scalar::gtid::{Position, Surplus};
 
 /// Seconds without received data, while the primary has more, after which a connection counts as stalled.
 const STALL: u64 = 5;

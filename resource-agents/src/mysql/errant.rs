@@ -3,7 +3,7 @@
 use crm_scalar::condition::{Condition, Severity};
 
 use super::client::Client;
-use super::gtid::Surplus;
+use crm_scalar::gtid::Surplus;
 
 /// The code of the condition that names a replica's errant transactions.
 pub const ERRANT_TRANSACTIONS: &str = "errant-transactions";

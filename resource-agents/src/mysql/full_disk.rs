@@ -8,7 +8,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use super::client::{Client, Error, Row, quoted};
-use super::gtid::Position;
+use crm_scalar::gtid::Position;
 
 /// The state of a session that cannot write to some file, which need not be the binary log.
 const WAITING: &str = "Waiting for someone to free space";

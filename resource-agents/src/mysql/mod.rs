@@ -18,7 +18,6 @@ mod errant;
 mod error_log;
 mod events;
 mod full_disk;
-mod gtid;
 mod guard;
 mod handshake;
 mod hex;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::gtid::Position;
+use crm_scalar::gtid::Position;
 
 /// What replicas can assume about the transactions that the primary acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

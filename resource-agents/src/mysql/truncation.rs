@@ -48,7 +48,7 @@ pub fn is_supported(program: &Path, options: &Options) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mysql::gtid::Position;
+    use crm_scalar::gtid::Position;
 
     #[test]
     fn only_a_promotion_without_loss_covers_the_former_primaries() {

@@ -7,11 +7,11 @@ use crm_scalar::condition::{Condition, PEER_UNREACHABLE, Severity};
 use super::{DISK_FULL, PROMOTED, Replication};
 use crate::attribute;
 use crate::declare::{Code, Failure};
-use crate::mysql::gtid::Position;
 use crate::mysql::guard::Guard;
 use crate::mysql::primary::Mode;
 use crate::mysql::semi_sync::SemiSync;
 use crate::mysql::{pause, record, warn_unless, warning};
+use crm_scalar::gtid::Position;
 
 impl Replication<'_> {
     /// The node that was promoted while this primary hung or was cut off, which only a cluster without fencing allows.

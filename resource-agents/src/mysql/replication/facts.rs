@@ -7,10 +7,10 @@ use super::{CATCH_UP, ELIGIBLE, PROMOTED, Replication, uptime};
 use crate::attribute;
 use crate::declare::{Code, Failure};
 use crate::mysql::eligibility::{Facts, History, Verdict};
-use crate::mysql::gtid::{EMPTY, Position};
 use crate::mysql::primary::{Mode, Primary};
 use crate::mysql::sessions::Sessions;
 use crate::mysql::{content, pause, record};
+use crm_scalar::gtid::{EMPTY, Position};
 
 impl Replication<'_> {
     /// The last primary, for an instance that replicates from `source` or is about to.

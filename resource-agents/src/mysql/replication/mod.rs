@@ -14,7 +14,6 @@ use std::time::Duration;
 
 use super::client::Client;
 use super::database::Database;
-use super::gtid::Position;
 use super::memory::Role;
 use super::primary::{Mode, Primary};
 use super::semi_sync::SemiSync;
@@ -22,6 +21,7 @@ use super::server::Server;
 use super::{identity, login, memory, record, warn_unless};
 use crate::declare::{Code, Context, Failure};
 use crate::state::StateFile;
+use crm_scalar::gtid::Position;
 
 /// How long a start or a notification waits for a replica to connect or catch up.
 const CATCH_UP: Duration = Duration::from_secs(15);

@@ -7,7 +7,6 @@ use super::{DISK_FULL, PROMOTED, Replication};
 use crate::attribute;
 use crate::declare::{Code, Failure};
 use crate::mysql::database::Channel;
-use crate::mysql::gtid::Position;
 use crate::mysql::guard::Guard;
 use crate::mysql::memory::Role;
 use crate::mysql::primary::Mode;
@@ -15,6 +14,7 @@ use crate::mysql::semi_sync::SemiSync;
 use crate::mysql::server::Server;
 use crate::mysql::sessions::{end_open_writes, overriding_locks};
 use crate::mysql::{record, truncation, warn_unless};
+use crm_scalar::gtid::Position;
 
 impl Replication<'_> {
     /// Before a promotion: withdraws the score if the promotion would fail.

@@ -10,7 +10,7 @@ use super::tool::Tool;
 use super::workspace::POSITION;
 use super::{Explain as _, Reseed, failure};
 use crate::declare::Failure;
-use crate::mysql::gtid::Position;
+use crm_scalar::gtid::Position;
 
 /// The file with the binary log's name, offset and GTID position, in newer and in older releases.
 const COORDINATES: [&str; 2] = ["mariadb_backup_binlog_info", "xtrabackup_binlog_info"];

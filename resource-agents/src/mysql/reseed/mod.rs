@@ -22,13 +22,13 @@ use crm_scalar::condition::{Condition, Severity};
 
 use super::database::Database;
 pub use super::errant::ERRANT_TRANSACTIONS;
-use super::gtid::Position;
 use super::replication::{PROMOTED, uptime};
 use super::server::Server;
 use super::warn_unless;
 use super::{login, record, resync, set_readable};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure};
+use crm_scalar::gtid::Position;
 pub use rules::source;
 pub use state::State;
 use worker::Worker;

@@ -19,9 +19,23 @@ pub struct Position {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Surplus {
     /// MariaDB: those with a higher sequence number than `after`.
-    Sequence { domain: u32, server: u32, after: u64 },
+    Sequence {
+        /// The replication domain.
+        domain: u32,
+        /// The ID of the server.
+        server: u32,
+        /// The last sequence number that both have.
+        after: u64,
+    },
     /// MySQL: `first`, and others up to `last`.
-    Interval { server: String, first: u64, last: u64 },
+    Interval {
+        /// The UUID of the server.
+        server: String,
+        /// The lowest number.
+        first: u64,
+        /// The highest number.
+        last: u64,
+    },
 }
 
 /// The server ID and the sequence number of a domain's last transaction.

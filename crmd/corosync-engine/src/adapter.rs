@@ -23,6 +23,9 @@ use crate::wire::{Body, Data, Frame, from_ms, to_ms};
 use crate::{CorosyncRing, Notice, Process, Timing};
 use views::{Candidacy, LastView, Numbers};
 
+/// How long a daemon may stall while its Corosync runs. Its supervisor replaces it after 20 s.
+const TOLERATED_STALL: Duration = Duration::from_secs(25);
+
 /// What an adapter starts with.
 pub struct Config {
     /// This daemon, as Corosync names it.
@@ -132,6 +135,8 @@ pub struct Adapter {
     order: Option<Order>,
     /// Absent while this node is in a view of its own that does not use CPG.
     lease: Option<Lease>,
+    /// When the next call was due after the last [`Adapter::poll`].
+    call_due: Option<Duration>,
     grants: Grants,
     outbox: Outbox,
     sending: Sending,
@@ -163,6 +168,7 @@ impl Adapter {
             view: LastView::default(),
             order: None,
             lease: Some(Lease::new(now, config.timing.lease())),
+            call_due: None,
             grants: Grants::new(now),
             outbox: Outbox::default(),
             sending: Sending::default(),
@@ -273,7 +279,7 @@ impl Adapter {
 
     /// Takes an event of Corosync.
     pub fn handle(&mut self, now: Duration, notice: Notice) {
-        // A daemon that was paused must not act on its backlog as if it still had quorum.
+        // Where a watchdog replaces fencing, a daemon that was paused must not act on its backlog as if it still had quorum.
         self.check_lease(now);
         if self.life == Life::Stopped {
             return;
@@ -324,6 +330,7 @@ impl Adapter {
             self.stats.delivered += u64::from(matches!(event, Event::Message { .. }));
             self.outputs.push(Output::Event(event));
         }
+        self.call_due = self.wake_at();
         std::mem::take(&mut self.outputs)
     }
 
@@ -333,10 +340,30 @@ impl Adapter {
         let times = [
             heartbeat,
             self.candidacy.restarts.as_ref().map(|(until, _)| *until),
-            self.lease.as_ref().map(Lease::expires),
+            self.view_expires(),
             self.events.front().map(|(at, _)| *at),
         ];
         times.into_iter().flatten().min().filter(|_| self.life != Life::Stopped)
+    }
+
+    /// Whether the others may assume that a lost node has been reset once its lease and its watchdog have expired. Otherwise
+    /// they wait for a fence device, and a lease may be exceeded.
+    fn is_lease_binding(&self) -> bool {
+        !self.watchdog.is_zero() || self.grants.knows_watchdog()
+    }
+
+    fn tolerated_stall(&self) -> Duration {
+        if self.is_lease_binding() { Duration::ZERO } else { TOLERATED_STALL }
+    }
+
+    /// When this node gives up its view, unless the members confirm it.
+    fn view_expires(&self) -> Option<Duration> {
+        Some(self.lease.as_ref()?.expires(self.tolerated_stall()))
+    }
+
+    /// The processes that have failed.
+    fn silent_processes(&self) -> impl Iterator<Item = Process> + '_ {
+        self.peers.silent(self.timing.missed_heartbeats(self.tolerated_stall()))
     }
 
     /// A node that waits for its disk stays silent, so that the others form a view without it if that takes too long.

@@ -87,9 +87,10 @@ impl Timing {
         (self.token / 4).clamp(Duration::from_millis(25), Duration::from_millis(500))
     }
 
-    /// After so many own heartbeats without a message from a process, that process has failed.
-    pub(crate) fn missed_heartbeats(&self) -> u32 {
-        u32::try_from(self.token.as_millis() / self.heartbeat().as_millis())
+    /// After so many own heartbeats without a message from a process, that process has failed. `stall` is tolerated in
+    /// addition to `token`.
+    pub(crate) fn missed_heartbeats(&self, stall: Duration) -> u32 {
+        u32::try_from((self.token + stall).as_millis() / self.heartbeat().as_millis())
             .unwrap_or(u32::MAX)
             .max(4)
     }

@@ -16,20 +16,32 @@ use crate::wire::{Wait, from_ms, to_ms};
 pub struct Lease {
     length: Duration,
     expires: Duration,
+    /// When it would expire if only this node's Corosync had to confirm the heartbeats.
+    echo_expires: Duration,
     /// Heartbeats that not all members have confirmed: the position in the view, and when each was sent.
     heartbeats: VecDeque<(u64, Duration)>,
 }
 
 impl Lease {
     pub fn new(from: Duration, length: Duration) -> Lease {
-        Lease { length, expires: from + length, heartbeats: VecDeque::new() }
+        let expires = from + length;
+        Lease { length, expires, echo_expires: expires, heartbeats: VecDeque::new() }
     }
 
-    pub fn expires(&self) -> Duration {
-        self.expires
+    /// When it ends, if the other daemons may be late by `stall`. This node's Corosync may not.
+    pub fn expires(&self, stall: Duration) -> Duration {
+        self.echo_expires.min(self.expires + stall)
     }
 
+    /// Extends it by a time in which this process did not run.
+    pub fn omit_pause(&mut self, pause: Duration) {
+        self.expires += pause;
+        self.echo_expires += pause;
+    }
+
+    /// Corosync has delivered one of this node's heartbeats.
     pub fn note_heartbeat(&mut self, position: u64, sent: Duration) {
+        self.echo_expires = self.echo_expires.max(sent + self.length);
         self.heartbeats.push_back((position, sent));
     }
 
@@ -57,6 +69,11 @@ impl Grants {
 
     pub fn note_watchdog(&mut self, node: NodeId, timeout: Duration) {
         self.watchdogs.insert(node, timeout);
+    }
+
+    /// Whether any node has reported an armed watchdog.
+    pub fn knows_watchdog(&self) -> bool {
+        self.watchdogs.values().any(|timeout| !timeout.is_zero())
     }
 
     /// This node is about to confirm a proposal.

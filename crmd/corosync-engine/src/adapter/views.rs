@@ -117,7 +117,7 @@ impl Adapter {
         let is_needed = |process| {
             self.round.awaits(process) || self.order.as_ref().is_some_and(|o| o.contains(process))
         };
-        let is_blocked = self.peers.silent(self.timing.missed_heartbeats()).any(is_needed);
+        let is_blocked = self.silent_processes().any(is_needed);
         self.candidacy.wants_round |= is_blocked;
     }
 
@@ -210,11 +210,7 @@ impl Adapter {
         let accepts = &self.votes.listed() | &self.view.members;
         let offer = Offer {
             number: self.numbers.next,
-            silent: self
-                .peers
-                .silent(self.timing.missed_heartbeats())
-                .map(Process::packed)
-                .collect(),
+            silent: self.silent_processes().map(Process::packed).collect(),
             accepts: accepts.iter().map(|node| node.0).collect(),
             list: self.votes.newest().id.into(),
             is_quorate: self.view.quorate && self.events.iter().all(|(at, _)| *at <= now),
@@ -233,6 +229,11 @@ impl Adapter {
         let known = self.votes.listed().into_iter().chain(self.grants.nodes());
         let absent: Vec<NodeId> =
             known.filter(|node| !members.contains(node)).filter(may_have_daemon).collect();
+        // Corosync has seen all nodes, even if this daemon has not. A node in its ring may still run Pacemaker, and is awaited.
+        let is_gone = |node: &NodeId| members.contains(node) || !ring.nodes.contains(node);
+        if verdict && self.votes.listed().iter().all(is_gone) {
+            self.votes.stop_waiting();
+        }
         let vote_since = self.votes.needs_device(&members).then_some(self.verdict_since);
         let enter = Enter {
             round: proposal.id,
@@ -251,7 +252,7 @@ impl Adapter {
     fn install(&mut self, now: Duration, proposal: &Proposal) {
         let lease = proposal.members.get(&self.local).map_or(0, |offer| offer.lease_ms);
         let lease = Lease::new(self.candidacy.lease_from, from_ms(lease));
-        if lease.expires() <= now {
+        if lease.expires(self.tolerated_stall()) <= now {
             self.candidacy.wants_round = true;
             return self.isolate();
         }
@@ -278,9 +279,13 @@ impl Adapter {
     }
 
     pub(super) fn check_lease(&mut self, now: Duration) {
-        if self.life != Life::Stopped
-            && self.lease.as_ref().is_some_and(|lease| now >= lease.expires())
-        {
+        let lateness = self.call_due.take().map_or(Duration::ZERO, |due| now.saturating_sub(due));
+        let was_paused = lateness > self.timing.token && !self.is_lease_binding();
+        if let Some(lease) = self.lease.as_mut().filter(|_| was_paused) {
+            lease.omit_pause(lateness);
+        }
+
+        if self.life != Life::Stopped && self.view_expires().is_some_and(|at| now >= at) {
             self.candidacy.wants_round = true;
             self.isolate();
         }

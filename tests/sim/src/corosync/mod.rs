@@ -240,6 +240,9 @@ impl Model {
         if let Some(since) =
             self.corosync.paused_since(node).filter(|_| daemon.adapter.is_quorate())
         {
+            // Without a watchdog, a lease runs only while the daemon does.
+            let since =
+                if self.watchdog.is_some() { since } else { since.max(daemon.paused_until) };
             assert!(
                 now < since + self.corosync.timing.lease(),
                 "stale quorum: Corosync on {node} is stopped"

@@ -8,6 +8,7 @@ use crm_client::replicas::Departure;
 use crm_client::{Client, Observer, Question};
 use crm_language::message::Message;
 
+use crate::levels::cluster::takes_the_quorum;
 use crate::printer::Printer;
 
 /// The unit of the daemon.
@@ -26,14 +27,10 @@ const LOOK: Duration = Duration::from_millis(100);
 pub fn stop(arguments: &[String]) -> ExitCode {
     let mut printer = Printer::default();
     if arguments == ["--check"] {
-        let Ok(state) = access::open().state(None) else { return ExitCode::SUCCESS };
-        let groups = state.groups_on(&state.local_node).join(", ");
-        if groups.is_empty() {
+        let Some(refusal) = refusal_of_restart(&mut *access::open()) else {
             return ExitCode::SUCCESS;
-        }
-        let text = format!("the daemon is not restarted, because {groups} is in use on this node");
-        let help = "run 'crm node standby', 'crm cluster restart' and 'crm node online' to use the new version";
-        printer.say(&Message::error(text).help(help));
+        };
+        printer.say(&refusal);
         return ExitCode::FAILURE;
     }
     if !arguments.is_empty() {
@@ -53,6 +50,32 @@ pub fn stop(arguments: &[String]) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Why a restart of the daemon would not leave the services running.
+fn refusal_of_restart(cluster: &mut dyn Access) -> Option<Message> {
+    let state = cluster.state(None).ok()?;
+
+    let groups = state.groups_on(&state.local_node).join(", ");
+    if !groups.is_empty() {
+        let text = format!("the daemon is not restarted, because {groups} is in use on this node");
+        let help = "run 'crm node standby', 'crm cluster restart' and 'crm node online' to use the new version";
+        return Some(Message::error(text).help(help));
+    }
+
+    let text = match takes_the_quorum(cluster, &state) {
+        Ok(false) => return None,
+        Ok(true) => {
+            "the daemon is not restarted, because the other nodes would lose quorum and stop their resources"
+        }
+        Err(_) => {
+            "the daemon is not restarted, because it has not said whether the other nodes need its vote"
+        }
+    };
+    Some(
+        Message::error(text)
+            .help("run 'crm cluster restart' when all nodes are online, to use the new version"),
+    )
 }
 
 /// Writes a client's messages to the journal.

@@ -16,7 +16,7 @@ mod state_disk;
 use std::time::Duration;
 
 use crm_api::proto::{Deaf, StateReply};
-use crm_client::access::AccessError;
+use crm_client::access::{Access, AccessError};
 use crm_client::describe::ctime;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
@@ -483,7 +483,7 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
     if !groups.is_empty() && !session.options.force {
         refuse_in_maintenance(&Configuration::new(&session.access.cib()?), &groups)?;
     }
-    if takes_the_quorum(session, &before)? {
+    if takes_the_quorum(&mut *session.access, &before)? {
         session
             .warn("without this node the remaining nodes have no quorum, and stop their resources");
     }
@@ -504,7 +504,10 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
 }
 
 /// Whether the members that stay when this one goes lose the quorum, and mind.
-fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, Failure> {
+pub(crate) fn takes_the_quorum(
+    access: &mut dyn Access,
+    state: &StateReply,
+) -> Result<bool, Failure> {
     // The file may have been changed since the daemon has read it, so it is only asked if the daemon does not say.
     let by_file = || {
         let config = ClusterConf::parse("cluster.conf", &read_config().ok()?).ok()?;
@@ -520,7 +523,7 @@ fn takes_the_quorum(session: &mut Session, state: &StateReply) -> Result<bool, F
     if state.needed_for_quorum.or_else(by_file) != Some(true) {
         return Ok(false);
     }
-    let cib = session.access.cib()?;
+    let cib = access.cib()?;
     let configuration = Configuration::new(&cib);
     // In maintenance mode nothing is stopped, whoever has the quorum.
     Ok(!configuration.properties().ignores_quorum()
@@ -544,7 +547,7 @@ fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
         .help("'crm cluster rotate-key' installs a new key on all nodes; -F restarts anyway")
         .into());
     }
-    if takes_the_quorum(session, &before)?
+    if takes_the_quorum(&mut *session.access, &before)?
         && !session.ask("Meanwhile the others have no quorum, and all resources stop. Restart")
     {
         let text =

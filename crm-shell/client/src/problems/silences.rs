@@ -14,9 +14,11 @@ pub(super) fn near_misses(state: &StateReply, conf: &str) -> Vec<Problem> {
         timeout > 0 && node.longest_silence_ms > timeout.saturating_mul(NEAR_MISS_PERCENT) / 100
     };
     let notice = |NodeSuspicions { node, longest_silence_ms: silence, .. }: &NodeSuspicions| {
-        let text = format!(
-            "{node} was silent for {silence} ms within the last day; after {timeout} ms it would have been declared failed"
-        );
+        let consequence = match *silence >= timeout {
+            true => format!(", and is declared failed after {timeout} ms"),
+            false => format!("; after {timeout} ms it would have been declared failed"),
+        };
+        let text = format!("{node} was silent for {silence} ms within the last day{consequence}");
         let token = silence.saturating_mul(2).div_ceil(1000).saturating_mul(1000);
         let has_profile =
             crm_messaging::config::entries(conf).iter().any(|it| it.path == "totem.profile");

@@ -196,6 +196,25 @@ pub struct Hello {
     /// The machine has been running for at least this long. Absent: unknown, or an older release.
     #[prost(uint64, optional, tag = "163")]
     pub uptime_ms: ::core::option::Option<u64>,
+    /// What its partition is doing for clients now.
+    #[prost(message, optional, tag = "164")]
+    pub activity: ::core::option::Option<Activity>,
+    /// The nodes against which it is running a fence agent.
+    #[prost(uint32, repeated, tag = "165")]
+    pub fence_targets: ::prost::alloc::vec::Vec<u32>,
+}
+/// What a member's partition was doing for clients when a view began.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Activity {
+    /// The partition may run services, and has one on this member.
+    #[prost(bool, tag = "1")]
+    pub runs_services: bool,
+    /// The partition has a majority of the votes of all nodes.
+    #[prost(bool, tag = "2")]
+    pub is_majority: bool,
+    /// For how long this daemon has been serving without a break. Absent: it is not serving.
+    #[prost(uint64, optional, tag = "3")]
+    pub serving_for_ms: ::core::option::Option<u64>,
 }
 /// What a machine says to a member over TCP, sealed by a secret that both have.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -278,6 +297,15 @@ pub struct Copy {
     /// The newest provisional commit, until it is acknowledged.
     #[prost(message, optional, tag = "6")]
     pub provisional: ::core::option::Option<Link>,
+    /// The ring in which its partition began to serve although absent nodes could have newer commits, and its newest commit
+    /// at that time. Absent once all nodes have met again.
+    #[prost(message, optional, tag = "7")]
+    pub parting_ring: ::core::option::Option<Ring>,
+    #[prost(message, optional, tag = "8")]
+    pub parting_head: ::core::option::Option<Link>,
+    /// When its partition last served without some node, in milliseconds of the epoch.
+    #[prost(uint64, tag = "9")]
+    pub served_at_ms: u64,
 }
 /// The authoritative replica, sent when members differ.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -362,6 +362,7 @@ impl Driver {
             Effect::StopWaiting => parts.group.engine().stop_waiting(),
             Effect::ContinueWithout(nodes) => parts.group.engine().continue_without(nodes),
             Effect::SetTakeover(takeover) => parts.group.engine().set_takeover(takeover),
+            Effect::YieldVote(yields) => parts.group.yield_vote(yields),
             Effect::SetNodes(list) => parts.configuration.prepare_node_list(list),
 
             Effect::Execute(operation) => parts
@@ -391,7 +392,9 @@ impl Driver {
             }
             Effect::Snapshot => parts.disk.queue(controller.replica(), Job::Snapshot),
             Effect::Mark(mark, version) => {
-                parts.disk.queue(controller.replica(), |replica| Job::Mark(mark, version, replica));
+                parts.disk.queue(controller.replica(), |replica| {
+                    Job::Mark(Box::new(mark), version, replica)
+                });
             }
             Effect::KeepSecret(secret) => parts.disk.store_secret(secret),
             // The runtime directory is normally in memory, so these need no thread.

@@ -117,10 +117,13 @@ pub trait EventStream: Send {
     fn try_recv(&mut self) -> Option<Event>;
 }
 
-/// Status reports of a quorum device, for display only: its vote is part of the views.
-pub trait DeviceReports: Send {
-    /// The next report. Never completes if there will be no more.
+/// The client of a quorum device. Its vote is part of the views.
+pub trait DeviceClient: Send {
+    /// The next report, for display only. Never completes if there will be no more.
     fn next(&mut self) -> BoxFuture<'_, QuorumDevice>;
+
+    /// Sets whether the device should prefer any other partition to that of this node.
+    fn set_yielding(&self, yields: bool);
 }
 
 /// A running engine.
@@ -130,5 +133,5 @@ pub struct Connection {
     /// Delivers views and messages.
     pub events: Box<dyn EventStream>,
     /// Present if a quorum device is configured.
-    pub device: Option<Box<dyn DeviceReports>>,
+    pub device: Option<Box<dyn DeviceClient>>,
 }

@@ -8,6 +8,7 @@ use crm_core::devices::{is_sbd, is_self_fencing};
 use crm_lrm::fencing::{Doubt, PowerStatus, Surveys};
 use crm_lrm::stonith::allows_status_query;
 use crm_lrm::{FenceDevice, Lrm, Survey};
+use crmd_core::controller::{Controller, called_off};
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// How long a device may take for everything that it is asked.
@@ -16,21 +17,47 @@ const LIMIT: Duration = Duration::from_secs(20);
 /// Another member may have the only session of a device, so a failed query is repeated after this time.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Asks all devices at a time. Nothing is switched. `levels` has the fencing levels of every node, `watchdog` says
-/// that nodes end by their own. The nodes `ignoring_sbd` do not watch their slot.
-pub(crate) async fn ask(
-    lrm: &Lrm,
+/// What a test needs to know of the cluster.
+pub(crate) struct Cluster {
+    /// The devices that this node may run.
     devices: Vec<FenceDevice>,
+    /// The fencing levels of every node.
     levels: BTreeMap<String, Vec<Vec<String>>>,
+    /// Nodes are reset by their own watchdogs.
     watchdog: bool,
+    /// The nodes that do not watch their SBD slot.
     ignoring_sbd: Vec<String>,
-) -> Surveys {
+    local: String,
+    /// The nodes that are known to run.
+    online: Vec<String>,
+}
+
+impl Cluster {
+    pub(crate) fn of(controller: &Controller) -> Cluster {
+        let online = controller.state_reply().members.into_iter().filter(|member| member.online);
+        Cluster {
+            devices: controller.devices_here(),
+            levels: controller.fencing_levels(),
+            watchdog: controller.relies_on_watchdogs(),
+            ignoring_sbd: controller.nodes_ignoring_sbd(),
+            local: controller.local_name(),
+            online: online.map(|member| member.name).collect(),
+        }
+    }
+}
+
+/// Asks all devices at a time. Nothing is switched.
+pub(crate) async fn ask(lrm: &Lrm, cluster: Cluster) -> Surveys {
+    let Cluster { devices, levels, watchdog, ignoring_sbd, local, online } = cluster;
     let deadline = Instant::now() + LIMIT;
     let nodes: Arc<Vec<String>> = Arc::new(levels.keys().cloned().collect());
     let asked: Vec<_> = devices
         .into_iter()
         .map(|device| {
-            let (lrm, nodes) = (lrm.clone(), nodes.clone());
+            let lrm = lrm.clone();
+            let nodes = nodes.clone();
+            let local = local.clone();
+            let online = online.clone();
             let late = Survey {
                 device: device.id.clone(),
                 agent: device.agent.kind.clone(),
@@ -40,7 +67,11 @@ pub(crate) async fn ask(
             tokio::spawn(async move {
                 let survey = lrm.survey(&device, &nodes, LIMIT);
                 let mut survey = timeout_at(deadline, survey).await.unwrap_or(late);
-                check_outlets(&lrm, &device, &mut survey, deadline).await;
+                for (host, status) in query_outlets(&lrm, &device, &survey, &local, deadline).await
+                {
+                    let is_online = online.contains(&host);
+                    record_outlet(&mut survey, host, is_online, status);
+                }
                 survey
             })
         })
@@ -58,30 +89,43 @@ pub(crate) async fn ask(
     Surveys { devices, levels, watchdog }
 }
 
-/// The monitor of a device for several nodes does not notice a wrong outlet or name of a virtual machine.
-async fn check_outlets(lrm: &Lrm, device: &FenceDevice, survey: &mut Survey, deadline: Instant) {
+/// Asks a device about each other node that it covers. Its monitor does not notice a wrong outlet or name of a virtual machine.
+async fn query_outlets(
+    lrm: &Lrm,
+    device: &FenceDevice,
+    survey: &Survey,
+    local: &str,
+    deadline: Instant,
+) -> Vec<(String, Option<PowerStatus>)> {
     let has_outlets = survey.agent.starts_with("fence_") && !is_self_fencing(&survey.agent);
-    if survey.hosts.len() < 2 || !has_outlets || !allows_status_query(&device.params) {
-        return;
+    if !has_outlets || !allows_status_query(&device.params) {
+        return Vec::new();
     }
-    for host in survey.hosts.clone() {
+
+    let mut answers = Vec::new();
+    for host in survey.hosts.iter().filter(|host| *host != local) {
         let query = async {
-            let first = lrm.power_status(device, &host, LIMIT).await;
+            let first = lrm.power_status(device, host, LIMIT).await;
             if !matches!(first, PowerStatus::Failed(_) | PowerStatus::Busy) {
                 return first;
             }
             sleep(PAUSE).await;
-            lrm.power_status(device, &host, LIMIT).await
+            lrm.power_status(device, host, LIMIT).await
         };
         let status =
             if Instant::now() < deadline { timeout_at(deadline, query).await.ok() } else { None };
-        record_outlet(survey, host.clone(), status);
+        answers.push((host.clone(), status));
     }
+    answers
 }
 
 /// `status` is none if the time was over. An outlet that was not checked stays as the device's list has it.
-fn record_outlet(survey: &mut Survey, node: String, status: Option<PowerStatus>) {
+fn record_outlet(survey: &mut Survey, node: String, is_online: bool, status: Option<PowerStatus>) {
     let reason = match status {
+        Some(PowerStatus::Off) if is_online => {
+            survey.hosts.retain(|host| *host != node);
+            called_off(&node)
+        }
         Some(PowerStatus::On | PowerStatus::Off | PowerStatus::Unsupported) => return,
         Some(PowerStatus::Failed(reason)) => {
             survey.hosts.retain(|it| *it != node);
@@ -112,10 +156,21 @@ mod tests {
             None,
         ];
         for (node, status) in survey.hosts.clone().into_iter().zip(answers) {
-            record_outlet(&mut survey, node, status);
+            record_outlet(&mut survey, node, true, status);
         }
         assert_eq!(survey.hosts, ["a", "c", "d"]);
         assert_eq!(Vec::from_iter(survey.doubts.iter().map(|it| &*it.node)), ["b", "c", "d"]);
         assert_eq!(serde_json::to_value(&survey).unwrap()["doubts"][0], "b: no such plug");
+    }
+
+    #[test]
+    fn a_device_that_calls_a_running_node_off_cannot_fence_it() {
+        let mut survey = Survey { hosts: ["a", "b"].map(Into::into).into(), ..Survey::default() };
+
+        record_outlet(&mut survey, "a".into(), true, Some(PowerStatus::Off));
+        record_outlet(&mut survey, "b".into(), false, Some(PowerStatus::Off));
+
+        assert_eq!(survey.hosts, ["b"]);
+        assert!(survey.doubt_about("a").unwrap().starts_with("it reports a as off"));
     }
 }

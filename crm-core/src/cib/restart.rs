@@ -118,9 +118,13 @@ fn pending(element: &Element) -> Vec<&str> {
 
 /// The ids of the outermost resources that wait for a restart, and of the bans that stand for one.
 pub fn pending_in(cib: &Element) -> Vec<&str> {
-    let mut all = cib.at(&["configuration", "resources"]).map(pending).unwrap_or_default();
-    let constraints =
-        cib.at(&["configuration", "constraints"]).into_iter().flat_map(Element::children);
+    cib.child("configuration").map(requests).unwrap_or_default()
+}
+
+/// The same for a `configuration` element.
+pub fn requests(configuration: &Element) -> Vec<&str> {
+    let mut all = configuration.child("resources").map(pending).unwrap_or_default();
+    let constraints = configuration.child("constraints").into_iter().flat_map(Element::children);
     all.extend(constraints.filter(|it| is_ban(it)).filter_map(Element::id));
     all
 }

@@ -40,7 +40,7 @@ pub struct Abort {
 }
 
 /// A graph under execution.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Executor {
     graph: Graph,
     /// Triggers not yet complete, for every action that has not started.

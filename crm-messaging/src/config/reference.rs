@@ -76,9 +76,9 @@ const QUORUM: &str = "
 - `two_node` is ignored with more than two nodes, and with `auto_tie_breaker`.
 - `wait_for_all` applies again after every boot or clean stop, so that a fenced node cannot act alone.
   `crm node clearstate` of all absent nodes ends the wait. With a quorum device, a node that
-  [starts alone](../guide/two-nodes.md#continue-with-one-node) also waits unless `wait_for_all` is set to 0.
-- With `last_man_standing`, nodes that boot without a majority start nothing until the absent ones are back or confirmed with
-  `crm node clearstate`: their configuration may be outdated.
+  [starts alone](../guide/two-nodes.md#continue-with-one-node) promotes no replicated data unless `wait_for_all` is set to 0.
+- With `last_man_standing`, nodes that boot without a majority promote no replicated data until the absent ones are back or
+  confirmed with `crm node clearstate`: their records may be stale.
 - `last_man_standing` goes from two nodes to one only together with `auto_tie_breaker`. Nodes may have
   different numbers of votes.
 - The set of voting nodes is stored in `/var/lib/crm/electorates`. If the last surviving nodes never

@@ -38,6 +38,7 @@ pub struct Follower {
     certificates: PathBuf,
     exported: Arc<Exported>,
     report: watch::Sender<Report>,
+    yields: watch::Sender<bool>,
 }
 
 impl Follower {
@@ -62,12 +63,18 @@ impl Follower {
             certificates,
             exported: Arc::default(),
             report: watch::Sender::new(report),
+            yields: watch::Sender::new(false),
         })
     }
 
     /// What the device says.
     pub fn report(&self) -> watch::Receiver<Report> {
         self.report.subscribe()
+    }
+
+    /// While this is set, a quorum server prefers any other partition to that of this node. Other devices ignore it.
+    pub fn yielding(&self) -> watch::Sender<bool> {
+        self.yields.clone()
     }
 
     fn say(&self, says: &str, in_trouble: bool) {

@@ -104,9 +104,9 @@ troubles! {
     QuorumDevice { state: String } = "quorum device {state}";
     /// The other members have continued without this daemon.
     TooSlow = "this daemon was too slow to synchronize with the cluster: it is excluded for now";
-    /// This node has commits that the others do not have.
-    ForkedHere = "this node's configuration has a history that the cluster does not share: the node is excluded. \
-                  Save /var/lib/crm, remove its cib directory and start the daemon again";
+    /// This node has commits that the others do not have, and a member's release cannot merge them.
+    ForkedHere = "this node's configuration has a history that the cluster does not share: the node is excluded \
+                  while a member runs release 0.4 or older";
     /// Another node has such commits.
     Forked { node: String } = "{node} is excluded from the cluster: its configuration has forked";
     /// A member's daemon does not respond.
@@ -157,6 +157,10 @@ troubles! {
         "resources are not started before {nodes} is back: it had stopped cleanly, so it is not fenced, but it may \
          have been started since behind a broken link. To continue, make sure that it is powered off and confirm that: \
          {nodes:clearstate}";
+    /// This node serves without its peers, which may have newer data.
+    UnpromotedAlone { resources: Vec<String>, nodes: Vec<String> } =
+        "{resources} is not promoted before {nodes} is back: this node started alone, so its data may be outdated. To \
+         continue with the data here, make sure that it is powered off and confirm that: {nodes:clearstate}";
     /// Absent nodes may have commits that a member's disk has lost.
     LostCopy { nodes: Vec<String> } =
         "the configuration cannot be changed before {nodes} is back: a disk here is new or was damaged, and {nodes} \

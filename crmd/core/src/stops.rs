@@ -51,12 +51,12 @@ impl StopRules {
 }
 
 /// The resources that remain to be stopped.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Sequence {
     remaining: BTreeMap<String, Progress>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Progress {
     /// As in a transition, a failed demotion is followed by a stop.
     demote_failed: bool,

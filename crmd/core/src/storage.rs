@@ -45,7 +45,7 @@ pub enum Job {
     /// Append a commit; the replica is as it is after it, or later.
     Append(Box<LogEntry>, Arc<Replica>),
     /// Put a new mark on what is on disk, which has this version; the replica is as it is then, or later.
-    Mark(Mark, Version, Arc<Replica>),
+    Mark(Box<Mark>, Version, Arc<Replica>),
     /// Replace everything.
     Snapshot(Arc<Replica>),
 }

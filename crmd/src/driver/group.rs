@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crm_api::proto::QuorumDevice;
 use crm_messaging::group::{Event, NodeId, SendError};
 
-use crate::engine::{Connection, DeviceReports, Engine, EventStream};
+use crate::engine::{Connection, DeviceClient, Engine, EventStream};
 
 /// With more messages than this waiting for the engine, the daemon exits.
 const MAX_OUTBOX: usize = 1_000_000;
@@ -29,7 +29,7 @@ pub(super) enum GroupInput {
 pub struct Group {
     engine: Arc<dyn Engine>,
     events: Box<dyn EventStream>,
-    device: Option<Box<dyn DeviceReports>>,
+    device: Option<Box<dyn DeviceClient>>,
     /// Messages that the engine has not accepted yet.
     outbox: VecDeque<Bytes>,
     /// The event that ended a batch of messages. It is delivered next.
@@ -45,6 +45,12 @@ impl Group {
 
     pub(super) fn engine(&self) -> &dyn Engine {
         &*self.engine
+    }
+
+    pub(super) fn yield_vote(&self, yields: bool) {
+        if let Some(device) = &self.device {
+            device.set_yielding(yields);
+        }
     }
 
     /// Waits for the engine. Cancel-safe.

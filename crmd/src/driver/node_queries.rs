@@ -95,14 +95,9 @@ impl NodeQueries {
             }
             Topic::History(part) => self.later(reply, self.history.clone().reply(part)),
             Topic::FenceDevices => {
-                let (devices, levels) = (controller.devices_here(), controller.fencing_levels());
-                let (watchdog, ignoring_sbd) =
-                    (controller.relies_on_watchdogs(), controller.nodes_ignoring_sbd());
+                let cluster = fence_test::Cluster::of(controller);
                 self.background.observe(async move {
-                    Observed::FenceTest(
-                        fence_test::ask(&lrm, devices, levels, watchdog, ignoring_sbd).await,
-                        reply,
-                    )
+                    Observed::FenceTest(fence_test::ask(&lrm, cluster).await, reply)
                 });
             }
             Topic::Units(units) => self.later(reply, async move {

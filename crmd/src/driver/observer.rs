@@ -174,7 +174,7 @@ impl Observer {
             });
         }
         self.report.alerts = alerts;
-        self.news(now)
+        self.news(controller, now)
     }
 
     fn start_if_due(&mut self, duty: Duty, controller: &Controller, now: Duration) {
@@ -217,13 +217,11 @@ impl Observer {
             }
             Observed::FenceTest(surveys, reply) => {
                 self.devices.tested(&surveys, now);
-                vec![answered(
-                    reply,
-                    serde_json::to_vec(&surveys).map_err(|error| error.to_string()),
-                )]
+                let answer = serde_json::to_vec(&surveys).map_err(|error| error.to_string());
+                vec![answered(reply, answer), Input::DevicesTested]
             }
         };
-        self.news(now).into_iter().chain(inputs).collect()
+        self.news(controller, now).into_iter().chain(inputs).collect()
     }
 
     fn finish(&mut self, duty: Duty, result: Result<Output, String>, now: Duration) -> Vec<Input> {
@@ -256,9 +254,9 @@ impl Observer {
     }
 
     /// This node's report, if it has changed.
-    fn news(&mut self, now: Duration) -> Option<Input> {
+    fn news(&mut self, controller: &Controller, now: Duration) -> Option<Input> {
         self.report.drbd = self.lrm.drbd();
-        self.report.fence_defects = self.devices.defects();
+        self.report.fence_defects = self.devices.defects(&controller.sightings());
         self.report.errors =
             self.tasks.iter().filter_map(|(duty, task)| task.problem(*duty, now)).collect();
         if self.report == self.published {

@@ -15,7 +15,7 @@ use crm_messaging::totem::Timing;
 use crm_witness::{Follower, Report};
 use tokio::sync::watch;
 
-use super::{BoxFuture, Connection, DeviceReports, Engine, EventStream};
+use super::{BoxFuture, Connection, DeviceClient, Engine, EventStream};
 
 /// Starts the ring's thread and, on the current runtime, the client of the quorum device.
 ///
@@ -24,9 +24,9 @@ use super::{BoxFuture, Connection, DeviceReports, Engine, EventStream};
 pub fn start(config: EngineConfig, device: Option<Follower>) -> Result<Connection, StartError> {
     let (handle, events) = engine::start(config)?;
     let device = device.map(|device| {
-        let reports = device.report();
+        let client = Witness { reports: device.report(), yields: device.yielding() };
         tokio::spawn(device.run(handle.clone()));
-        Box::new(reports) as Box<dyn DeviceReports>
+        Box::new(client) as Box<dyn DeviceClient>
     });
     Ok(Connection { engine: Arc::new(handle), events: Box::new(events), device })
 }
@@ -107,13 +107,23 @@ impl EventStream for Events {
     }
 }
 
-impl DeviceReports for watch::Receiver<Report> {
+/// The channels to the task that follows the quorum device.
+struct Witness {
+    reports: watch::Receiver<Report>,
+    yields: watch::Sender<bool>,
+}
+
+impl DeviceClient for Witness {
+    fn set_yielding(&self, yields: bool) {
+        self.yields.send_replace(yields);
+    }
+
     fn next(&mut self) -> BoxFuture<'_, QuorumDevice> {
         Box::pin(async {
-            if self.changed().await.is_err() {
+            if self.reports.changed().await.is_err() {
                 return pending().await;
             }
-            let Report { says, in_trouble, since } = self.borrow_and_update().clone();
+            let Report { says, in_trouble, since } = self.reports.borrow_and_update().clone();
             let since = since.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
             QuorumDevice { says, in_trouble, since_ms: u64::try_from(since).unwrap_or(0) }
         })

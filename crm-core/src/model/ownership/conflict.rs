@@ -1,13 +1,10 @@
-//! What the configuration records after two partitions have changed the same objects.
+//! What the configuration records when a node has returned with changes or data of its own.
 //!
-//! A property set lists the conflicts. A clone whose records disagree also gets a constraint that restricts its
-//! promotion. Both stay until an administrator deletes them.
+//! A property set lists the changes that were set aside, until an administrator deletes it. A clone that was promoted on
+//! both sides gets a constraint that keeps the other side's copies from being promoted.
 
-use std::collections::BTreeSet;
-
-use super::recognize;
 use crate::cib::Element;
-use crate::model::change::resources;
+use crate::cib::schema::Schema;
 use crate::model::properties::written;
 
 /// The ID of the property set. Those of the constraints begin with it.
@@ -21,7 +18,7 @@ pub(super) fn is_marker(element: &Element) -> bool {
     element.id().is_some_and(|id| id == MARKER || id.starts_with(BAN))
 }
 
-/// The unresolved conflicts, oldest first: the revision that has replaced the losing version, and what differed.
+/// The unresolved conflicts, oldest first: the revision that has set changes aside, and a description of them.
 pub fn listed(root: &Element) -> Vec<(&str, &str)> {
     let own = written::values(root, MARKER).unwrap_or_default();
     let pairs = written::pairs(root).filter(|(name, _)| own.contains_key(name));
@@ -38,66 +35,70 @@ pub fn record(configuration: &mut Element, revision: &str, what: &str) {
     written::replace_set(configuration, MARKER, &pairs);
 }
 
-/// The promotable clones of `ours` about which the two configurations record different things.
-pub fn disputed_clones<'a>(ours: &'a Element, theirs: &Element) -> Vec<&'a Element> {
-    let clones = resources(ours).into_values().filter(|it| is_promotable(it));
-    clones.filter(|clone| records(ours, clone) != records(theirs, clone)).collect()
-}
-
-fn is_promotable(resource: &Element) -> bool {
-    let sets = resource.children().filter(|it| it.name() == "meta_attributes");
-    let enables = |pair: &Element| {
-        pair.attr("name") == Some("promotable") && crate::scalar::is_true(pair.attr("value"))
-    };
-    resource.name() == "master"
-        || (resource.name() == "clone" && sets.flat_map(Element::children).any(enables))
-}
-
-/// The IDs of the primitives in a clone.
-pub fn primitives(clone: &Element) -> impl Iterator<Item = &str> {
-    clone.descendants().filter(|it| it.name() == "primitive").filter_map(Element::id)
-}
-
-/// The records about a clone, as XML. Those of an unknown agent are recognized by the resource's ID in their names.
-fn records(configuration: &Element, clone: &Element) -> BTreeSet<String> {
-    let ids: Vec<&str> = primitives(clone).chain(clone.id()).collect();
-    let entries = recognize::entries(configuration, &resources(configuration));
-    let known = entries
-        .iter()
-        .filter(|it| it.describes_data() && it.resource.is_some_and(|id| ids.contains(&id)));
-    let words = |name: &str| format!("-{}-", name.replace(['_', '.'], "-"));
-    let is_named_after_it = |pair: &&Element| {
-        pair.attr("name").is_some_and(|name| ids.iter().any(|id| words(name).contains(&words(id))))
-    };
-    let sections =
-        [super::PROPERTIES, "nodes"].into_iter().filter_map(|name| configuration.child(name));
-    let named = sections.flat_map(Element::descendants).filter(is_named_after_it);
-    known.map(|it| it.element).chain(named).map(ToString::to_string).collect()
-}
-
-/// Forbids the promotion of a clone, except on these nodes.
-pub fn restrict_promotion(configuration: &mut Element, clone: &str, role: &str, allowed: &[&str]) {
-    let id = format!("{BAN}{clone}");
-    let expression = |number: usize, operation: &str| {
-        let element = Element::new("expression").with("id", format!("{id}-expression-{number}"));
-        element.with("attribute", "#uname").with("operation", operation)
-    };
-    let rule = Element::new("rule").with("id", format!("{id}-rule"));
-    let mut rule = rule.with("role", role).with("score", "-INFINITY");
-    for (number, node) in allowed.iter().enumerate() {
-        rule.push(expression(number, "ne").with("value", *node));
+/// Forbids the promotion of a clone on these nodes, in addition to those on which a conflict forbids it already.
+pub fn ban_promotion(cib: &mut Element, clone: &str, nodes: &[&str]) {
+    let before = cib.clone();
+    let earlier = bans(&before).find(|ban| ban.clone == clone);
+    // Release 0.4 has named the nodes that may be promoted instead. An administrator has to end that restriction.
+    if earlier.as_ref().is_some_and(|ban| ban.nodes.is_empty()) {
+        return;
     }
-    if allowed.is_empty() {
-        rule.push(expression(0, "defined"));
+
+    let mut banned = earlier.map(|ban| ban.nodes).unwrap_or_default();
+    banned.extend(nodes);
+    banned.sort_unstable();
+    banned.dedup();
+    forbid_promotion(cib, &format!("{BAN}{clone}"), clone, &banned);
+}
+
+/// Adds or replaces the constraint with this ID, which forbids the promotion of a clone on these nodes.
+pub fn forbid_promotion(cib: &mut Element, id: &str, clone: &str, nodes: &[&str]) {
+    let schema = cib.attr("validate-with").and_then(Schema::named);
+    let has_old_roles =
+        schema.is_some_and(|schema| (Schema::OLDEST..Schema::Release(3, 7)).contains(&schema));
+    let role = if has_old_roles { "Master" } else { "Promoted" };
+
+    let mut rule = Element::new("rule")
+        .with("id", format!("{id}-rule"))
+        .with("role", role)
+        .with("score", "-INFINITY")
+        .with("boolean-op", "or");
+    for (number, node) in nodes.iter().enumerate() {
+        let expression = Element::new("expression")
+            .with("id", format!("{id}-expression-{number}"))
+            .with("attribute", "#uname")
+            .with("operation", "eq")
+            .with("value", *node);
+        rule.push(expression);
     }
-    let constraints = configuration.child_or_insert("constraints");
-    constraints.retain(|it| it.id() != Some(&id));
+
+    let constraints = cib.child_or_insert("configuration").child_or_insert("constraints");
+    constraints.retain(|constraint| constraint.id() != Some(id));
     constraints
-        .push(Element::new("rsc_location").with("id", &id).with("rsc", clone).with_child(rule));
+        .push(Element::new("rsc_location").with("id", id).with("rsc", clone).with_child(rule));
 }
 
-/// The clones of a CIB whose promotion is restricted, each with the ID of its constraint.
-pub fn restricted(cib: &Element) -> impl Iterator<Item = (&str, &str)> {
+/// A constraint that restricts the promotion of a clone after a conflict.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Ban<'a> {
+    /// The ID of the constraint.
+    pub id: &'a str,
+    /// The clone.
+    pub clone: &'a str,
+    /// The nodes whose copies are not promoted; empty if release 0.4 has made the constraint.
+    pub nodes: Vec<&'a str>,
+}
+
+/// Those of a CIB.
+pub fn bans(cib: &Element) -> impl Iterator<Item = Ban<'_>> {
     let all = cib.at(&["configuration", "constraints"]).into_iter().flat_map(Element::children);
-    all.filter(|it| is_marker(it)).filter_map(|it| it.attr("rsc").zip(it.id()))
+    all.filter(|constraint| is_marker(constraint)).filter_map(|constraint| {
+        let names_node = |part: &&Element| part.attr("operation") == Some("eq");
+        let expressions = constraint.descendants().filter(names_node);
+        Some(Ban {
+            id: constraint.id()?,
+            clone: constraint.attr("rsc")?,
+            nodes: expressions.filter_map(|expression| expression.attr("value")).collect(),
+        })
+    })
 }

@@ -9,6 +9,7 @@
 pub mod conflict;
 mod purpose;
 mod recognize;
+pub mod replicated;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -198,6 +199,11 @@ pub fn keep_records(current: &Element, wanted: &mut Element) -> Vec<String> {
 /// has none. Returns the holds that `wanted` would have ended.
 pub fn keep_holds_and_records(current: &Element, wanted: &mut Element) -> Vec<String> {
     keep(current, wanted, &[Kind::Hold, Kind::Record, Kind::Fact], Kind::Hold)
+}
+
+/// Gives `wanted` the facts of `current`, and no others.
+pub fn keep_facts(current: &Element, wanted: &mut Element) {
+    keep(current, wanted, &[Kind::Fact], Kind::Fact);
 }
 
 /// Entries are restored in document order, so that each gets its position back.

@@ -42,7 +42,7 @@ pub(super) fn outlives_resources(set: &Element) -> bool {
     set.id().is_some_and(|id| AGENT_SETS.contains(&id))
 }
 
-fn children(parent: &Element) -> impl Iterator<Item = (usize, &Element)> {
+pub(super) fn children(parent: &Element) -> impl Iterator<Item = (usize, &Element)> {
     parent.nodes().iter().enumerate().filter_map(|(index, child)| match child {
         Child::Element(element) => Some((index, &**element)),
         Child::Comment(_) | Child::Text(_) => None,

@@ -6,6 +6,7 @@
 //!   <removed node="3" name="n3"/>
 //!   <departed node="2"/>
 //!   <unfenced node="4"/>
+//!   <promoted resource="db" node="1"/>
 //!   <watchdog node="remote1" timeout="10s"/>
 //! </facts>
 //! ```
@@ -42,6 +43,13 @@ pub enum Fact<N> {
     /// A node was lost, and has neither returned nor been fenced. An edit of cluster.conf must not make it harmless.
     Unfenced {
         /// Its number.
+        node: N,
+    },
+    /// An instance has been promoted while some node was absent, so it may have taken writes that this node has not seen.
+    Promoted {
+        /// The primitive.
+        resource: String,
+        /// The node of the instance.
         node: N,
     },
     /// A remote node has accepted a value of `stonith-watchdog-timeout`.
@@ -85,6 +93,7 @@ impl<N: From<u32> + Display> Fact<N> {
             REMOVED => Fact::Removed { node: node()?, name: text("name")? },
             "departed" => Fact::Departed { node: node()? },
             "unfenced" => Fact::Unfenced { node: node()? },
+            "promoted" => Fact::Promoted { resource: text("resource")?, node: node()? },
             "watchdog" => Fact::Watchdog { node: text("node")?, timeout: text("timeout")? },
             _ => return None,
         })
@@ -104,6 +113,9 @@ impl<N: From<u32> + Display> Fact<N> {
             }
             Fact::Departed { node } => Element::new("departed").with("node", node.to_string()),
             Fact::Unfenced { node } => Element::new("unfenced").with("node", node.to_string()),
+            Fact::Promoted { resource, node } => {
+                Element::new("promoted").with("resource", resource).with("node", node.to_string())
+            }
             Fact::Watchdog { node, timeout } => {
                 Element::new("watchdog").with("node", node).with("timeout", timeout)
             }

@@ -78,7 +78,12 @@ pub struct Client {
     settings: Settings,
     phase: Phase,
     partition: Partition,
+    /// The result of this node's checks, if it has any.
     heuristics: Option<Heuristics>,
+    /// This node could not make full use of the vote.
+    yields: bool,
+    /// The server accepts heuristics.
+    takes_heuristics: bool,
     /// The partition is told when this node has been checked.
     checking: bool,
     sequence: u32,
@@ -113,6 +118,8 @@ impl Client {
             phase: Phase::Apart,
             partition,
             heuristics: None,
+            yields: false,
+            takes_heuristics: false,
             checking: false,
             sequence: 0,
             unanswered: VecDeque::new(),
@@ -311,6 +318,7 @@ impl Client {
         }
         let knows = |tag: Tag| message.tags.iter().flatten().any(|known| *known == tag.number());
         self.phase = Phase::Working;
+        self.takes_heuristics = knows(Tag::Heuristics);
         self.echo_at = now + self.interval / ECHOES;
         if knows(Tag::KeepActive) && self.settings.algorithm == Algorithm::FfSplit {
             let keep_active = Some(self.settings.keep_active);
@@ -344,7 +352,7 @@ impl Client {
         let list = Message {
             list: Some(ListKind::Members),
             ring: Some(id),
-            heuristics: self.heuristics,
+            heuristics: self.rank(),
             nodes: members.iter().map(|node| NodeInfo::new(*node)).collect(),
             ..Message::new(Kind::NodeList)
         };
@@ -427,9 +435,27 @@ impl Client {
         if std::mem::take(&mut self.checking) {
             self.tell_members(now);
         } else if news {
-            let heuristics = Some(result);
-            self.request(Message { heuristics, ..Message::new(Kind::HeuristicsChange) }, now);
+            self.tell_rank(now);
         }
+    }
+
+    /// While this node `yields`, the server prefers any other partition, as if this node's checks had failed.
+    pub fn set_yielding(&mut self, yields: bool, now: Instant) {
+        let has_changed = std::mem::replace(&mut self.yields, yields) != yields;
+        if has_changed && self.takes_heuristics && self.told.is_some() {
+            self.tell_rank(now);
+        }
+    }
+
+    /// The heuristics that the server is told.
+    fn rank(&self) -> Option<Heuristics> {
+        if self.yields && self.takes_heuristics { Some(Heuristics::Fail) } else { self.heuristics }
+    }
+
+    fn tell_rank(&mut self, now: Instant) {
+        // A change has to name a result. The next partition is told without one again.
+        let heuristics = Some(self.rank().unwrap_or(Heuristics::Pass));
+        self.request(Message { heuristics, ..Message::new(Kind::HeuristicsChange) }, now);
     }
 
     /// When [`Client::tick`] must be called at the latest.

@@ -149,7 +149,9 @@ impl Follower {
     ) -> String {
         let mut checks = Checks::new(self.conf.heuristics.as_ref());
         let introduction = Instant::now() + net.connect_timeout;
+        let mut yields = self.yields.subscribe();
         follow_ring(client, partitions);
+        client.set_yielding(*yields.borrow_and_update(), Instant::now());
         client.connected(Instant::now());
         loop {
             // What is done for one order may give others.
@@ -193,6 +195,9 @@ impl Follower {
                         return "is not needed any more".to_owned();
                     }
                     follow_ring(client, partitions);
+                }
+                Ok(()) = yields.changed() => {
+                    client.set_yielding(*yields.borrow_and_update(), Instant::now());
                 }
                 passed = checks.next() => client.checked(passed, Instant::now()),
                 () = sleep_until(next.into()) => client.tick(Instant::now()),

@@ -73,9 +73,9 @@ codes! {
     FencingUnconfirmed "fencing-unconfirmed" Critical Node
         "Recovery waits until an administrator confirms that the node is powered off.";
     ConfigurationForked "configuration-forked" Critical Node
-        "The node has configuration changes that the cluster does not share, and is excluded.";
+        "The node has configuration changes that a member of an older release cannot merge, and is excluded.";
     PrimaryConflict "primary-conflict" Critical Resource
-        "Two partitions have recorded different things about the clone's primary, so its promotion is restricted.";
+        "The clone was promoted on both sides of a partition, so the other side's copy is not promoted.";
     NodeDuplicated "node-duplicated" Critical Node
         "Two machines use the node's ID, as after a virtual machine was cloned.";
     ResourcesNotManaged "resources-not-managed" Critical Cluster
@@ -177,7 +177,7 @@ codes! {
     ConfigurationProvisional "configuration-provisional" Warning Cluster
         "The latest commits are on too few disks, and are merged when the missing nodes return.";
     ConfigurationConflict "configuration-conflict" Warning Cluster
-        "Two partitions have changed the same objects, and one version has replaced the other.";
+        "A node has returned with changes that would disturb a service or conflict with others. They are kept in a revision.";
     StateUnavailable "state-unavailable" Warning Cluster
         "The daemon did not report its state, so other problems may be missing from the list.";
     CommandUnfinished "command-unfinished" Warning Cluster

@@ -10,6 +10,7 @@ const LOG: &str = "'crm corosync log' shows the daemon's log";
 const START_OTHERS: &str = "start the offline nodes: 'crm cluster start' on each of them. If they are all powered \
                             off, 'crm cluster continue' continues without them";
 const MAKE_ROOM: &str = "free space on that disk; check it with 'df /var/lib/crm' and 'df -i /var/lib/crm' on that node";
+const UPGRADE_ALL: &str = "upgrade all nodes to this release, which merges the two histories";
 const DEFINE_DEVICE: &str =
     "define a fencing device, then 'crm configure property stonith-enabled=true'";
 
@@ -26,6 +27,7 @@ pub(super) fn reported(state: &StateReply, report: &TroubleReport) -> Problem {
     | Trouble::LimitedChanges { nodes }
     | Trouble::LostCopy { nodes }
     | Trouble::AwaitsStopped { nodes }
+    | Trouble::UnpromotedAlone { nodes, .. }
     | Trouble::StartedAlone { nodes } = &trouble
         && let Some(powered) = nodes.iter().find(|node| runs_only_corosync(state, node))
     {
@@ -47,13 +49,10 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             (Code::QuorumDevice, "", "'crm corosync status qdevice' shows its state".into())
         }
         T::ForkedHere => {
-            let help = "the rest of this status is outdated: run 'crm status' on another node";
-            (Code::ConfigurationForked, local, help.into())
+            let help = format!("{UPGRADE_ALL}. The rest of this status is outdated: run 'crm status' on another node");
+            (Code::ConfigurationForked, local, help)
         }
-        T::Forked { node } => {
-            let help = "on that node: save /var/lib/crm, remove its cib directory, then 'crm cluster restart'";
-            (Code::ConfigurationForked, node, help.into())
-        }
+        T::Forked { node } => (Code::ConfigurationForked, node, UPGRADE_ALL.into()),
         T::TooSlow => unresponsive(local),
         T::Hangs { node } => unresponsive(node),
         T::WaitingForDaemon { nodes } => unresponsive(first(nodes)),
@@ -120,7 +119,7 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         | T::HeldByFailedStop { node, .. } => {
             (Code::FencingUnconfirmed, node, confirm(std::slice::from_ref(node)))
         }
-        T::StartedAlone { nodes } | T::AwaitsStopped { nodes } => {
+        T::StartedAlone { nodes } | T::AwaitsStopped { nodes } | T::UnpromotedAlone { nodes, .. } => {
             (Code::FencingUnconfirmed, first(nodes), confirm(nodes))
         }
         T::FencingContinues { node, .. } => {

@@ -7,8 +7,12 @@ pub mod topic;
 use crate::proto::{Event, TroubleField, TroubleReport};
 use crate::trouble::{Fields, SENTENCES, Trouble, placeholders};
 
-/// The sentences of release 0.1 that differ from those of 0.2, by kind.
-const RELEASE_0_1: &[(&str, &str)] = &[
+/// The sentences of releases 0.1 and 0.2 that differ from the present ones, by kind.
+const EARLIER: &[(&str, &str)] = &[
+    (
+        "ForkedHere",
+        "this node's configuration has a history that the cluster does not share: the node is excluded. {_}",
+    ),
     ("TooSlow", "this daemon was too slow to come into step: it takes no part yet"),
     ("TooSlow", "this daemon was too slow to synchronize with the cluster: it takes no part yet"),
     (
@@ -48,7 +52,7 @@ pub fn trouble(text: &str, sender: &str) -> TroubleReport {
         }
         Trouble::from_parts(kind, &fields)
     };
-    let known = SENTENCES.iter().chain(RELEASE_0_1).find_map(report);
+    let known = SENTENCES.iter().chain(EARLIER).find_map(report);
     let trouble = known.unwrap_or_else(|| Trouble::Other(text.into()));
     TroubleReport { text: text.into(), ..TroubleReport::from(&trouble) }
 }

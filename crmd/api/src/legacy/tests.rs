@@ -12,7 +12,7 @@ quorum device q is not reached
 TooSlow
 this daemon was too slow to synchronize with the cluster: it is excluded for now
 ForkedHere
-this node's configuration has a history that the cluster does not share: the node is excluded. Save /var/lib/crm, remove its cib directory and start the daemon again
+this node's configuration has a history that the cluster does not share: the node is excluded while a member runs release 0.4 or older
 Forked { node: "n2" }
 n2 is excluded from the cluster: its configuration has forked
 Hangs { node: "n2" }
@@ -81,8 +81,10 @@ RemoteNode { resource: "vm" }
 vm makes a remote or guest node, which this cluster cannot run: that node is ignored
 "#;
 
-/// The same for the sentences that differ in the two builds of release 0.1.
-const OF_0_1: &str = r#"
+/// The same for the sentences that were reworded after release 0.1 or 0.2.
+const EARLIER_SENTENCES: &str = r#"
+ForkedHere
+this node's configuration has a history that the cluster does not share: the node is excluded. Save /var/lib/crm, remove its cib directory and start the daemon again
 TooSlow
 this daemon was too slow to synchronize with the cluster: it takes no part yet
 TooSlow
@@ -143,6 +145,7 @@ fn the_sentences_of_release_0_2_are_read_and_are_still_sent() {
     let kinds: BTreeSet<&str> = reports.iter().map(|report| &*report.kind).collect();
     let later = [
         "AwaitsStopped",
+        "UnpromotedAlone",
         "SchedulerFailed",
         "DiskFull",
         "DiskLow",
@@ -161,7 +164,7 @@ fn the_sentences_of_release_0_2_are_read_and_are_still_sent() {
 
 #[test]
 fn the_sentences_of_release_0_1_are_read() {
-    assert_eq!(read(OF_0_1).len(), RELEASE_0_1.len() + 1);
+    assert_eq!(read(EARLIER_SENTENCES).len(), EARLIER.len() + 1);
 }
 
 #[test]

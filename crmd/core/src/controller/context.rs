@@ -16,7 +16,7 @@ use crm_core::rules::Moment;
 use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::Ring;
 
-use super::authority::{Authority, forfeits_last_place};
+use super::authority::Authority;
 use super::cib::calls::Host;
 use super::cib::replica::Replica;
 use super::cib::{self, Cib};
@@ -24,11 +24,11 @@ use super::membership::{self, Capability, Membership};
 use super::outbox::Outbox;
 use super::roster::Roster;
 use super::wire::{ring_from_wire, ring_to_wire};
-use super::{Now, Settings};
+use super::{LastRun, Now, Settings};
 use crate::replication::Mark;
 
 /// The time, and the four components that own shared facts.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Context {
     pub now: Now,
     /// Seconds east of UTC.
@@ -41,7 +41,8 @@ pub struct Context {
 
 impl Context {
     pub fn new(settings: Settings, mut replica: Replica) -> Context {
-        if forfeits_last_place(&settings, replica.cib()) {
+        // The peer may have returned and committed changes that this disk has not stored.
+        if settings.last_run == LastRun::Restarting {
             replica.set_mark(Mark { alone: false, ..replica.mark() });
         }
         let roster = Roster::new(settings);

@@ -94,7 +94,7 @@ pub struct Watchdog {
 }
 
 /// Something that has happened outside the controller.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Input {
     /// The write of a secret has ended.
     SecretStored {
@@ -127,6 +127,8 @@ pub enum Input {
         /// Its answer.
         status: PowerStatus,
     },
+    /// An administrator has tested the fence devices, and may have repaired them.
+    DevicesTested,
     /// An agent has finished.
     Operation(Box<OperationResult>),
     /// Something has happened on the link to a remote node.
@@ -219,7 +221,7 @@ impl Durable {
 }
 
 /// A plan.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Planned {
     /// Of the [`Effect::Plan`] it answers.
     pub generation: u64,
@@ -378,7 +380,7 @@ pub struct Listing {
 pub type AlertNews = BTreeMap<&'static str, String>;
 
 /// Something that the driver has to do.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Effect {
     /// Broadcast a message to all members, in total order.
     Send(Bytes),
@@ -437,6 +439,8 @@ pub enum Effect {
     ContinueWithout(BTreeSet<NodeId>),
     /// Tell the ring what the other nodes wait for before they take over the resources of this one.
     SetTakeover(Takeover),
+    /// Whether the quorum server should prefer any other partition to this node's.
+    YieldVote(bool),
     /// Record this where the next daemon finds it, until the machine reboots.
     RecordRun(LastRun),
     /// Write a secret to the disk, or remove it.
@@ -566,7 +570,7 @@ pub enum LastRun {
     /// There was none, or it left the cluster: the other nodes may have continued without this one.
     #[default]
     Left,
-    /// It announced a restart, or its disk had failed. Its resources keep running, and it may lack commits.
+    /// It announced a restart, its disk had failed, or it had started alone. Its resources keep running, and it may lack commits.
     Restarting,
     /// It died as an active member, or restarted while it was alone. The other nodes cannot continue without fencing this one.
     Active,

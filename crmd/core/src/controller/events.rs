@@ -10,17 +10,15 @@ use crm_core::cib::Patch;
 use crm_core::transition::Action;
 use crm_lrm::operation::Operation;
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::peer::{
-    Commit, Fenced, Hello, Order, Receipt, Result as OpResult, State, ask,
-};
+use crm_messaging::proto::peer::{Commit, Fenced, Hello, Order, Receipt, Result as OpResult, ask};
 
 use super::RequestId;
 use super::cib::calls::Host;
-use super::membership::Exchange;
+use super::membership::{Branch, Exchange};
 use crate::replication::Word;
 
 /// Something that concerns another component, grouped by the component that raises it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Event {
     // Any component.
     /// The cluster has changed in a way that matters to plans or transitions.
@@ -34,7 +32,7 @@ pub enum Event {
     /// This member has to send its `Hello`.
     HelloDue,
     /// This member is the first of the `holders`, and has received the configurations that it has to merge.
-    BranchesComplete { holders: BTreeSet<NodeId>, branches: BTreeMap<NodeId, State> },
+    BranchesComplete { holders: BTreeSet<NodeId>, branches: BTreeMap<NodeId, Branch> },
     /// The local disk can be written again.
     DiskRecovered,
     /// A member that was excluded for its silence has spoken, so all synchronize again.
@@ -98,7 +96,7 @@ pub enum Event {
 }
 
 /// What the coordinator has to know. Other members ignore it.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Change {
     /// The current plan may be wrong.
     Urgent { reason: String },
@@ -127,7 +125,7 @@ pub enum Change {
 }
 
 /// What the lease has to know about the resources on this node.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ResourceEvent {
     /// Some resource has started, stopped or changed its role.
     Changed,

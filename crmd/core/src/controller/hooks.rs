@@ -63,6 +63,11 @@ impl<'a> Inspector<'a> {
         format!("{authority:?} {:?} {:?} {:?}", cib.closed(), cib.ruled_out(), cib.absent_nodes())
     }
 
+    /// Whether it knows that an absent node may have newer commits.
+    pub fn is_stale(&self) -> bool {
+        self.0.context.is_stale()
+    }
+
     /// Whether it plans and gives orders.
     pub fn is_coordinating(&self) -> bool {
         self.0.coordination.is_active()

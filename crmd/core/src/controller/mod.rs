@@ -37,6 +37,7 @@ mod remotes;
 mod requests;
 mod saved_status;
 mod secrets;
+mod serving;
 mod start_state;
 mod suspicions;
 mod takeover;
@@ -84,6 +85,7 @@ pub use observations::Observations;
 pub use requests::{command_limit, topic_of};
 pub use roster::Settings;
 pub use start_state::StartState;
+pub use suspicions::{Sighting, called_off};
 pub use watchdogs::Health;
 
 use context::Context;
@@ -93,7 +95,7 @@ use replica::Replica;
 /// The state machine.
 ///
 /// It has more fields than a struct should, because it has one for each component. It has no state of its own.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Controller {
     context: Context,
     out: Outbox,
@@ -114,6 +116,7 @@ pub struct Controller {
     requests: requests::Requests,
     saved_status: saved_status::SavedStatus,
     secrets: secrets::Secrets,
+    serving: serving::Serving,
     start_state: start_state::Pending,
     suspicions: suspicions::Suspicions,
     takeover: takeover::TakeoverRule,
@@ -144,6 +147,7 @@ impl Controller {
             requests: Default::default(),
             saved_status: Default::default(),
             secrets: Default::default(),
+            serving: Default::default(),
             start_state: Default::default(),
             suspicions: Default::default(),
             takeover: Default::default(),
@@ -180,6 +184,8 @@ impl Controller {
     pub fn with_saved(mut self, read: impl Fn(&str) -> Option<Saved>) -> Controller {
         let status = read(saved_status::FILE);
         self.saved_status.restore(&mut self.context.status(), status.as_ref(), &self.execution);
+        self.serving
+            .set_announced_restart(status.as_ref().and_then(saved_status::announced_restart));
         self.leases.restore_stop_rules(read(crate::stops::FILE).as_ref(), &self.execution);
         self
     }
@@ -242,6 +248,7 @@ impl Controller {
             self.remotes.wake_at(),
             self.requests.wake_at(cx, readers_wait),
             self.saved_status.wake_at(),
+            self.serving.wake_at(cx),
             self.suspicions.wake_at(),
             self.tickets.wake_at(),
             self.secrets.wake_at(),
@@ -329,6 +336,11 @@ impl Controller {
     /// The fence devices that this node may run.
     pub fn devices_here(&self) -> Vec<crm_lrm::FenceDevice> {
         fencing::local_devices(&self.context)
+    }
+
+    /// What the fence devices have last answered about the power of the other members.
+    pub fn sightings(&self) -> Vec<Sighting> {
+        self.suspicions.sightings(&self.context)
     }
 
     /// Whether this member coordinates.

@@ -16,7 +16,7 @@ use super::outbox::Outbox;
 /// How many problems of one member are kept.
 const MAX_PER_NODE: usize = 128;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct NodeTroubles {
     own: Vec<Trouble>,
     others: BTreeMap<NodeId, Vec<Trouble>>,

@@ -15,7 +15,7 @@ use super::context::Context;
 use super::outbox::Outbox;
 
 /// See the module's description.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Observations {
     reports: BTreeMap<NodeId, Bytes>,
     ledger: (u64, Bytes),

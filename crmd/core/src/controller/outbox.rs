@@ -10,7 +10,7 @@ use super::recorder::Recorder;
 use super::{Effect, Refusal, Reply, RequestId, wire};
 
 /// Effects for the driver, and events for other components.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Outbox {
     effects: Vec<Effect>,
     events: Vec<Event>,

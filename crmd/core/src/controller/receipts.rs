@@ -15,7 +15,7 @@ use super::outbox::Outbox;
 use super::wire::ring_from_wire;
 
 /// The members that have applied one message in one ring.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Receipts {
     ring: RingId,
     from: BTreeSet<NodeId>,

@@ -15,7 +15,7 @@ use super::context::Context;
 use super::coordinator::Activity;
 
 /// What the driver has told the controller about this node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Notices {
     /// Protections that cluster.conf asks for and this daemon does not provide.
     pub unprotected: Vec<String>,
@@ -145,7 +145,8 @@ impl Controller {
         warnings.extend(self.node_troubles.all());
         warnings.extend(cx.provisional_warning());
         warnings.extend(self.commits.warning(cx).map(Trouble::Other));
-        warnings.extend(cx.outdated_warning().or_else(|| cx.read_only_warning()));
+        let waiting = cx.outdated_warning().or_else(|| cx.unpromoted_warning());
+        warnings.extend(waiting.or_else(|| cx.read_only_warning()));
         warnings.extend(cx.lacks_required_fencing().then_some(Trouble::NeedsFencing));
         warnings.extend(cx.mixed_quorum_warning());
         warnings.extend(self.watchdogs.warnings(cx));

@@ -51,6 +51,7 @@ impl Controller {
                     self.fencing.on_reported_off(cx, node);
                 }
             }
+            Input::DevicesTested => self.suspicions.repeat_sightings(cx),
             Input::Operation(result) => {
                 self.execution.on_result(cx, &result, self.leases.stop_policy(), out);
             }
@@ -105,10 +106,20 @@ impl Controller {
             let (cib, env) = c.context.cib_mut();
             cib.check_disk(env, c.lifecycle.is_exiting(), &mut c.out);
         });
+        // It may end the wait for a peer, on which the next step depends.
+        self.step(|c| {
+            let awaits_nodes = c.coordination.is_on_hold(&c.context);
+            c.serving.update(&mut c.context, &c.execution, awaits_nodes, &mut c.out);
+        });
         // The runtime directory records that this daemon has acted, or that its disk is behind, before anything relies on that.
         self.step(|c| {
             if c.context.is_in_sync() && !c.lifecycle.has_ended() && c.context.may_act() {
-                c.context.authority.note_active(c.context.cib.is_disk_behind(), &mut c.out);
+                match c.context.is_stale() {
+                    true => c.context.authority.note_active_but_stale(&mut c.out),
+                    false => {
+                        c.context.authority.note_active(c.context.cib.is_disk_behind(), &mut c.out)
+                    }
+                }
             }
             if c.context.cib.disk_error().is_some() {
                 let waits_for_peer =
@@ -143,6 +154,8 @@ impl Controller {
             let is_fencing = |device: &str| c.fencing.uses_device(&c.context, device);
             let delayed = c.fencing.delayed_targets(&c.context);
             c.suspicions.query_devices(&c.context, &delayed, is_fencing, &mut c.out);
+            let is_calm = c.fencing.ordered_targets().next().is_none() && !c.lifecycle.is_exiting();
+            c.suspicions.check_devices(&c.context, is_calm, &mut c.out);
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
         self.step(|c| c.secrets.answer_clients(&c.context, &mut c.out));
@@ -157,7 +170,7 @@ impl Controller {
         self.step(|c| {
             c.housekeeping.refresh(&c.context);
             let is_idle = c.housekeeping.awaits_idle() && c.is_idle();
-            c.housekeeping.run(&c.context, is_idle, &mut c.out);
+            c.housekeeping.run(&c.context, &c.observations, is_idle, &mut c.out);
         });
         self.step(|c| c.watchdogs.publish(&c.context, &mut c.out));
         // The coordinator plans for the nodes that are left after this.
@@ -405,7 +418,13 @@ impl Controller {
                 self.fencing.on_secret_changed(cx, &secret.resource);
             }
             Body::Order(order) => operations::on_order(&mut cx.status(), from, order, out),
-            Body::Result(result) => operations::on_result(&mut cx.status(), from, result, out),
+            Body::Result(result) => {
+                let is_promotion = result.operation == "promote";
+                operations::on_result(&mut cx.status(), from, result, out);
+                if is_promotion {
+                    facts::promotions::follow(&mut cx.status(), out);
+                }
+            }
             Body::Remote(change) => {
                 self.fencing.on_remote_change(cx, &change);
                 self.remotes.on_change(&mut cx.status(), from, &change, out);

@@ -8,7 +8,7 @@ use super::membership::Capability;
 use super::outbox::Outbox;
 
 /// What the ring was last told.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct TakeoverRule(Takeover);
 
 impl TakeoverRule {

@@ -143,6 +143,8 @@ impl Controller {
             memory: self.saved_status.for_hello(cx),
             is_exiting: self.lifecycle.is_exiting(),
             is_restarting: self.lifecycle.restart_timeout().is_some(),
+            activity: self.serving.activity(cx.now.mono),
+            fence_targets: self.fencing.running_targets(cx),
         };
         self.out.send(Body::Hello(membership::hello(cx, introduction)));
     }
@@ -167,7 +169,7 @@ impl Controller {
         changes::on_releases_known(&mut cx.status());
         self.coordination.forget_loads();
         self.reconfiguration.on_hellos(&hellos);
-        self.fencing.on_hellos(cx, &hellos);
+        self.fencing.on_hellos(cx, &hellos, &mut self.out);
         for node in resolution.excluded.iter().map(|node| cx.name_of(*node)) {
             self.out.log_failure(
                 "membership",
@@ -239,11 +241,13 @@ impl Controller {
         });
         let (cib, env) = self.context.cib_mut();
         cib.begin_era(env, &view, agreement.is_adopted, &mut self.out);
+        self.coordination.hold_if_stale(&self.context, had_quorum);
         super::housekeeping::abandon_if_read_only(&mut self.context.status());
 
         self.step_down();
         self.step(|c| {
             facts::nodes::on_view(&mut c.context.status(), &left, &mut c.out);
+            facts::promotions::follow(&mut c.context.status(), &mut c.out);
             facts::follow(&mut c.context.status(), &mut c.out);
             changes::follow(&mut c.context.status(), &mut c.out);
             facts::migrations::on_view(&mut c.context.status(), &mut c.out);

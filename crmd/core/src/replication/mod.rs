@@ -32,15 +32,22 @@
 //! **Provisional entries** are accepted although they cannot be acknowledged. Outside an era they form a *branch*, which
 //! adds nothing to the length of a copy in rule 2. If another copy wins, they are merged into it ([`Claim::must_merge`]).
 //!
+//! **Serving without that guarantee.** An operator, a witness or a setting can let a partition serve although absent nodes
+//! may have newer entries. Its mark then has a [`Parting`], and its era cannot be compared with theirs. When they meet, the
+//! side that has been serving wins ([`winner`]), and the entries of the other side are merged.
+//!
 //! [`check`] explores all of this with the code below.
 
 #[cfg(test)]
 mod check;
+mod sides;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::invariant;
+
+pub use sides::{Activity, Parting, has_to_merge, winner};
 
 /// The ring of the view that opened it.
 pub type Era = RingId;
@@ -79,6 +86,10 @@ pub struct Mark {
     pub branch: Option<Head>,
     /// The newest provisional entry, until it is acknowledged.
     pub provisional: Option<Head>,
+    /// Where this copy has parted from nodes that could have newer entries, until all nodes have met again.
+    pub parting: Option<Parting>,
+    /// When its partition last served without some node, in milliseconds of the epoch. It never decreases.
+    pub served_at_ms: u64,
 }
 
 impl Default for Mark {
@@ -90,6 +101,8 @@ impl Default for Mark {
             acknowledged: Head::default(),
             branch: None,
             provisional: None,
+            parting: None,
+            served_at_ms: 0,
         }
     }
 }
@@ -126,6 +139,8 @@ pub struct Claim {
     pub preference: u64,
     /// Absent nodes that cannot have anything newer than this copy.
     pub excluded: BTreeSet<NodeId>,
+    /// What the member's partition is doing for clients.
+    pub activity: Activity,
 }
 
 impl Claim {
@@ -150,7 +165,7 @@ impl Claim {
     }
 
     /// Whether `other` has an acknowledged entry that is missing here. That happens only where the rule has been
-    /// overruled (by an operator, by copying disks), and then nobody but a human can say which history holds.
+    /// overruled, for example by an operator or by copying disks.
     pub fn excludes(&self, other: &Claim) -> bool {
         let theirs = other.mark.acknowledged;
         if theirs.index == Index::default() {
@@ -164,7 +179,7 @@ impl Claim {
     }
 }
 
-/// Whose copy an era begins with.
+/// Whose copy is the newest, among copies whose eras can be compared.
 pub fn best(claims: &BTreeMap<NodeId, Claim>) -> Option<NodeId> {
     let rank = |claim: &Claim| {
         (claim.mark.era, claim.head().index, claim.mark.branch.is_some(), claim.preference)
@@ -385,7 +400,8 @@ impl Member {
         }
         let alone = view.members.len() == 1 && !self.has_failed_disk;
         self.waits_after_restart &= !alone;
-        Some(Mark { era: view.era, alone, whole: true, branch: None, ..*mark })
+        let parting = mark.parting.filter(|_| !self.excluded.is_empty());
+        Some(Mark { era: view.era, alone, whole: true, branch: None, parting, ..*mark })
     }
 
     fn obstacle(&self, view: &Electorate) -> Option<Closed> {

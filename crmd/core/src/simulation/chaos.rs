@@ -1,6 +1,7 @@
 //! What happens to a cluster in the random simulation: faults, and administrators who keep working.
 
 use crm_core::cib::{Child, Element, parse};
+use crm_core::model::ownership::conflict;
 
 use super::edits::{
     end_node_maintenance, remove_meta, request_restart, set_meta, set_node_attribute,
@@ -408,8 +409,16 @@ pub fn prefer(configuration: &mut Element, node: &str) {
     constraints.push(parse(&text).unwrap());
 }
 
-/// Ends moves, stops, standby and maintenance.
+/// Dismisses what a reunion has set aside, and lets all copies be promoted again.
+pub fn dismiss_conflicts(configuration: &mut Element) {
+    for section in configuration.children_mut() {
+        section.retain(|object| object.id().is_none_or(|id| !id.starts_with(conflict::MARKER)));
+    }
+}
+
+/// Ends moves, stops, standby, maintenance and conflicts.
 pub fn revert(configuration: &mut Element) {
+    dismiss_conflicts(configuration);
     configuration.child_or_insert("constraints").retain(|c| c.id() != Some("cli-prefer-b"));
     for node in configuration.child_or_insert("nodes").children_mut() {
         node.retain(|set| set.id().is_none_or(|set| !set.starts_with("standby-")));

@@ -46,20 +46,18 @@ fn a_removed_node_is_fenced_after_a_cold_start() {
 
 #[test]
 fn the_last_node_does_not_fence_a_peer_that_has_stopped_cleanly() {
-    for (quorum, first, last) in
-        [(Quorum::TwoNode, N2, N1), (Quorum::TwoNode, N1, N2), (Quorum::Ffsplit, N2, N1)]
-    {
-        let mut w = Scenario::new(2, quorum, Fencing::Power).build(1);
+    for (first, last) in [(N2, N1), (N1, N2)] {
+        let mut w = Scenario::new(2, Quorum::TwoNode, Fencing::Power).build(1);
         w.run_for(10_000);
         [first, last].into_iter().for_each(|node| stop(&mut w, node));
         w.boot(last);
         w.run_for(LONG);
-        assert_eq!((w.fencings, w.running("a")), (0, 0), "{quorum:?}");
+        assert_eq!((w.fencings, w.running("a")), (0, 0));
         let troubles = w.troubles_of(last);
         assert!(troubles.iter().any(|text| text.contains("clearstate")), "{troubles:?}");
         w.confirm_off(first);
         w.run_for(LONG);
-        assert_eq!((w.fencings, w.runs_where("a")), (0, vec![last]), "{quorum:?}");
+        assert_eq!((w.fencings, w.runs_where("a")), (0, vec![last]));
     }
 }
 
@@ -200,28 +198,4 @@ fn the_last_node_rejoins_a_peer_that_has_continued_without_it() {
         w.run_for(LONG);
         assert_eq!(w.runs_where("a"), [N2]);
     }
-}
-
-#[test]
-fn a_forked_member_that_has_acted_alone_is_fenced() {
-    let mut run = continue_without_last_node(|_| {});
-    run.commit(N1);
-    run.w.run_for(1_000);
-    // It starts behind a broken link, does not wait, as in release 0.3, cannot fence, and accepts a commit.
-    run.w.fencing_works = false;
-    run.w.safety.checks_stack = false;
-    run.w.split(&[N2]);
-    run.w.boot(N2);
-    run.w.run_for(3_000);
-    run.w.stop_waiting(N2);
-    run.w.run_for(25_000);
-    let id = run.commit(N2);
-    let w = &mut run.w;
-    w.run_for(1_000);
-    assert!(w.acknowledged(id));
-    w.merge_all();
-    w.run_for(3_000);
-    w.fencing_works = true;
-    w.run_for(LONG);
-    assert_eq!((w.count_up(), w.running("a")), (1, 1), "{:?}", w.troubles());
 }

@@ -25,13 +25,14 @@ fn long_timeout() -> Timing {
     Timing::tolerating(Duration::from_secs(30))
 }
 
-fn cluster(scenario: Scenario, seed: u64, timing: Timing) -> World {
+pub(super) fn cluster(scenario: Scenario, seed: u64, timing: Timing) -> World {
     let mut w = scenario.build_with(seed, |w| w.set_timing(timing));
     if scenario.fencing == Fencing::Power {
         use_agent_with_status(&mut w);
     }
-    // Watchdogs are armed, and the quorum device votes.
-    w.run_for(3_000);
+    // Watchdogs are armed, the quorum device votes, and the fence device has seen all nodes on.
+    w.run_for(4_000);
+    w.power.queries = 0;
     w
 }
 
@@ -41,6 +42,10 @@ pub(super) fn use_agent_with_status(w: &mut World) {
         device.unwrap().set_attr("type", "fence_demo");
     });
     w.rest();
+
+    // Even a slow device has then reported every node as on.
+    w.run_for(20_000);
+    w.power.queries = 0;
 }
 
 /// Interrupts a machine, its link or the whole switch, and waits until that is over.
@@ -213,6 +218,8 @@ fn self_fencing_counts_from_the_timeout_after_a_false_status() {
             );
             w.rest();
         }
+        // The device fails after it has reported the nodes as on.
+        w.run_for(5_000);
         w.power.status = Status::AlwaysOff;
         w.broken_calls.insert(("power", "reboot"));
         let time = failover_time(&mut w, |w, node| {

@@ -5,20 +5,21 @@
 //! cluster must come to rest with every resource running once.
 
 mod changes;
-mod chaos;
+pub mod chaos;
 mod coincidences;
 mod cold_starts;
 mod coverage;
 mod dampening;
 mod digest;
 mod durability;
-mod edits;
+pub mod edits;
 mod interruptions;
 mod large;
 mod leases;
 mod migrations;
 mod minorities;
 mod operations;
+mod outlets;
 mod planted;
 mod predictions;
 mod properties;
@@ -29,7 +30,9 @@ mod remote;
 mod removals;
 mod resets;
 mod restarts;
+mod reunions;
 mod scenario;
+mod started_alone;
 mod suite;
 mod survival;
 mod tickets;

@@ -102,7 +102,7 @@ fn time_to_fence_the_favored_node(bmc: Model, fault: fn(&mut World, NodeId)) -> 
     w.change(NodeId(1), |configuration| {
         configuration.find_id_mut("fence-delay-base").unwrap().set_attr("value", "10s");
     });
-    w.run_for(3_000);
+    w.run_for(10_000);
     let begin = w.time();
     fault(&mut w, NodeId(1));
     w.run_while(30_000, |w| w.fence_calls.is_empty());
@@ -113,9 +113,9 @@ fn time_to_fence_the_favored_node(bmc: Model, fault: fn(&mut World, NodeId)) -> 
 fn only_a_node_that_is_off_is_fenced_without_the_delay() {
     let time = time_to_fence_the_favored_node(Model::HYPERVISOR, World::crash);
     assert!(time < 1_000, "{time} ms");
-    // This answer comes after the failure timeout.
+    // This device is too slow to shorten the failure timeout, so it is asked during the delay.
     let time = time_to_fence_the_favored_node(Model { login: 3_500, ..Model::IPMI }, World::crash);
-    assert!(time < 4_500, "{time} ms");
+    assert!(time < 7_500, "{time} ms");
     let time = time_to_fence_the_favored_node(Model::HYPERVISOR, World::freeze_machine);
     assert!(time > 13_000, "{time} ms");
 }
@@ -147,7 +147,7 @@ fn a_stuttering_node_does_not_use_up_the_sessions_of_its_device() {
     }
     w.freeze_machine(target);
     w.run_for(3_300 + 3_500 + 4_000 + 1_000);
-    assert_eq!((w.power.queries, w.runs_where("a")), (1, vec![other_than(target)]));
+    assert_eq!((w.power.queries, w.runs_where("a")), (0, vec![other_than(target)]));
 }
 
 #[test]

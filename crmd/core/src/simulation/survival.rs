@@ -15,13 +15,13 @@ const N2: NodeId = NodeId(2);
 const LONG: u64 = 45_000;
 
 #[derive(Debug, PartialEq, Eq)]
-enum Answer {
+pub(super) enum Answer {
     Acknowledged,
     Provisional,
     Refused,
 }
 
-fn answer(w: &mut World, node: NodeId, edit: impl FnOnce(&mut Element)) -> Answer {
+pub(super) fn answer(w: &mut World, node: NodeId, edit: impl FnOnce(&mut Element)) -> Answer {
     w.replies.clear();
     w.change(node, edit);
     w.run_while(20_000, |w| w.replies.is_empty());
@@ -32,17 +32,17 @@ fn answer(w: &mut World, node: NodeId, edit: impl FnOnce(&mut Element)) -> Answe
     }
 }
 
-fn set(w: &mut World, node: NodeId, name: &str, value: &str) -> Answer {
+pub(super) fn set(w: &mut World, node: NodeId, name: &str, value: &str) -> Answer {
     answer(w, node, |configuration| set_property(configuration, name, Some(value)))
 }
 
-fn add(w: &mut World, node: NodeId, section: &str, text: &str) -> Answer {
+pub(super) fn add(w: &mut World, node: NodeId, section: &str, text: &str) -> Answer {
     answer(w, node, |configuration| {
         configuration.child_or_insert(section).push(parse(text).unwrap())
     })
 }
 
-fn value<'a>(cib: &'a Element, name: &str) -> Option<&'a str> {
+pub(super) fn value<'a>(cib: &'a Element, name: &str) -> Option<&'a str> {
     written::pairs(cib).find(|pair| pair.0 == name).map(|pair| pair.1)
 }
 
@@ -52,21 +52,21 @@ const RECORD: &str =
 const HOLD: &str = "<rsc_location id='cli-prefer-b' rsc='b' node='n2' score='INFINITY'/>";
 
 /// The pair of most tutorials.
-fn unfenced_pair() -> World {
+pub(super) fn unfenced_pair() -> World {
     let scenario = Scenario::new(2, Quorum::TwoNode, Fencing::Off);
     let mut w = Scenario { policy: "ignore", promotable: true, ..scenario }.build(1);
     w.rest();
     w
 }
 
-fn reunite(w: &mut World) -> Element {
+pub(super) fn reunite(w: &mut World) -> Element {
     w.heal_and_rest();
     assert_eq!(w.coordinator().replica().mark().provisional, None);
     w.coordinator().replica().cib().clone()
 }
 
 #[test]
-fn one_bad_disk_of_two_blocks_no_commit_and_its_node_waits_after_a_restart() {
+fn one_bad_disk_of_two_blocks_no_commit_and_its_node_commits_nothing_alone_after_a_boot() {
     for (quorum, hangs) in
         [(Quorum::TwoNode, false), (Quorum::TwoNode, true), (Quorum::Ffsplit, false)]
     {
@@ -85,7 +85,8 @@ fn one_bad_disk_of_two_blocks_no_commit_and_its_node_waits_after_a_restart() {
         w.full_disk.clear();
         w.boot(N1);
         w.run_for(LONG);
-        assert_eq!((w.runs_on(N1).len(), w.fence_calls.len()), (0, 1));
+        assert_eq!(w.runs_on(N1).is_empty(), quorum == Quorum::TwoNode);
+        assert_eq!(set(&mut w, N1, "third", "1"), Answer::Refused);
         assert_eq!(value(&reunite(&mut w), "second"), Some("1"));
     }
 }
@@ -124,7 +125,7 @@ fn a_fence_device_can_be_added_while_fencing_fails_and_is_used_at_once() {
 }
 
 #[test]
-fn a_hold_on_the_node_that_loses_the_fence_race_is_merged_when_it_returns() {
+fn a_move_on_the_node_that_loses_the_fence_race_is_set_aside_when_it_returns() {
     let mut w = pair(Quorum::TwoNode, Fencing::Power, N1).w;
     w.fencing_works = false;
     w.split(&[N2]);
@@ -133,10 +134,13 @@ fn a_hold_on_the_node_that_loses_the_fence_race_is_merged_when_it_returns() {
     w.crash(N2);
     w.fencing_works = true;
     w.run_for(LONG);
+    let home = "<rsc_location id='home-b' rsc='b' node='n1' score='100'/>";
+    assert_eq!(add(&mut w, N1, "constraints", home), Answer::Acknowledged);
     assert_eq!(set(&mut w, N1, "other", "1"), Answer::Acknowledged);
     let cib = reunite(&mut w);
-    assert_eq!((value(&cib, "other"), w.runs_where("b")), (Some("1"), vec![N2]));
-    assert_eq!(conflict::listed(&cib), []);
+    assert_eq!((value(&cib, "other"), w.runs_where("b")), (Some("1"), vec![N1]));
+    let [(_, what)] = conflict::listed(&cib)[..] else { panic!("{cib}") };
+    assert!(what.contains("(cli-prefer-b)") && what.ends_with("restart or move b"), "{what}");
 }
 
 #[test]
@@ -163,57 +167,4 @@ fn different_changes_of_both_sides_are_all_kept() {
     }
     assert_eq!(conflict::listed(&reunite(&mut w)), []);
     assert_eq!(["left", "right", "same"].map(|name| w.whose_disk_has(name)), [[N1, N2]; 3]);
-}
-
-#[test]
-fn a_constraint_on_a_deleted_resource_conflicts_without_losing_other_changes() {
-    for (deleting, adding) in [(N1, N2), (N2, N1)] {
-        let mut w = unfenced_pair();
-        w.split(&[N2]);
-        w.run_for(5_000);
-        answer(&mut w, deleting, |it| {
-            it.child_or_insert("resources").retain(|it| it.id() != Some("b"))
-        });
-        add(&mut w, adding, "constraints", HOLD);
-        set(&mut w, N1, "left", "1");
-        set(&mut w, N2, "right", "1");
-        let cib = reunite(&mut w);
-        assert_eq!([value(&cib, "left"), value(&cib, "right")], [Some("1"); 2]);
-        assert_eq!(conflict::listed(&cib).len(), 1);
-    }
-}
-
-#[test]
-fn conflicting_records_are_kept_and_restrict_the_promotion() {
-    for is_cold in [false, true] {
-        let mut w = unfenced_pair();
-        w.split(&[N2]);
-        w.run_for(5_000);
-        assert_eq!(w.safety.promoted.len(), 2);
-        for node in [N1, N2] {
-            assert_eq!(set(&mut w, node, "disk-primary", &format!("n{node}")), Answer::Provisional);
-        }
-        if is_cold {
-            [N1, N2].into_iter().for_each(|node| w.crash(node));
-        }
-        let cib = reunite(&mut w);
-        let winner = value(&cib, "disk-primary").unwrap();
-        let promoted = Vec::from_iter(w.safety.promoted.iter().map(|node| format!("n{node}")));
-        assert_eq!(promoted, Vec::from_iter((!is_cold).then_some(winner)));
-        assert_eq!(
-            Vec::from_iter(conflict::restricted(&cib)),
-            [("disks", "crm-conflict-promotion-disks")]
-        );
-
-        let [(revision, what)] = conflict::listed(&cib)[..] else { panic!("{cib}") };
-        assert!(
-            what.contains(&format!("the version of {winner}")) && what.ends_with("disk-primary"),
-            "{what}"
-        );
-        let replica = w.coordinator().replica();
-        let version =
-            crm_core::cib::Version { epoch: revision.parse().unwrap(), ..Default::default() };
-        let (losing, _) = replica.revisions().around(&cib, replica.chain(), version).unwrap();
-        assert_eq!(value(&losing, "disk-primary"), Some(if winner == "n1" { "n2" } else { "n1" }));
-    }
 }

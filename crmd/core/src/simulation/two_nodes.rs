@@ -306,26 +306,24 @@ fn both_nodes_stop_in_maintenance_mode_with_sbd() {
 
 #[test]
 fn a_node_that_has_left_does_not_act_when_it_starts_alone() {
-    for quorum in [Quorum::TwoNode, Quorum::Ffsplit, Quorum::Disk] {
-        for restarts in [false, true] {
-            let mut run = pair(quorum, Fencing::Power, N1);
-            if restarts {
-                run.w.announce_restart(N2)
-            } else {
-                run.w.stop(N2)
-            }
-            run.w.run_for(5_000);
-            let id = run.commit(N1);
-            let w = &mut run.w;
-            w.run_for(500);
-            assert!(w.acknowledged(id), "{quorum:?}: {:?}", w.troubles());
-            w.crash(N1);
-            w.boot(N2);
-            w.run_for(LONG);
-            assert_eq!((w.fencings, w.running("a")), (0, 0), "{quorum:?}");
-            w.heal_and_rest();
-            assert_eq!(w.runs_where("a"), [N1]);
+    for restarts in [false, true] {
+        let mut run = pair(Quorum::TwoNode, Fencing::Power, N1);
+        if restarts {
+            run.w.announce_restart(N2)
+        } else {
+            run.w.stop(N2)
         }
+        run.w.run_for(5_000);
+        let id = run.commit(N1);
+        let w = &mut run.w;
+        w.run_for(500);
+        assert!(w.acknowledged(id), "{:?}", w.troubles());
+        w.crash(N1);
+        w.boot(N2);
+        w.run_for(LONG);
+        assert_eq!((w.fencings, w.running("a")), (0, 0));
+        w.heal_and_rest();
+        assert_eq!(w.runs_where("a"), [N1]);
     }
 }
 
@@ -420,32 +418,6 @@ fn a_cleanup_does_not_erase_what_an_unreachable_node_may_run() {
     w.clean_up(N2, "", false);
     w.run_for(5_000);
     assert_eq!(w.runs_where("a"), [N1]);
-}
-
-#[test]
-fn a_node_that_is_excluded_for_a_fork_does_not_fence_its_peer_in_a_later_partition() {
-    let mut run = pair(Quorum::TwoNode, Fencing::Power, N1);
-    run.w.stop(N2);
-    run.w.run_for(5_000);
-    run.commit(N1);
-    run.w.run_for(500);
-    run.w.crash(N1);
-    run.w.boot(N2);
-    run.w.run_for(5_000);
-    run.w.safety.give_up_commits();
-    run.w.confirm_off(N1);
-    run.w.run_for(5_000);
-    run.commit(N2);
-    let w = &mut run.w;
-    w.run_for(500);
-    w.boot(N1);
-    w.merge_all();
-    w.run_for(LONG);
-    assert!(w.troubles().iter().any(|text| text.contains("excluded")), "{:?}", w.troubles());
-    assert_eq!(w.runs_where("a"), [N2]);
-    w.split(&[N1]);
-    w.run_for(LONG);
-    assert_eq!(w.runs_where("a"), [N2]);
 }
 
 /// N1 was the last node of an unfenced pair. It is confirmed as off, and N2 has taken over and committed.

@@ -32,6 +32,7 @@ impl Run {
     fn recover(&mut self) {
         let w = &mut self.w;
         w.heal_and_rest();
+        let set_aside = w.set_aside();
         let node = w.coordinator_id();
         let id = w.change(node, revert);
         w.heal_and_rest();
@@ -61,7 +62,13 @@ impl Run {
             let disks = w.safety.provisional.get(id);
             let is_promised =
                 disks.is_none_or(|disks| disks.iter().any(|node| w.listed().contains(node)));
-            w.acknowledged(*id) && is_promised && w.who_has(name).len() < w.count_up()
+            let quoted = format!("name=\"{name}\"");
+            let is_reported =
+                set_aside.iter().any(|document| document.to_string().contains(&quoted));
+            w.acknowledged(*id)
+                && is_promised
+                && !is_reported
+                && w.who_has(name).len() < w.count_up()
         };
         let lost: Vec<_> =
             self.commits.iter().chain(&w.safety.promotion_records).filter(is_lost).collect();

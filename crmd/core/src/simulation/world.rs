@@ -528,6 +528,7 @@ impl World {
         match effect {
             Effect::Send(m) => {
                 let m = if self.before_eras.contains(&node) { faults::without_eras(m) } else { m };
+                self.note_sent(node, &m);
                 self.send(node, m);
             }
             Effect::Execute(op) => {
@@ -545,7 +546,7 @@ impl World {
                 }
             }
             Effect::Fence(task) => {
-                self.check_is_current(node, "fences");
+                self.check_is_current(node, "fences", false);
                 let device = 50 + self.draw("devices", 300) + self.device_busy_for(&task.device);
                 let device = device + self.power.switching_time;
                 let delay = watchdog_wait(&task).map_or(device, supervisors::ms);
@@ -664,6 +665,7 @@ impl World {
             Effect::Guard(instruction) => self.instruct_supervisor(node, instruction),
             Effect::SetNodes(list) => self.set_nodes(node, &list),
             Effect::SetTakeover(takeover) => self.set_takeover(node, takeover),
+            Effect::YieldVote(yields) => self.yield_vote(node, yields),
             Effect::StopWaiting => self.stop_waiting(node),
             Effect::ContinueWithout(off) => self.continue_without(node, off),
             Effect::RecordRun(LastRun::Left) if self.bug == Some(Bug::CleanStopForgotten) => {}

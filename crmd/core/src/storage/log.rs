@@ -15,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::files::{Files, OpenFile};
 use crate::controller::replica::{Chain, LogEntry, Note, head};
-use crate::replication::{Head, Mark};
+use crate::replication::{Head, Mark, Parting};
 
 /// The file's name.
 pub(super) const FILE: &str = "commits.log";
@@ -38,7 +38,7 @@ pub(super) type Digest = [u8; 32];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Record {
     Commit(Box<LogEntry>),
-    Mark(Mark),
+    Mark(Box<Mark>),
 }
 
 /// How the file ends.
@@ -66,7 +66,7 @@ pub(super) struct Content {
 
 #[derive(Serialize, Deserialize)]
 struct WireMark {
-    era: (u64, u32),
+    era: WireRing,
     alone: bool,
     whole: bool,
     acknowledged: WireHead,
@@ -74,9 +74,22 @@ struct WireMark {
     branch: Option<WireHead>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     provisional: Option<WireHead>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    parting: Option<(WireRing, WireHead)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    served_at_ms: Option<u64>,
 }
 
+type WireRing = (u64, u32);
 type WireHead = (u64, u64, String);
+
+fn ring_to_wire(ring: RingId) -> WireRing {
+    (ring.seq, ring.representative.0)
+}
+
+fn ring_from_wire((seq, representative): WireRing) -> RingId {
+    RingId { seq, representative: NodeId(representative) }
+}
 
 fn head_to_wire(head: Head) -> WireHead {
     (head.index.0, head.index.1, Chain(head.digest).to_string())
@@ -126,7 +139,7 @@ fn version((admin_epoch, epoch): (u64, u64)) -> Version {
 impl WireRecord {
     fn new(record: &Record) -> WireRecord {
         let (mark, commit) = match record {
-            Record::Mark(mark) => (mark, None),
+            Record::Mark(mark) => (&**mark, None),
             Record::Commit(entry) => {
                 let note = entry.note.clone();
                 let commit = WireCommit {
@@ -145,31 +158,47 @@ impl WireRecord {
                 (&entry.mark, Some(commit))
             }
         };
-        let era = (mark.era.seq, mark.era.representative.0);
+        let parting = |Parting { ring, head }| (ring_to_wire(ring), head_to_wire(head));
         WireRecord {
             mark: WireMark {
-                era,
+                era: ring_to_wire(mark.era),
                 alone: mark.alone,
                 whole: mark.whole,
                 acknowledged: head_to_wire(mark.acknowledged),
                 branch: mark.branch.map(head_to_wire),
                 provisional: mark.provisional.map(head_to_wire),
+                parting: mark.parting.map(parting),
+                served_at_ms: Some(mark.served_at_ms).filter(|time| *time > 0),
             },
             commit,
         }
     }
 
     fn read(self) -> Option<Record> {
-        let WireMark { era, alone, whole, acknowledged, branch, provisional } = self.mark;
+        let WireMark {
+            era,
+            alone,
+            whole,
+            acknowledged,
+            branch,
+            provisional,
+            parting,
+            served_at_ms,
+        } = self.mark;
+        let read_parting = |(ring, head)| {
+            Some(Parting { ring: ring_from_wire(ring), head: head_from_wire(head)? })
+        };
         let mark = Mark {
-            era: RingId { seq: era.0, representative: NodeId(era.1) },
+            era: ring_from_wire(era),
             alone,
             whole,
             acknowledged: head_from_wire(acknowledged)?,
             branch: branch.and_then(head_from_wire),
             provisional: provisional.and_then(head_from_wire),
+            parting: parting.and_then(read_parting),
+            served_at_ms: served_at_ms.unwrap_or(0),
         };
-        let Some(commit) = self.commit else { return Some(Record::Mark(mark)) };
+        let Some(commit) = self.commit else { return Some(Record::Mark(Box::new(mark))) };
         Some(Record::Commit(Box::new(LogEntry {
             version: version(commit.version),
             chain: Chain::parse(&commit.chain)?,

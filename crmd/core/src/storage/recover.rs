@@ -200,7 +200,7 @@ fn survey(files: &(impl Files + ?Sized)) -> std::io::Result<Survey> {
     if continues {
         for record in &content.records {
             match record {
-                Record::Mark(mark) => replica.set_mark(*mark),
+                Record::Mark(mark) => replica.set_mark(**mark),
                 Record::Commit(entry) => {
                     if let Err(error) = replica.replay(entry) {
                         let text = format!("commit {} of the log: {error}", entry.version);

@@ -11,7 +11,7 @@ use super::files::Files;
 use super::log::Digest;
 use super::revisions;
 use crate::controller::replica::{Chain, Link, Replica, head, version_at};
-use crate::replication::{Head, Mark};
+use crate::replication::{Head, Mark, Parting};
 
 /// The newest one.
 pub(super) const FILE: &str = "cib.xml";
@@ -47,6 +47,17 @@ pub(super) fn write(files: &(impl Files + ?Sized), replica: &Replica) -> std::io
     text.push_str(&replica.links().iter().map(link_text).collect::<Vec<_>>().join(","));
     for (name, head) in [("branch", mark.branch), ("provisional", mark.provisional)] {
         text.extend(head.map(|head| format!(" {name}={}", head_text(head))));
+    }
+    if let Some(Parting { ring, head }) = mark.parting {
+        text.push_str(&format!(
+            " parting={}.{}@{}",
+            ring.seq,
+            ring.representative,
+            head_text(head)
+        ));
+    }
+    if mark.served_at_ms > 0 {
+        text.push_str(&format!(" served={}", mark.served_at_ms));
     }
     let digest = Chain(Sha256::digest(text.as_bytes()).into());
     text.push_str(&format!(" sha256={digest} -->\n"));
@@ -102,18 +113,27 @@ pub(super) fn read(files: &(impl Files + ?Sized), name: &str) -> Result<Snapshot
     let Some(era) = field("era=") else {
         return Ok(Snapshot { replica, digest: digest.0, old: true });
     };
-    let era = era.split_once('.').and_then(|(seq, node)| {
-        Some(RingId { seq: seq.parse().ok()?, representative: NodeId(node.parse().ok()?) })
-    });
     replica.set_mark(Mark {
-        era: era.ok_or("its era cannot be read")?,
+        era: ring(era).ok_or("its era cannot be read")?,
         alone: field("alone=") == Some("true"),
         whole: field("whole=") == Some("true"),
         acknowledged: field("acknowledged=").and_then(link).map(head).unwrap_or_default(),
         branch: field("branch=").and_then(link).map(head),
         provisional: field("provisional=").and_then(link).map(head),
+        parting: field("parting=").and_then(parting),
+        served_at_ms: field("served=").and_then(|time| time.parse().ok()).unwrap_or(0),
     });
     Ok(Snapshot { replica, digest: digest.0, old: false })
+}
+
+fn ring(text: &str) -> Option<RingId> {
+    let (seq, node) = text.split_once('.')?;
+    Some(RingId { seq: seq.parse().ok()?, representative: NodeId(node.parse().ok()?) })
+}
+
+fn parting(text: &str) -> Option<Parting> {
+    let (ring_text, head_text) = text.split_once('@')?;
+    Some(Parting { ring: ring(ring_text)?, head: head(link(head_text)?) })
 }
 
 fn link_text((version, chain): &Link) -> String {

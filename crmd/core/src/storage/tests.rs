@@ -269,7 +269,8 @@ fn a_configuration_from_before_eras_is_taken_over() {
 /// Each sample was copied from a running daemon of its release, beside the configuration that the daemon showed.
 #[test]
 fn what_the_releases_stored_in_format_2_opens_whole() {
-    for release in ["0.1.0", "0.2.0", "0.3.0"] {
+    let apart = ["0.4.0-branch", "0.4.0-conflict", "0.4.0-fork-node1", "0.4.0-fork-node2"];
+    for release in ["0.1.0", "0.2.0", "0.3.0"].into_iter().chain(apart) {
         let sample =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("src/storage/sample-2").join(release);
         let dir = tempfile::tempdir().unwrap();
@@ -278,6 +279,7 @@ fn what_the_releases_stored_in_format_2_opens_whole() {
         }
         let (replica, remarks) = recover(dir.path()).unwrap();
         assert_eq!(remarks, [""; 0], "{release}");
+        assert_eq!(replica.mark().branch.is_some(), release == "0.4.0-branch");
         let expected = std::fs::read_to_string(sample.join("expected.xml")).unwrap();
         let expected = crm_core::cib::parse(&expected).unwrap();
         assert_eq!(replica.cib().child("configuration"), Some(&expected), "{release}");
@@ -310,10 +312,11 @@ fn an_era_is_stored_with_its_copy() {
     let dir = tempfile::tempdir().unwrap();
     let mut replica = store(dir.path(), &["a"]);
     let era = crm_messaging::group::RingId { seq: 7, ..NO_ERA };
-    replica.set_mark(Mark { era, alone: true, ..replica.mark() });
+    let parting = Some(crate::replication::Parting { ring: era, head: replica.head() });
+    replica.set_mark(Mark { era, alone: true, parting, served_at_ms: 9, ..replica.mark() });
     let mut writer = Writer::open(dir.path().to_path_buf()).unwrap();
     let version = replica.version().configuration();
-    let job = Job::Mark(replica.mark(), version, Arc::new(replica.clone()));
+    let job = Job::Mark(Box::new(replica.mark()), version, Arc::new(replica.clone()));
     assert_eq!(
         writer.write(vec![job]).unwrap(),
         Some(Durable { era, version, away: [].into(), ticket_stamp: 0, leases: Vec::new() })
@@ -348,7 +351,7 @@ fn nodes_that_are_away_are_remembered_until_they_are_back() {
     let version = replica.version().configuration();
     let mut writer = Writer::open(dir.path().to_path_buf()).unwrap();
     let mut write = |replica: &Replica| {
-        let job = Job::Mark(replica.mark(), version, Arc::new(replica.clone()));
+        let job = Job::Mark(Box::new(replica.mark()), version, Arc::new(replica.clone()));
         writer.write(vec![job]).unwrap().unwrap().away
     };
     let n2 = NodeId(2);

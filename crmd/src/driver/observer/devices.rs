@@ -8,6 +8,7 @@ use std::time::Duration;
 use crm_api::observation::FenceDefect;
 use crm_lrm::fencing::Surveys;
 use crm_lrm::{FenceDevice, Survey};
+use crmd_core::controller::Sighting;
 
 /// Management controllers are slow, and lock an account after too many failed logins.
 const INTERVAL: Duration = Duration::from_secs(3600);
@@ -22,6 +23,8 @@ struct Known {
     due: Duration,
     has_failed: bool,
     defects: Vec<FenceDefect>,
+    /// When an administrator has last tested it.
+    tested_at: Option<Duration>,
 }
 
 #[derive(Debug, Default)]
@@ -46,7 +49,13 @@ impl Devices {
                 changed => {
                     let is_repair = changed.is_some_and(|it| it.has_failed);
                     let due = if is_repair { now } else { now + SHORT_INTERVAL + self.offset };
-                    Known { device, due, has_failed: is_repair, defects: Vec::new() }
+                    Known {
+                        device,
+                        due,
+                        has_failed: is_repair,
+                        defects: Vec::new(),
+                        tested_at: None,
+                    }
                 }
             };
             self.all.insert(known.device.id.clone(), known);
@@ -108,6 +117,7 @@ impl Devices {
                     survey.doubt_about(node).map(String::from).or(unlisted)?,
                 ))
             };
+            known.tested_at = Some(now);
             known.has_failed = !trouble.is_empty();
             known.due =
                 now + self.offset + if known.has_failed { SHORT_INTERVAL } else { INTERVAL };
@@ -123,8 +133,24 @@ impl Devices {
         }
     }
 
-    pub fn defects(&self) -> Vec<FenceDefect> {
-        self.all.values().flat_map(|it| it.defects.clone()).collect()
+    /// About a single node, the later of a test and a sighting counts.
+    pub fn defects(&self, sightings: &[Sighting]) -> Vec<FenceDefect> {
+        let mut all: Vec<FenceDefect> =
+            self.all.values().flat_map(|known| known.defects.clone()).collect();
+        let is_newer = |sighting: &&Sighting| {
+            let tested_at = self.all.get(&sighting.device).and_then(|known| known.tested_at);
+            tested_at.is_none_or(|at| at < sighting.at)
+        };
+
+        for Sighting { device, target, defect, .. } in sightings.iter().filter(is_newer) {
+            all.retain(|known| known.device != *device || known.target.as_ref() != Some(target));
+            all.extend(defect.iter().map(|reason| FenceDefect {
+                device: device.clone(),
+                target: Some(target.clone()),
+                reason: reason.clone(),
+            }));
+        }
+        all
     }
 }
 
@@ -148,9 +174,36 @@ mod tests {
             if let Some(due) = devices.take_due(now) {
                 let result = if due == device("right") { Ok(()) } else { Err("no login".into()) };
                 devices.checked(&due, Some(result), now);
-                checks.push((second, devices.defects().len()));
+                checks.push((second, devices.defects(&[]).len()));
             }
         }
         assert_eq!(checks, [(600, 0), (660, 1), (1260, 1), (1300, 0), (4900, 0)]);
+    }
+
+    #[test]
+    fn the_later_of_a_test_and_a_sighting_counts() {
+        let agent = AgentName::parse("stonith:fence_x").unwrap();
+        let mut devices = Devices::default();
+        devices.configure(
+            vec![FenceDevice { id: "f".into(), agent, params: [].into() }],
+            Duration::ZERO,
+        );
+        let called_off = |second| Sighting {
+            device: "f".into(),
+            target: "n2".into(),
+            defect: Some("it reports n2 as off".into()),
+            at: Duration::from_secs(second),
+        };
+        assert_eq!(devices.defects(&[called_off(5)]).len(), 1);
+
+        let survey = Survey { device: "f".into(), hosts: vec!["n2".into()], ..Survey::default() };
+        let levels = [("n2".into(), Vec::new())].into();
+        devices.tested(
+            &Surveys { devices: vec![survey], levels, watchdog: false },
+            Duration::from_secs(10),
+        );
+
+        assert_eq!(devices.defects(&[called_off(5)]), []);
+        assert_eq!(devices.defects(&[called_off(15)]).len(), 1);
     }
 }

@@ -88,6 +88,14 @@ impl Qnetd {
         self.sides.insert(id, Side { client, connection: None, again: self.now, claim: None });
     }
 
+    /// See [`Client::set_yielding`].
+    pub fn set_yielding(&mut self, id: NodeId, yields: bool) {
+        let now = self.instant();
+        if let Some(side) = self.sides.get_mut(&id) {
+            side.client.set_yielding(yields, now);
+        }
+    }
+
     /// Clients and server process what has arrived. Of a node that has crashed the server hears nothing more.
     pub fn step(&mut self, world: &mut World) {
         self.now = world.now;

@@ -75,13 +75,16 @@ pub struct Outcome<'a> {
     pub secure: (&'a str, &'a str),
     /// The entry of a later order that is still pending stays. Release 0.2 overwrites it, and all members have to write the same.
     pub keeps_pending: bool,
+    /// The failed reload of a promoted instance leaves it promoted, so that its recovery demotes it. Release 0.4 records a
+    /// failed start.
+    pub failure_keeps_role: bool,
 }
 
 fn is_reload(operation: &str) -> bool {
     matches!(operation, "reload" | "reload-agent")
 }
 
-/// The operation under which a result is recorded, unless it is the successful reload of a promoted instance.
+/// The operation under which a result is recorded, unless it is the reload of a promoted instance.
 pub(in crate::model::status) fn recorded_name(operation: &str) -> &str {
     if is_reload(operation) { "start" } else { operation }
 }
@@ -193,7 +196,7 @@ impl StatusMut<'_> {
         }
         let history = self.node(node, name).into_resource(call);
         let has_failed = is_failure(call.transition_key, outcome.status, outcome.rc);
-        let stays_promoted = !has_failed
+        let stays_promoted = (!has_failed || outcome.failure_keeps_role)
             && ResourceHistory(history).last().is_some_and(|op| {
                 op.reloads_promoted() && op.transition_key() == Some(call.transition_key)
             });

@@ -129,6 +129,10 @@ impl Reported<'_> {
                 let why = "this node started alone, and its configuration may be outdated";
                 (confirmation(nodes, why), Reach::Cluster)
             }
+            Trouble::UnpromotedAlone { resources, nodes } => {
+                let why = "this node started alone, so its data may be outdated";
+                (confirmation(nodes, why), Reach::Resources(resources.clone()))
+            }
             Trouble::AwaitsStopped { nodes } => {
                 let why = "it had stopped cleanly, but may have been started behind a broken link";
                 (confirmation(nodes, why), Reach::Cluster)

@@ -28,7 +28,7 @@ use super::{Refusal, Reply, RequestId, alerts};
 const BATCH_BYTES: usize = 32 << 10;
 
 /// Attribute changes that have not taken effect yet.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Attributes {
     /// Changes of local clients that will be sent together.
     batch: Vec<AttributeChange>,
@@ -38,6 +38,7 @@ pub struct Attributes {
 }
 
 /// The outcome of one change.
+#[derive(Clone)]
 struct Applied {
     is_node_known: bool,
     /// A public attribute has a new value.

@@ -1,14 +1,15 @@
 //! Which changes of the configuration this partition accepts.
 //!
 //! It accepts all that can be acknowledged. Otherwise, a partition that may run resources accepts provisionally what it
-//! needs for that: holds, repairs of fencing, and records. Under `no-quorum-policy=ignore` it accepts other changes too.
+//! needs for that: holds, repairs of fencing, and records. Under `no-quorum-policy=ignore` it accepts other changes too. A node that
+//! waits for its peer after a boot accepts holds and repairs of fencing.
 
 use std::sync::OnceLock;
 
 use crm_api::trouble::Trouble;
-use crm_core::cib::{Element, Version};
+use crm_core::cib::{Element, Version, restart};
+use crm_core::model::change::resources;
 use crm_core::model::ownership::Purpose;
-use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
 
 use crate::controller::context::Context;
@@ -25,7 +26,7 @@ pub enum Acceptance {
 }
 
 /// A client's change, as far as its acceptance depends on it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Edit {
     /// The configuration before and after it; none if it is not limited to that section.
     sections: Option<[Element; 2]>,
@@ -52,6 +53,19 @@ impl Edit {
     /// A change whose purpose does not depend on its content.
     pub fn with_purpose(purpose: Purpose) -> Edit {
         Edit { sections: None, purpose: purpose.into(), involves_confirmation: false }
+    }
+
+    /// Whether it requests the restart of anything but a fence device.
+    fn requests_restart(&self) -> bool {
+        let Some([before, after]) = &self.sections else { return false };
+        let earlier = restart::requests(before);
+        let is_device = |id: &str| {
+            resources(after)
+                .get(id)
+                .is_some_and(|resource| resource.attr("class") == Some("stonith"))
+        };
+
+        restart::requests(after).into_iter().any(|id| !earlier.contains(&id) && !is_device(id))
     }
 
     fn purpose(&self) -> Purpose {
@@ -104,7 +118,18 @@ impl Context {
         self.is_in_sync()
             && self.all_support(Capability::Release04)
             && !self.nodes().keys().any(is_older)
-            && (self.may_act() || self.ignores_quorum())
+            && (self.may_run_services() || self.outdated_warning().is_some())
+    }
+
+    /// A partition that cannot start a resource does not stop it in order to start it.
+    pub fn check_restarts(&self, edit: &Edit) -> Result<(), String> {
+        let condition = self.condition_for_recovery();
+        match condition.filter(|_| edit.requests_restart()) {
+            Some(condition) => Err(format!(
+                "nothing was restarted, because it could not be started again before {condition}. 'crm status' shows how to continue"
+            )),
+            None => Ok(()),
+        }
     }
 
     /// Whether any change can be accepted now, or why not.
@@ -119,7 +144,7 @@ impl Context {
             && !edit.involves_confirmation
             && match edit.purpose() {
                 Purpose::Recovery => true,
-                Purpose::Record => !self.is_in_fence_race(),
+                Purpose::Record => self.may_run_services() && !self.is_in_fence_race(),
                 Purpose::Other => self.ignores_quorum(),
             };
         if is_accepted { Ok(Acceptance::Provisional) } else { Err(why) }
@@ -128,15 +153,7 @@ impl Context {
     /// Whether a node that has to be fenced could still fence this partition instead. Nothing is promoted meanwhile. A
     /// primary that recorded its replica as outdated would continue without it, and that replica would never learn of it.
     fn is_in_fence_race(&self) -> bool {
-        let is_unclean = |node: &NodeId| match self.standing(*node) {
-            None => self.fences_unknown_nodes(),
-            Some(standing) => {
-                standing == Standing::Lost && status::is_expected(self.document(), *node)
-            }
-        };
-        !self.may_commit()
-            && self.is_fencing_enabled()
-            && self.cib.absent_nodes().iter().any(is_unclean)
+        !self.may_commit() && !self.unclean_nodes().is_empty()
     }
 
     fn members_with_disks(&self) -> impl Iterator<Item = NodeId> {
@@ -161,6 +178,19 @@ impl Context {
             _ => format!("only on the disks of {}", nodes.join(", ")),
         };
         Some(Trouble::Provisional { place })
+    }
+
+    /// What the client of a provisional change is told.
+    pub fn provisional_notice(&self, edit: &Edit) -> Option<String> {
+        let warning = self.provisional_warning()?;
+        let condition =
+            self.condition_for_recovery().filter(|_| edit.purpose() == Purpose::Recovery);
+        Some(match condition {
+            Some(condition) => {
+                format!("{warning}. A stop or standby cannot be taken back before {condition}")
+            }
+            None => warning.to_string(),
+        })
     }
 
     /// The warning while this partition has quorum and still refuses changes.

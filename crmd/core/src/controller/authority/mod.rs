@@ -4,12 +4,14 @@
 //!
 //! - With `two_node`, both sides of a partition have quorum, so quorum proves nothing about the other side.
 //! - With `two_node` or a quorum device, a node that starts alone can get quorum although the other node has committed
-//!   changes without it. It is *outdated* until it meets that node: it neither fences nor starts anything.
+//!   changes without it. It is *stale* until it meets that node, and promotes no replicated data. With `two_node` it is also
+//!   *outdated* until the other node has had its turn to fence it: it neither fences nor starts anything.
 //!
 //! A node's own disk never lets it act after a boot. It needs its peer, the vote of a quorum device, or an operator's
-//! confirmation. A fence device that reports the peer as off is not enough: that peer may have committed before it went off.
+//! confirmation.
 
 mod commits;
+mod starts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +25,7 @@ use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::quorum::QuorumConfig;
 
-use super::cib::{Cib, configuration};
+use super::cib::Cib;
 use super::context::Context;
 use super::events::FencedNode;
 use super::outbox::Outbox;
@@ -32,14 +34,16 @@ use crate::replication::Closed;
 pub use commits::{Acceptance, Edit};
 
 /// What this daemon knows about how current it is.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Authority {
     /// No commit can have been acknowledged without this node since it last knew the configuration.
     is_current: bool,
     /// This daemon has synchronized with another member.
     has_met: bool,
-    /// The other nodes have excluded this one for its forked configuration. Their absence later does not undo that.
+    /// Nodes of an older release have excluded this one for its forked configuration. Their absence later does not undo that.
     is_forked: bool,
+    /// A peer that is alive would have fenced this node by now.
+    has_waited_for_peer: bool,
     /// What the next daemon will find.
     recorded: LastRun,
     /// The members that were [newcomers](Authority::is_newcomer) when they synchronized, until the partition may act.
@@ -108,6 +112,17 @@ impl Authority {
         self.record(if has_failed_disk { LastRun::Restarting } else { LastRun::Active }, out);
     }
 
+    /// This node acts, but is stale, and so will the next daemon be.
+    pub fn note_active_but_stale(&mut self, out: &mut Outbox) {
+        self.newcomers.clear();
+        self.record(LastRun::Restarting, out);
+    }
+
+    /// The absent node of a pair has had its turn to fence this one.
+    pub fn end_wait_for_peer(&mut self) {
+        self.has_waited_for_peer = true;
+    }
+
     /// This daemon leaves the ring. If it `acts_alone`, with quorum and no other member, no node learns of a restart or
     /// continues without this one, so that changes no more than a crash does.
     pub fn note_leaving(&mut self, is_restarting: bool, acts_alone: bool, out: &mut Outbox) {
@@ -142,25 +157,6 @@ impl Authority {
     }
 }
 
-/// Whether a node whose disk says that it was the last one has to wait like any other.
-///
-/// After a failed disk, that may be out of date. And a node that has stopped cleanly is neither fenced (D6) nor assumed to
-/// be still down: it may have been started since, behind a broken link.
-pub fn forfeits_last_place(settings: &Settings, cib: &Element) -> bool {
-    let properties = Properties::in_force(cib);
-    let acts_alone = settings.conf.starts_alone || properties.ignores_quorum();
-    let would_fence_departed = || {
-        properties.fences_unknown_nodes()
-            && configuration::has_resources(cib)
-            && settings.nodes.keys().any(|node| facts::has_departed(cib, node.0))
-    };
-    match settings.last_run {
-        LastRun::Restarting => true,
-        LastRun::Active => false,
-        LastRun::Left => !acts_alone && would_fence_departed(),
-    }
-}
-
 /// The decisions, which combine all shared facts.
 impl Context {
     /// Whether this partition may fence nodes and start resources.
@@ -173,18 +169,26 @@ impl Context {
         self.roster.is_two_node(self.view())
     }
 
-    /// Whether this partition has quorum, but an absent node may have a newer configuration.
+    /// Whether this partition has quorum, but an absent node may have a newer configuration and newer records.
     ///
     /// Tie-breakers need no such rule: the ring stores who counts, and denies quorum instead. With `last_man_standing`,
     /// however, it may come to count only a node that has never synchronized.
-    /// `wait_for_all: 0` and `no-quorum-policy=ignore` are the administrator's decision to take the risk.
+    pub fn is_stale(&self) -> bool {
+        !self.authority.is_current
+            && matches!(self.closed_era(), Some(Closed::Unsure(_)))
+            && self.minds_absent_commits()
+    }
+
+    /// `wait_for_all: 0` and `no-quorum-policy=ignore` are the administrator's decision to act without them.
+    pub fn minds_absent_commits(&self) -> bool {
+        self.can_alternate() && !self.settings().conf.starts_alone && !self.ignores_quorum()
+    }
+
+    /// Whether this partition has quorum, but must not use it: the absent node of a pair has quorum too, and may be serving.
     pub fn is_outdated(&self) -> bool {
-        let may_be_behind =
-            !self.authority.is_current && matches!(self.closed_era(), Some(Closed::Unsure(_)));
-        (may_be_behind || self.authority.is_forked)
-            && self.can_alternate()
-            && !self.settings().conf.starts_alone
-            && !self.ignores_quorum()
+        let may_fence_peer = self.authority.has_waited_for_peer && self.fences_unknown_nodes();
+        let waits = self.is_stale() && self.is_two_node() && !may_fence_peer;
+        waits || (self.authority.is_forked && self.minds_absent_commits())
     }
 
     /// Whether partitions without a common member can have quorum one after the other.
@@ -261,11 +265,20 @@ impl Context {
 
     /// Whether another partition may fence this node although it has quorum.
     pub fn may_have_rival(&self) -> bool {
-        let starts_alone = self.settings().conf.starts_alone;
-        // Once an era is open without the other node, that node has ended, and is outdated when it starts.
-        let is_possible = self.ignores_quorum()
-            || (self.is_two_node() && (starts_alone || !self.is_in_sync() || !self.may_commit()));
-        is_possible && self.nodes().keys().any(|node| !self.membership.is_active(*node))
+        let conf = &self.settings().conf;
+        // Once an era is open without the other node, that node has ended. After a boot or a clean stop it waits for all,
+        // unless its Corosync has kept running.
+        let stays_down = |node: &NodeId| match self.standing(*node) {
+            Some(Standing::Left) => conf.engine != EngineKind::Corosync,
+            Some(Standing::Away | Standing::Lost) => false,
+            _ => true,
+        };
+        let mut absent = self.nodes().keys().filter(|node| !self.membership.is_active(**node));
+        let is_open = conf.starts_alone || !self.is_in_sync() || !self.may_commit();
+
+        absent.any(|node| {
+            self.ignores_quorum() || (self.is_two_node() && (is_open || !stays_down(node)))
+        })
     }
 
     /// The quorum settings with which this daemon starts its ring.
@@ -291,6 +304,7 @@ impl Context {
     pub fn outdated_warning(&self) -> Option<Trouble> {
         let has_votes = |view: &View| self.is_two_node() || 2 * view.votes > view.expected_votes;
         let waits = !self.has_quorum()
+            && !self.ignores_quorum()
             && self.view().is_some_and(has_votes)
             && self.settings().conf.quorum.wait_for_all;
         let absent = self.cib.absent_nodes();

@@ -12,6 +12,9 @@ use crm_lrm::operation::{ExecutionStatus, ExitCode};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Order, Result as OpResult};
 
+use crate::controller::context::Context;
+use crate::controller::membership::Capability;
+
 /// A member, or a remote or guest node.
 pub type Host = status::Host<NodeId>;
 
@@ -142,16 +145,33 @@ pub fn record_order(
     status.record_order(node, name, &call, &details);
 }
 
+/// What all members support of the ways to record a result.
+#[derive(Clone, Copy, Debug)]
+pub struct Releases {
+    is_release_03: bool,
+    is_release_05: bool,
+}
+
+impl Releases {
+    pub fn of(cx: &Context) -> Releases {
+        Releases {
+            is_release_03: cx.all_support(Capability::Release03),
+            is_release_05: cx.all_support(Capability::Release05),
+        }
+    }
+}
+
 /// Records a result, and counts it if it is a failure that its order wants counted. Returns false, and records nothing,
-/// for a recurring operation that has been superseded. `is_release_03`: no member runs release 0.2, which counts the
-/// instances of a unique clone together, and lets a result replace a later order.
+/// for a recurring operation that has been superseded. Release 0.2 counts the instances of a unique clone together, and
+/// lets a result replace a later order.
 pub fn record_result(
     status: &mut StatusMut<'_>,
     node: &Host,
     name: &str,
     result: &OpResult,
-    is_release_03: bool,
+    releases: Releases,
 ) -> bool {
+    let Releases { is_release_03, is_release_05 } = releases;
     if !history::is_recorded(&result.operation) {
         return true;
     }
@@ -176,6 +196,7 @@ pub fn record_result(
         restart: (&result.restart_digest, &result.force_restart),
         secure: (&result.secure_digest, &result.secure_params),
         keeps_pending: is_release_03,
+        failure_keeps_role: is_release_05,
     };
     let is_current = status.record_result(node, name, &call, &outcome);
     let count = match result.count.as_str() {

@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause in commits after which the mark is written on its own.
 const MARK_DELAY: Duration = Duration::from_millis(250);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
     error: Option<String>,
     /// What the members were last told about the failure.

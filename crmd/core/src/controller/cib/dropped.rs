@@ -1,6 +1,6 @@
 //! Commits that a node holds and the cluster has lost, for example because a disk was restored from an old copy.
 //!
-//! A node whose disk records such a commit as acknowledged is excluded until an operator decides. If power failed
+//! If its disk records such a commit as acknowledged, that is [merged](super::reunion). If power failed
 //! before the mark was written, the node cannot know whether its newest commits were acknowledged. It then drops them,
 //! and logs an event that names them.
 

@@ -19,7 +19,7 @@ use crm_api::proto::Event as Entry;
 use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, Version};
 use crm_core::model::status::StatusMut;
-use crm_messaging::group::{NodeId, View};
+use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::invariant;
 use crm_messaging::proto::peer::{Commit, Hello, State, Stored};
 
@@ -28,8 +28,8 @@ use super::membership::{Capability, Exchange, Membership, claims};
 use super::outbox::Outbox;
 use super::roster::Roster;
 use super::wire::ring_from_wire;
-use super::{Durable, Effect, Listing};
-use crate::replication::{Closed, Electorate, Index, Mark, Member, NO_ERA, Word};
+use super::{Durable, Effect, Listing, Now};
+use crate::replication::{Closed, Electorate, Index, Mark, Member, NO_ERA, Parting, Word};
 use crate::revisions::version_of;
 use disk::Disk;
 pub use dropped::log_dropped_commits;
@@ -64,7 +64,7 @@ pub enum Rejection {
 }
 
 /// The replica and the state of its replication.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Cib {
     replica: Replica,
     protocol: Member,
@@ -212,6 +212,17 @@ impl Cib {
         self.disk.write(now, disk::mark_of(&self.replica), out);
     }
 
+    /// Stores that this partition is serving without some node. `parts_in` is its ring, if absent nodes could have newer commits.
+    pub fn note_service(&mut self, now: Now, parts_in: Option<RingId>, out: &mut Outbox) {
+        let mark = self.replica.mark();
+        let head = mark.branch.unwrap_or(self.replica.head());
+        let parting = mark.parting.or(parts_in.map(|ring| Parting { ring, head }));
+        let served_at_ms = now.wall_ms.max(mark.served_at_ms.saturating_add(1));
+
+        self.replica.set_mark(Mark { parting, served_at_ms, ..mark });
+        self.write_mark(now.mono, out);
+    }
+
     // Views and eras.
 
     /// A view begins, or a member is readmitted to it. `joined` do not come from the previous era with this node.
@@ -253,6 +264,13 @@ impl Cib {
                 exchange.hellos.values().filter(is_current).filter_map(|hello| hello.num_updates);
             self.replica.count_from(shown.max().unwrap_or(0));
         }
+        // Whichever member serves next then stores a later time than all of these, even if its clock is behind.
+        let times =
+            exchange.hellos.values().filter_map(|hello| Some(hello.copy.as_ref()?.served_at_ms));
+        let mark = self.replica.mark();
+        self.replica
+            .set_mark(Mark { served_at_ms: times.fold(mark.served_at_ms, u64::max), ..mark });
+
         for (&node, hello) in &exchange.hellos {
             if let Some(version) = newest_version(hello)
                 && !exchange.resolution.receivers.contains(&node)
@@ -443,7 +461,7 @@ impl Cib {
         let durable = self.acknowledged()?;
         let mut mark =
             self.replica.mark().confirmed_up_to(Index(durable.admin_epoch, durable.epoch));
-        // Nothing is lost with the commit of a cold start, so it is no reason to exclude a node as forked.
+        // Nothing is lost with the commit of a cold start, so it does not count as a fork.
         let is_empty = |version: Version| {
             let mut revisions = self.replica.revisions().iter();
             let revision = revisions.find(|r| version_of(r.made.as_ref()) <= version);

@@ -15,7 +15,7 @@ use crm_messaging::proto::peer;
 use sha2::{Digest, Sha256};
 
 use crate::controller::wire::{ring_from_wire, ring_to_wire};
-use crate::replication::{Head, Index, Mark};
+use crate::replication::{Head, Index, Mark, Parting};
 use crate::revisions::{Past, Revisions, version_of};
 
 /// Links of the chain that are kept to recognise forked histories.
@@ -491,6 +491,9 @@ pub fn mark_to_wire(mark: &Mark) -> peer::Copy {
         acknowledged: Some(link(mark.acknowledged)),
         branch: mark.branch.map(link),
         provisional: mark.provisional.map(link),
+        parting_ring: mark.parting.map(|parting| ring_to_wire(parting.ring)),
+        parting_head: mark.parting.map(|parting| link(parting.head)),
+        served_at_ms: mark.served_at_ms,
     }
 }
 
@@ -504,6 +507,9 @@ pub fn mark_from_wire(copy: &peer::Copy) -> Mark {
         acknowledged: read(&copy.acknowledged).unwrap_or_default(),
         branch: read(&copy.branch),
         provisional: read(&copy.provisional),
+        parting: read(&copy.parting_head)
+            .map(|head| Parting { ring: ring_from_wire(copy.parting_ring.as_ref()), head }),
+        served_at_ms: copy.served_at_ms,
     }
 }
 

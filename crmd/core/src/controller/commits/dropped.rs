@@ -17,7 +17,7 @@ const MAX_SKIPPED: u64 = 128;
 /// How long readers wait. A view that may not commit keeps the lower version for longer.
 const READER_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct DroppedVersions {
     highest: Version,
     readers_wait_until: Duration,

@@ -50,7 +50,7 @@ pub fn by_cluster(command: impl Into<String>) -> Commit {
 }
 
 /// What a client wants changed.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Intent {
     /// A change of the version that the client has named. It is never rebuilt.
     Pinned,
@@ -70,7 +70,7 @@ struct Attempt {
 }
 
 /// A client that waits for its commit.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Pending {
     client: RequestId,
     deadline: Duration,
@@ -78,7 +78,7 @@ struct Pending {
     stage: Stage,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Stage {
     /// The commit is on its way through the ring.
     Sent { intent: Intent, tries: u32 },
@@ -87,7 +87,7 @@ enum Stage {
 }
 
 /// The commits that this node has sent.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Commits {
     pending: BTreeMap<u64, Pending>,
     pipeline: pipeline::Pipeline,
@@ -257,7 +257,7 @@ impl Commits {
             );
             return out.refuse(client, Refusal::Invalid, why);
         }
-        let is_provisional = match cx.accept(&edit) {
+        let is_provisional = match cx.check_restarts(&edit).and_then(|()| cx.accept(&edit)) {
             Ok(acceptance) => acceptance == Acceptance::Provisional,
             Err(why) => return out.refuse(client, Refusal::NotNow, why),
         };

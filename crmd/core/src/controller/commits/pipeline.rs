@@ -10,7 +10,7 @@ use crm_messaging::proto::peer::Commit;
 use crate::controller::context::Context;
 use crate::controller::replica::{Chain, Replica};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Pipeline {
     /// The replica as it will be when all commits in flight have been applied.
     tip: Option<Box<Replica>>,

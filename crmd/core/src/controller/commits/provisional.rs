@@ -33,8 +33,8 @@ impl Commits {
             if !cx.is_stored_provisionally(link.0) {
                 return true;
             }
-            let reply = match cx.provisional_warning() {
-                Some(warning) => Reply::Provisional(link.0, warning.to_string()),
+            let reply = match cx.provisional_notice(&pending.edit) {
+                Some(notice) => Reply::Provisional(link.0, notice),
                 // The client has changed nothing.
                 None => success(link.0, is_attribute),
             };

@@ -30,7 +30,7 @@ const WATCH: Duration = Duration::from_secs(30);
 const PATCH_LEVELS: usize = 2;
 
 /// What is known about the size of the CIB.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct SizeLimit {
     /// Its bytes, and the version at which they were counted.
     measured: Option<(usize, Version)>,

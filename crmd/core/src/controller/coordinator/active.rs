@@ -42,7 +42,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Clients that may wait for the cluster to become idle.
 const MAX_IDLE_WAITERS: usize = 1024;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Coordinator {
     planner: Planner,
     transitions: Transitions,

@@ -7,7 +7,7 @@ use crm_messaging::proto::peer::Step;
 use crate::controller::recorder::Causes;
 
 /// Exists on every member, so that a new coordinator continues the chain of its predecessor.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct PlanCauses {
     /// What has happened since the input of the newest plan was taken.
     due: Causes,

@@ -46,7 +46,7 @@ fn keeps_resources(cx: &Context) -> bool {
     cx.ignores_quorum() || cx.freezes_without_quorum()
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Hold {
     until: Option<Duration>,
     /// When the first view of a cold start was synchronized.
@@ -79,6 +79,13 @@ impl Hold {
     pub(super) fn await_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
         if cx.is_fencing_enabled() {
             self.restarting.insert(node, cx.now.mono + remaining);
+        }
+    }
+
+    pub(super) fn await_current_nodes(&mut self, cx: &Context) {
+        if configuration::has_resources(cx.document()) {
+            let wait = cx.properties().cold_start_wait().unwrap_or(DEADTIME);
+            self.until = self.until.max(Some(cx.now.mono + wait));
         }
     }
 

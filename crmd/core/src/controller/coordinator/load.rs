@@ -13,7 +13,7 @@ use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 
 /// The limit of each member that has one.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Loads(BTreeMap<NodeId, u32>);
 
 impl Loads {

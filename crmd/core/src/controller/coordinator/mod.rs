@@ -51,7 +51,7 @@ pub enum Activity {
 }
 
 /// What plans and transitions continue from one coordinator to the next.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Lineage {
     causes: causes::PlanCauses,
     /// The newest transition that this member knows of.
@@ -61,7 +61,7 @@ struct Lineage {
 }
 
 /// The coordinator, if this member is it, and what outlives it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Coordination {
     active: Option<Coordinator>,
     /// The transitions that this member was executing when it stepped down, until the next view is synchronized.
@@ -129,6 +129,18 @@ impl Coordination {
     /// Decides how long planning waits in a view that has just been synchronized.
     pub fn hold_after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
         self.hold.after_view(cx, had_quorum, is_cold_start);
+    }
+
+    /// A stale partition that has just gained quorum gives the absent nodes time to return, or to take the vote back.
+    pub fn hold_if_stale(&mut self, cx: &Context, had_quorum: bool) {
+        if !had_quorum && cx.is_stale() {
+            self.hold.await_current_nodes(cx);
+        }
+    }
+
+    /// Whether planning waits for absent nodes.
+    pub fn is_on_hold(&self, cx: &Context) -> bool {
+        self.hold.is_active(cx)
     }
 
     /// Decides whether planning has to wait for members that were excluded from an exchange for their silence.

@@ -22,7 +22,7 @@ use crate::controller::outbox::Outbox;
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Pending operations that no transition waits for. Those of a transition have their deadlines there.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Overdue {
     /// By transition key.
     deadlines: BTreeMap<String, Duration>,

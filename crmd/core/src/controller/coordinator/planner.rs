@@ -33,7 +33,7 @@ pub(super) enum Urgency {
 }
 
 /// A plan that has to be made.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Due {
     reason: String,
     since: Duration,
@@ -42,7 +42,7 @@ struct Due {
 }
 
 /// What has changed since the input of the newest plan was taken.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Stale {
     /// Resources with results, failures, or an erased history.
     pub(super) resources: BTreeSet<String>,
@@ -50,7 +50,7 @@ pub(super) struct Stale {
     pub(super) fenced: BTreeSet<String>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Planner {
     due: Option<Due>,
     /// The generation of the plan that the scheduler is working on.

@@ -14,7 +14,7 @@ use crate::controller::replica::Chain;
 /// Rules have a resolution of one second, and a `date_spec` does not announce its next change.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RuleClock {
     /// The configuration that was examined last.
     examined: Option<Chain>,

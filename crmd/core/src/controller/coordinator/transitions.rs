@@ -30,7 +30,7 @@ const ABSENT_TIMEOUT: Duration = Duration::from_secs(1);
 const LOOP_COUNT: usize = 100;
 const LOOP_WINDOW: Duration = Duration::from_secs(5);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Transition {
     executor: Executor,
     number: u64,
@@ -87,6 +87,7 @@ fn is_fencing(action: &Action, target: &str, purpose: &str) -> bool {
 }
 
 /// How a transition has ended.
+#[derive(Clone)]
 pub(super) struct Ended {
     pub(super) number: u64,
     pub(super) complete: usize,
@@ -113,7 +114,7 @@ impl Round {
 }
 
 /// The current transition, and what is left of earlier ones.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Transitions {
     current: Option<Transition>,
     /// Aborted transitions whose last operations are still running.

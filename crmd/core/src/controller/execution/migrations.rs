@@ -16,7 +16,7 @@ use crate::controller::operations;
 use crate::controller::outbox::Outbox;
 
 /// The `migrate_to` orders that this member has not begun, by transition key.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct HeldMigrations(BTreeMap<String, Order>);
 
 impl HeldMigrations {

@@ -32,7 +32,7 @@ pub struct StopPolicy<'a> {
 }
 
 /// The operations and resources on this node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Execution {
     /// Orders in progress, by transition key.
     orders: BTreeMap<String, Order>,

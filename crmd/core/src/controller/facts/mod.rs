@@ -5,6 +5,7 @@
 
 pub mod migrations;
 pub mod nodes;
+pub mod promotions;
 
 use std::collections::BTreeMap;
 
@@ -44,6 +45,9 @@ fn edit_in_memory(cx: &mut StatusWriter<'_>, change: impl FnOnce(&mut Vec<Fact>)
     match are_kept(cx) {
         true => change(&mut after),
         false => after.clear(),
+    }
+    if !cx.all_support(Capability::Release05) {
+        after.retain(|fact| !matches!(fact, Fact::Promoted { .. }));
     }
     if after == before {
         return false;

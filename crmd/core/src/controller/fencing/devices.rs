@@ -194,36 +194,59 @@ fn wait_of(kind: &str, params: &Params) -> Option<Duration> {
     milliseconds(wait).map(Duration::from_millis)
 }
 
-/// The fencing levels whose devices this node asks whether `target` is off. Of the members that are `heard`, one asks
-/// each level: the one that would fence with it, because many devices accept only one session.
+/// The fencing levels whose devices this node asks whether `target` is off. Of the members that are `heard`, one asks them
+/// all, so that it learns if any says "on". It is the one that would fence with the first, because many devices accept only
+/// one session.
 pub fn status_levels(
     cx: &Context,
     target: &str,
     heard: &BTreeSet<NodeId>,
 ) -> Vec<Vec<FenceDevice>> {
-    let coordinator = cx.membership.coordinator().filter(|node| heard.contains(node));
-    let Some(local) = coordinator.or(heard.first().copied()) else { return Vec::new() };
-    let members = &heard.iter().map(|node| (*node, cx.name_of(*node))).collect();
+    let mut levels = levels_for_off(cx, target, heard);
+    levels.retain(|level| level.iter().all(|device| device.reports_power_of(target)));
+    levels.retain(|level| level.iter().all(|device| !device.executors.is_empty()));
+
+    let runs_all =
+        |node: &&NodeId| levels.iter().flatten().all(|device| device.executors.contains(node));
+    let first = levels.iter().flatten().next();
+    if first.and_then(|device| device.executors.iter().find(runs_all)) != Some(&cx.local()) {
+        return Vec::new();
+    }
+
+    let on_this_node =
+        |level: Vec<Device>| level.into_iter().map(|device| as_run_here(cx, device)).collect();
+    levels.into_iter().map(on_this_node).collect()
+}
+
+/// The devices that this node could ask whether `target` has power.
+pub fn power_devices(cx: &Context, target: &str) -> Vec<FenceDevice> {
+    let all = levels_for_off(cx, target, &[cx.local()].into()).into_iter().flatten();
+    let usable =
+        all.filter(|device| !device.executors.is_empty() && device.reports_power_of(target));
+    usable.map(|device| as_run_here(cx, device)).collect()
+}
+
+/// The levels by which these members would power `target` off.
+fn levels_for_off(cx: &Context, target: &str, members: &BTreeSet<NodeId>) -> Vec<Vec<Device>> {
+    let coordinator = cx.membership.coordinator().filter(|node| members.contains(node));
+    let Some(local) = coordinator.or(members.first().copied()) else { return Vec::new() };
     let wanted = Wanted {
         target,
         kind: TargetKind::Node,
         action: "off",
         unfencing: &Unfencing::default(),
-        members,
+        members: &members.iter().map(|node| (*node, cx.name_of(*node))).collect(),
         local,
         is_first: true,
         now: cx.moment(),
         watchdog: None,
     };
-    let own = |level: Vec<Device>| {
-        let runs_all = |node: &&NodeId| level.iter().all(|device| device.executors.contains(node));
-        level.first()?.executors.iter().find(runs_all).filter(|node| **node == cx.local())?;
-        let devices = level.into_iter().map(|device| device.on(cx.local()));
-        devices
-            .map(|it| it.reports_power_of(target).then(|| for_executor(it.id, it.kind, it.params)))
-            .collect()
-    };
-    attempted_devices(cx.document(), &wanted).into_iter().filter_map(own).collect()
+    attempted_devices(cx.document(), &wanted)
+}
+
+fn as_run_here(cx: &Context, device: Device) -> FenceDevice {
+    let Device { id, kind, params, .. } = device.on(cx.local());
+    for_executor(id, kind, params)
 }
 
 fn for_executor(id: String, kind: String, params: Params) -> FenceDevice {

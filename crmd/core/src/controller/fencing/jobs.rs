@@ -27,7 +27,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// The pause after `stonith-max-attempts` failures.
 const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum State {
     /// The next device has to be ordered.
     Due,
@@ -40,7 +40,7 @@ pub(super) enum State {
 }
 
 /// Fencing or unfencing one node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) id: u64,
     pub(super) target: String,

@@ -66,7 +66,7 @@ pub fn same_purpose(one: &str, other: &str) -> bool {
 }
 
 /// Requests that this coordinator has answered. One that is repeated before its answer arrives must not start a new job.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Answered(BTreeSet<Asker>);
 
 impl Answered {
@@ -80,7 +80,7 @@ impl Answered {
 }
 
 /// The fencing that is in progress.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Fencing {
     orders: Orders,
     tasks: Tasks,
@@ -167,7 +167,11 @@ impl Fencing {
     /// The nodes that have rejoined while a device is fencing them. They may lose power at any moment. The end of the
     /// job leads to a new plan.
     pub fn rejoined_targets(&self, cx: &Context) -> Vec<&str> {
-        let has_rejoined = |job: &&Job| job.is_fencing() && self.orders.has_rejoined(cx, job.id);
+        let has_rejoined = |job: &&Job| {
+            job.is_fencing()
+                && self.orders.has_rejoined(cx, job.id)
+                && !self.orders.is_withdrawn(job.id)
+        };
         self.jobs.iter().filter(has_rejoined).map(|job| job.target.as_str()).collect()
     }
 
@@ -196,9 +200,35 @@ impl Fencing {
         }
     }
 
-    /// The members of a view have introduced themselves.
-    pub fn on_hellos(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>) {
+    /// For a `Hello`: the nodes against which this member is running an agent.
+    pub fn running_targets(&self, cx: &Context) -> Vec<NodeId> {
+        self.tasks.running_targets(cx)
+    }
+
+    /// The members of a view have introduced themselves. Two that are fencing each other both stop: their devices may have
+    /// become reachable together, and no agent would be left to power them on again.
+    pub fn on_hellos(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>, out: &mut Outbox) {
         self.orders.identify_targets(cx, hellos);
+
+        let is_fencing = |executor: NodeId, target: NodeId| {
+            hellos.get(&executor).is_some_and(|hello| hello.fence_targets.contains(&target.0))
+        };
+        for (&executor, hello) in hellos {
+            let targets = hello.fence_targets.iter().map(|target| NodeId(*target));
+            for target in
+                targets.filter(|target| *target != executor && is_fencing(*target, executor))
+            {
+                let name = cx.name_of(target);
+                self.orders.withdraw(&name);
+                if executor == cx.local() {
+                    let text = format!(
+                        "{name} and this node are fencing each other, but have met again: the agents are stopped"
+                    );
+                    out.log("fencing", &name, "", text);
+                    self.tasks.kill(&name, out);
+                }
+            }
+        }
     }
 
     /// A member has announced a change of a remote node. A node can be connected during its fencing: by a member that has
@@ -543,7 +573,8 @@ impl Fencing {
         let Fenced { target, action, success, .. } = fenced;
         self.orders.close(target, action);
         if fenced.device == OPERATOR {
-            self.tasks.on_confirmation(target, out);
+            // The operator may power it on at any time, and no order would account for a reset after that.
+            self.tasks.kill(target, out);
         }
         if !self.is_coordinator {
             return;

@@ -96,6 +96,8 @@ pub(super) struct Order {
     is_acknowledged: bool,
     /// The target has been outside a view without quorum since, and may be in the partition that has it.
     is_forbidden: bool,
+    /// Its agent is being killed, because the target has rejoined.
+    is_withdrawn: bool,
     /// The nodes that have joined since, and do not know of the order.
     newcomers: BTreeSet<NodeId>,
 }
@@ -135,7 +137,7 @@ fn boot_of<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
 }
 
 /// The latest order of each job.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Orders(BTreeMap<u64, Order>);
 
 impl Orders {
@@ -178,6 +180,7 @@ impl Orders {
             was_member: cx.is_member_named(&order.target),
             is_acknowledged: false,
             is_forbidden: false,
+            is_withdrawn: false,
             newcomers: BTreeSet::new(),
         };
         self.0.insert(order.job, tracked);
@@ -239,6 +242,16 @@ impl Orders {
                 order.returned = if is_same { Return::Covered } else { Return::Other };
             }
         }
+    }
+
+    pub(super) fn withdraw(&mut self, target: &str) {
+        for order in self.0.values_mut().filter(|order| order.target == target) {
+            order.is_withdrawn = true;
+        }
+    }
+
+    pub(super) fn is_withdrawn(&self, job: u64) -> bool {
+        self.get(job).is_some_and(|order| order.is_withdrawn)
     }
 
     /// The ring in which the target of a job has last joined, if that boot began before `agent_start`.

@@ -12,7 +12,7 @@ use crate::controller::context::Context;
 const VALID_FOR: Duration = Duration::from_secs(10);
 
 /// Each with the time of its report.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ReportedOff(BTreeMap<NodeId, Duration>);
 
 impl ReportedOff {

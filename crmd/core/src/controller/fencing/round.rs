@@ -29,7 +29,7 @@ pub(super) enum Failure {
     },
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Round {
     pub(super) attempts: Vec<Vec<Step>>,
     at: Cursor,

@@ -20,7 +20,7 @@ use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, FenceTask, FenceVerdict};
 
 /// A task that takes a node down.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Task {
     job: u64,
     device: String,
@@ -32,6 +32,8 @@ struct Task {
     /// The earliest time at which the agent starts.
     starts_at: Duration,
     is_canceled: bool,
+    /// Killing the agent prevents what it has not done yet. That does not hold for a message on an sbd disk.
+    is_interruptible: bool,
 }
 
 impl Task {
@@ -48,7 +50,7 @@ fn configured(cx: &Context, id: &str) -> Option<FenceDevice> {
 }
 
 /// Oldest first. Powering on and waiting for a watchdog need no check, and are not listed.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Tasks(Vec<Task>);
 
 impl Tasks {
@@ -82,6 +84,7 @@ impl Tasks {
                 delayed_until: may_end_early.then(|| cx.now.mono + task.delay),
                 starts_at: cx.now.mono + task.delay,
                 is_canceled: false,
+                is_interruptible: !is_self_fencing(&task.kind),
             });
         }
         out.push(Effect::Fence(task));
@@ -94,9 +97,15 @@ impl Tasks {
         }
     }
 
-    /// An operator has confirmed that a node is off, and may power it on at any time. No order would account for an agent that
-    /// resets it after that, which is worse than the session that a killed agent leaves open.
-    pub(super) fn on_confirmation(&mut self, target: &str, out: &mut Outbox) {
+    /// The nodes whose agents have been started, and could still be interrupted.
+    pub(super) fn running_targets(&self, cx: &Context) -> Vec<NodeId> {
+        let running =
+            self.0.iter().filter(|task| task.is_interruptible && task.starts_at <= cx.now.mono);
+        running.filter_map(|task| cx.node_named(&task.target)).collect()
+    }
+
+    /// Kills the agents for a target, where a reset would be worse than the session that a killed agent leaves open.
+    pub(super) fn kill(&mut self, target: &str, out: &mut Outbox) {
         for task in self.0.iter_mut().filter(|task| task.target == target) {
             (task.is_canceled, task.delayed_until) = (true, None);
             out.push(Effect::KillFence(task.job));

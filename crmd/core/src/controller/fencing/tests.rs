@@ -66,7 +66,8 @@ fn is_canceled(cx: &Context, fencing: &mut Fencing) -> bool {
 /// n3 joins a view, and reports this boot.
 fn rejoin(cx: &Context, fencing: &mut Fencing, hello: Option<Hello>) {
     fencing.begin_view(cx, &View { joined: [N3].into(), ..view(3, 3) });
-    fencing.on_hellos(cx, &hello.into_iter().map(|hello| (N3, hello)).collect());
+    let hellos = hello.into_iter().map(|hello| (N3, hello)).collect();
+    fencing.on_hellos(cx, &hellos, &mut Outbox::default());
 }
 
 fn hello(boot: &str, is_newcomer: bool) -> Option<Hello> {

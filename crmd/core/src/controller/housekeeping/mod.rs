@@ -1,5 +1,6 @@
 //! Commits that the cluster makes when their time has come: it settles a commit that was not confirmed,
-//! removes expired move and ban constraints, and starts resources that were stopped for a restart.
+//! removes expired move and ban constraints, starts resources that were stopped for a restart, and lets a copy be promoted
+//! again after a conflict.
 //!
 //! Every member derives what is due from its own replica, and the coordinator does it. An unconfirmed commit is
 //! therefore reverted even if the node on which it was made has failed.
@@ -11,8 +12,11 @@ use std::time::Duration;
 
 use crm_api::proto::CommitTrial;
 use crm_core::cib::{Element, Patch, Version, requests, restart};
+use crm_core::model::ownership::conflict::{self, Ban};
 use crm_messaging::proto::peer::{Commit, Revision};
 
+use super::Observations;
+use super::cib::reunion::lifted_ban;
 use super::commits::by_cluster;
 use super::context::Context;
 use super::events::Event;
@@ -26,7 +30,7 @@ pub use restarts::{abandon_if_read_only, forget_abandoned};
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What is due when. It is derived again after every commit.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Housekeeping {
     /// The configuration from which the rest was derived.
     examined: Option<Chain>,
@@ -36,6 +40,8 @@ pub struct Housekeeping {
     next_expiry: Option<i64>,
     /// A resource waits for the second half of its restart.
     has_restart: bool,
+    /// A conflict restricts the promotion of a clone.
+    has_ban: bool,
     /// A commit of this component may be in flight until then.
     not_before: Duration,
 }
@@ -109,12 +115,19 @@ impl Housekeeping {
             unconfirmed: cx.replica().revisions().trials().map(with_deadline).collect(),
             next_expiry: expiries.min(),
             has_restart: !restart::pending_in(cx.document()).is_empty(),
+            has_ban: conflict::bans(cx.document()).next().is_some(),
             not_before: Duration::ZERO,
         };
     }
 
     /// On the coordinator: makes the first commit that is due.
-    pub fn run(&mut self, cx: &Context, is_idle: bool, out: &mut Outbox) {
+    pub fn run(
+        &mut self,
+        cx: &Context,
+        observations: &Observations,
+        is_idle: bool,
+        out: &mut Outbox,
+    ) {
         let now = cx.now.mono;
         if now < self.not_before || !cx.is_coordinator() || !cx.is_in_sync() {
             return;
@@ -128,6 +141,13 @@ impl Housekeeping {
         let stopped =
             if self.has_restart { restarts::due(cx.document(), is_idle) } else { Vec::new() };
         if overdue.is_none() && !has_expired && stopped.is_empty() {
+            if self.has_ban
+                && cx.check_writable().is_ok()
+                && let Some(ban) = lifted_ban(cx, observations)
+            {
+                self.not_before = now + RETRY_INTERVAL;
+                lift_ban(cx, &ban, out);
+            }
             return;
         }
         self.not_before = now + RETRY_INTERVAL;
@@ -150,6 +170,22 @@ fn finish_restarts(cx: &Context, ids: &[&str]) -> (Element, Commit) {
     let mut new = cx.document().clone();
     ids.iter().for_each(|id| restart::finish(&mut new, id));
     (new, by_cluster(format!("crmd: finish the restart of {}", ids.join(", "))))
+}
+
+fn lift_ban(cx: &Context, ban: &Ban<'_>, out: &mut Outbox) {
+    let mut new = cx.document().clone();
+    if let Some(constraints) = new.at_mut(&["configuration", "constraints"]) {
+        constraints.retain(|constraint| constraint.id() != Some(ban.id));
+    }
+
+    let note = by_cluster(format!(
+        "crmd: the agent of {} decides again which copies are current",
+        ban.clone
+    ));
+    out.raise(Event::ClusterCommit {
+        patch: Patch::between(cx.document(), &new),
+        note: Box::new(note),
+    });
 }
 
 fn remove_expired(cx: &Context) -> (Element, Commit) {

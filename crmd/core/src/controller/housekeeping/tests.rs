@@ -9,11 +9,14 @@ fn an_unconfirmed_commit_is_reverted_once_its_timeout_has_expired() {
     let version = cx.replica().version().configuration();
     housekeeping.on_commit(&cx, version, 60);
     pass(&mut cx, 59_999);
-    assert!(output(|out| housekeeping.run(&cx, true, out)).is_empty());
+    assert!(output(|out| housekeeping.run(&cx, &Observations::default(), true, out)).is_empty());
     pass(&mut cx, 1);
-    let events = output(|out| housekeeping.run(&cx, true, out)).events;
+    let events = output(|out| housekeeping.run(&cx, &Observations::default(), true, out)).events;
     assert!(matches!(&events[..], [Event::ClusterCommit { note, .. }] if note.settles.is_some()));
-    assert!(output(|out| housekeeping.run(&cx, true, out)).is_empty(), "the revert is in flight");
+    assert!(
+        output(|out| housekeeping.run(&cx, &Observations::default(), true, out)).is_empty(),
+        "the revert is in flight"
+    );
 }
 
 #[test]

@@ -29,7 +29,7 @@ const UNCERTAINTY: Duration = Duration::from_secs(1);
 /// failed, but only its leave message may be missing.
 const LOST_RESTART: Duration = Duration::from_secs(5);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Expiry {
     /// Members that have sent a message in the current view, and so are known to be in it.
     heard: BTreeSet<NodeId>,

@@ -12,7 +12,7 @@ use crate::controller::context::Context;
 const NEXT_ORDER: Duration = Duration::from_millis(500);
 
 /// The resources whose stop waits for their guests, and until when; none while an operation is in progress there.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Guests(BTreeMap<String, Option<Duration>>);
 
 impl Guests {

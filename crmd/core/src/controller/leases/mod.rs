@@ -52,7 +52,7 @@ enum OnExit {
 }
 
 /// This node's lease, and on the coordinator the leases of lost nodes.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Leases {
     /// A daemon that has inherited running resources must have quorum by then.
     join_by: Option<Duration>,

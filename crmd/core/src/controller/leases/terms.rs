@@ -35,7 +35,7 @@ use crate::stops::{self, StopRules};
 /// large configuration from occupying the main loop.
 const PAUSE_PER_RESOURCE: Duration = Duration::from_micros(200);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Terms {
     rules: StopRules,
     /// The rules differ from the saved ones.
@@ -56,7 +56,7 @@ pub(super) struct Terms {
 }
 
 /// Terms that await acknowledgement.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Offer {
     request: u64,
     terms: Option<Lease>,
@@ -65,7 +65,7 @@ struct Offer {
 }
 
 /// Which resources are managed on this node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Analysis {
     /// The document that was analysed.
     input: Option<Element>,
@@ -257,7 +257,7 @@ impl Terms {
 
 /// The offers of other members that this one has not confirmed yet. Their holds have to survive a power loss here, so a
 /// receipt waits for the disk.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Unconfirmed(BTreeMap<NodeId, (RingId, u64)>);
 
 impl Unconfirmed {

@@ -30,7 +30,7 @@ const MAX_RESTART_S: u64 = 3600;
 const STORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How far this daemon is on its way out.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Lifecycle {
     /// When a clean stop was requested.
     stopping_since: Option<Duration>,

@@ -10,11 +10,12 @@ use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
 
 /// The feature level that this release announces in its `Hello`.
-pub(super) const LEVEL: u32 = RELEASE_04;
+pub(super) const LEVEL: u32 = RELEASE_05;
 const RELEASE_02: u32 = 1;
 const REMOTE_NODES: u32 = 2;
 const RELEASE_03: u32 = 3;
 const RELEASE_04: u32 = 4;
+const RELEASE_05: u32 = 5;
 
 /// Replicated behavior that some release lacks. Those from before feature levels are recognized by a field of `Hello`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +34,8 @@ pub enum Capability {
     Release03,
     /// Feature level 4: what came after release 0.3.
     Release04,
+    /// Feature level 5: what came after release 0.4.
+    Release05,
 }
 
 /// Whether a member supports [`Capability::Release03`], for decisions that precede the comparison of the `Hello`s.
@@ -45,8 +48,13 @@ pub(super) fn is_release_04(hello: &Hello) -> bool {
     hello.feature_level >= RELEASE_04
 }
 
+/// The same for [`Capability::Release05`].
+pub(super) fn is_release_05(hello: &Hello) -> bool {
+    hello.feature_level >= RELEASE_05
+}
+
 /// What one member has announced.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Peer {
     version: String,
     level: u32,
@@ -60,7 +68,7 @@ struct Peer {
 /// What the members announced when they last synchronized, and what follows for the view.
 ///
 /// Each answer changes at one fixed step of a view change, which is the same step in all releases.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Capabilities {
     peers: BTreeMap<NodeId, Peer>,
     eras: bool,
@@ -78,6 +86,7 @@ impl Capabilities {
             Capability::RemoteNodes => self.lowest_level() >= Some(REMOTE_NODES),
             Capability::Release03 => self.lowest_level() >= Some(RELEASE_03),
             Capability::Release04 => self.lowest_level() >= Some(RELEASE_04),
+            Capability::Release05 => self.lowest_level() >= Some(RELEASE_05),
         }
     }
 

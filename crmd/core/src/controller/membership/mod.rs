@@ -8,6 +8,7 @@ mod hello;
 mod log;
 mod node_states;
 mod occupancy;
+mod older_releases;
 mod resolution;
 mod silence;
 mod sync;
@@ -33,7 +34,7 @@ pub use log::{log_view, loss};
 pub use node_states::{merge_node_states, write_node_states};
 pub use occupancy::{Occupancy, agreed_standing, has_outlived_lease, occupancy};
 pub use resolution::claims;
-pub use sync::Exchange;
+pub use sync::{Branch, Exchange};
 #[cfg(test)]
 pub use transfer::{Sizes, WINDOW};
 
@@ -46,7 +47,7 @@ pub struct Env<'a> {
 }
 
 /// How far this member has synchronized with its view.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 enum Phase {
     /// There is no view yet.
     #[default]
@@ -56,12 +57,12 @@ enum Phase {
     /// The replicas differ. It waits for the holder's replica, and for the node states of the receivers.
     Exchange(Box<Exchange>),
     InSync,
-    /// The others continue without it: its history is forked, it was silent, or it cannot receive the state.
+    /// The others continue without it: it was silent, it cannot receive the state, or an older release cannot merge its commits.
     Excluded,
 }
 
 /// What the ring has delivered and this member cannot apply yet.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Held {
     Message(NodeId, Box<Body>),
     /// Messages are missing from here on.
@@ -95,7 +96,7 @@ pub struct Agreement {
 }
 
 /// This member's place in the group.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Membership {
     view: Option<View>,
     phase: Phase,

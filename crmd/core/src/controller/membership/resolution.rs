@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_core::cib::Version;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Hello, Position};
 
-use super::capabilities;
-use crate::controller::cib::replica::{Chain, head, links_from_wire, mark_from_wire};
-use crate::replication::{Claim as Copy, Head, Mark, NO_ERA, best};
+use super::hello::activity_of;
+use super::{capabilities, older_releases};
+use crate::controller::cib::replica::{head, links_from_wire, mark_from_wire};
+use crate::replication::{self, Claim as Copy, Mark, NO_ERA};
 
 /// What the members of a view conclude from each other's [`Hello`]s.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,9 +21,9 @@ pub struct Resolution {
     pub holders: BTreeSet<NodeId>,
     /// Members that adopt the holders' replica.
     pub receivers: BTreeSet<NodeId>,
-    /// Receivers whose provisional commits the first holder merges into its replica.
+    /// Receivers whose own commits the first holder merges into its replica.
     pub branches: BTreeSet<NodeId>,
-    /// Members whose configuration has forked, or that cannot receive the state.
+    /// Members that cannot receive the state, or whose commits an older release cannot merge.
     pub excluded: BTreeSet<NodeId>,
     /// The coordinator of this view, if any member can be.
     pub coordinator: Option<NodeId>,
@@ -38,14 +38,6 @@ impl Resolution {
     }
 }
 
-/// How replicas are ranked without eras: by the latest quorum, then by the newest configuration.
-type Claim = (u64, Version);
-
-fn claim(hello: &Hello) -> Claim {
-    let newest = links_from_wire(&hello.links).next().map_or(Version::default(), |(v, _)| v);
-    (hello.last_quorate, newest)
-}
-
 /// What the members that support eras report about their copies.
 pub fn claims(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Copy> {
     let all_merge = hellos.values().all(capabilities::is_release_04);
@@ -56,57 +48,22 @@ pub fn claims(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Copy> {
             log: links_from_wire(&hello.links).map(head).collect(),
             preference: hello.last_quorate,
             excluded: hello.excluded.iter().map(|&node| NodeId(node)).collect(),
+            activity: activity_of(hello),
         })
     };
     hellos.iter().filter_map(|(node, hello)| Some((*node, copy(hello)?))).collect()
 }
 
-/// The member whose replica wins.
-///
-/// If a member does not support eras, or there has been no era yet, that is the best [`Claim`], and among equal ones
-/// the lowest node's.
-fn winner(
-    hellos: &BTreeMap<NodeId, Hello>,
-    copies: Option<&BTreeMap<NodeId, Copy>>,
-) -> Option<NodeId> {
-    if let Some(copies) = copies.filter(|c| c.values().any(|copy| copy.mark.era != NO_ERA)) {
-        let newest = best(copies)?;
-        let rival = || lone_rival(copies, newest).or_else(|| active_rival(copies, newest));
-        let all_agree = hellos.values().all(capabilities::is_release_03);
-        return Some(all_agree.then(rival).flatten().unwrap_or(newest));
-    }
-    let best = hellos.values().map(claim).max();
-    hellos.iter().find(|(_, h)| Some(claim(h)) == best).map(|(&node, _)| node)
-}
-
-/// The member that wins instead of `newest`, if it has continued alone, and has acknowledged commits that `newest` lacks as
-/// well as all that any other member has acknowledged. The nodes that were confirmed as off have then started without
-/// reaching it, and have opened an era but changed nothing.
-fn lone_rival(copies: &BTreeMap<NodeId, Copy>, newest: NodeId) -> Option<NodeId> {
-    let newest = Some(&copies[&newest]).filter(|copy| !copy.mark.alone)?;
-    let has_all = |copy: &Copy| {
-        let mut acknowledged = copies.values().map(|other| other.mark.acknowledged);
-        acknowledged.all(|head| head == Head::default() || copy.log.contains(&head))
-    };
-    let mut rivals = copies.clone();
-    rivals.retain(|_, copy| copy.mark.is_last() && newest.excludes(copy) && has_all(copy));
-    best(&rivals)
-}
-
-/// The member that wins instead of `newest`, if that one has just started and lacks a commit that the running cluster has
-/// acknowledged. An operator has then continued without it, and its era says only how often it had formed a ring.
-fn active_rival(copies: &BTreeMap<NodeId, Copy>, newest: NodeId) -> Option<NodeId> {
-    let mut active = copies.clone();
-    active.retain(|_, copy| copy.preference > 0);
-    let rival = best(&active)?;
-    copies[&newest].excludes(&copies[&rival]).then_some(rival)
-}
-
-/// Decides whose replica wins. Only provisional commits are merged: a member with an acknowledged commit that is not in the winner's
-/// history is excluded.
+/// Decides whose replica wins, and whose commits are merged into it.
 pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
     let copies = Some(claims(hellos)).filter(|copies| copies.len() == hellos.len());
-    let first = winner(hellos, copies.as_ref());
+    let has_era =
+        |copies: &&BTreeMap<NodeId, Copy>| copies.values().any(|copy| copy.mark.era != NO_ERA);
+    let all_merge = hellos.values().all(capabilities::is_release_05);
+    let first = match copies.as_ref().filter(has_era) {
+        Some(copies) if all_merge => replication::winner(copies),
+        _ => older_releases::winner(hellos, copies.as_ref()),
+    };
     let Some((first, winner)) = first.and_then(|n| Some((n, hellos.get(&n)?))) else {
         return Resolution {
             holders: BTreeSet::new(),
@@ -128,16 +85,21 @@ pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
     for (&node, hello) in hellos.iter().filter(|(n, _)| **n != first) {
         if same_position(winner.position.as_ref(), hello.position.as_ref()) {
             resolution.holders.insert(node);
-        } else if match &copies {
-            Some(copies) => copies[&first].excludes(&copies[&node]),
-            None => forked(winner, hello),
-        } {
+            continue;
+        }
+
+        let (is_excluded, is_merged) = match &copies {
+            Some(copies) if all_merge => (false, replication::has_to_merge(copies, first, node)),
+            Some(copies) => {
+                (copies[&first].excludes(&copies[&node]), copies[&first].must_merge(&copies[&node]))
+            }
+            None => (older_releases::forked(winner, hello), false),
+        };
+        if is_excluded {
             resolution.excluded.insert(node);
         } else {
             resolution.receivers.insert(node);
-            if copies.as_ref().is_some_and(|copies| copies[&first].must_merge(&copies[&node])) {
-                resolution.branches.insert(node);
-            }
+            resolution.branches.extend(is_merged.then_some(node));
         }
     }
     let able = |n: &NodeId| hellos.get(n).is_some_and(|h| h.storage_ok && !h.leaving);
@@ -157,29 +119,6 @@ pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
 
 fn same_position(a: Option<&Position>, b: Option<&Position>) -> bool {
     matches!((a, b), (Some(a), Some(b)) if a == b)
-}
-
-/// Whether `other` has commits that the winner's history excludes, by the rule from before eras.
-///
-/// A tail that only `other` has was never acknowledged, if the winner has been with the quorum: an
-/// acknowledged commit would be there too. It may then be dropped: any length if the winner simply
-/// lacks it, one commit if the winner has something else in its place. More than that is a fork.
-/// What the winner cannot know any more (older than its links) is believed.
-fn forked(winner: &Hello, other: &Hello) -> bool {
-    let ours: BTreeMap<Version, Chain> = links_from_wire(&winner.links).collect();
-    let theirs: Vec<_> = links_from_wire(&other.links).collect();
-    let Some(&(newest, chain)) = theirs.first() else { return false };
-    if newest == Version::default() && chain == Chain::default() {
-        return false;
-    }
-    match theirs.iter().position(|(v, c)| ours.get(v) == Some(c)) {
-        Some(0) => false,
-        Some(tail) => {
-            let lacks = ours.last_key_value().map(|(v, _)| *v) == Some(theirs[tail].0);
-            winner.last_quorate == 0 || !(lacks || tail == 1)
-        }
-        None => ours.first_key_value().is_none_or(|(oldest, _)| newest >= *oldest),
-    }
 }
 
 #[cfg(test)]
@@ -316,15 +255,15 @@ mod tests {
         let at_level = |feature_level| {
             decide(both.iter().map(|hello| Hello { feature_level, ..hello.clone() }).collect())
         };
-        let r = at_level(capabilities::LEVEL);
+        let r = at_level(4);
         assert_eq!((ids(&r.holders), ids(&r.receivers)), (vec![1], vec![2]));
         assert_eq!(ids(&at_level(2).excluded), [1], "as release 0.2 decides");
     }
 
     #[test]
-    fn a_node_that_has_continued_alone_wins_unless_the_others_have_acknowledged_a_change() {
+    fn in_release_0_4_a_lone_node_wins_unless_the_others_have_acknowledged_a_change() {
         let acknowledging = |era, alone, acknowledged: usize, chain: &[(u64, u8)]| {
-            let mut hello = Hello { feature_level: capabilities::LEVEL, ..new(era, chain) };
+            let mut hello = Hello { feature_level: 4, ..new(era, chain) };
             let copy = hello.copy.as_mut().unwrap();
             (copy.alone, copy.acknowledged) = (alone, Some(hello.links[acknowledged].clone()));
             hello
@@ -340,11 +279,16 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledged_commit_that_the_winner_lacks_is_a_fork() {
+    fn an_acknowledged_commit_that_the_winner_lacks_is_merged_unless_a_release_is_older() {
         let mut other = new(4, &[(1, 1), (2, 8)]);
         let newest = other.links[0].clone();
         other.copy.as_mut().unwrap().acknowledged = Some(newest);
-        let r = decide(vec![other, new(7, &[(1, 1), (2, 2)]), new(7, &[(1, 1), (2, 2)])]);
+        let all = vec![other, new(7, &[(1, 1), (2, 2)]), new(7, &[(1, 1), (2, 2)])];
+        let r = decide(all.clone());
         assert_eq!((ids(&r.excluded), ids(&r.holders)), (vec![1], vec![2]));
+
+        let current = |hello| Hello { feature_level: capabilities::LEVEL, ..hello };
+        let r = decide(all.into_iter().map(current).collect());
+        assert_eq!((ids(&r.excluded), ids(&r.branches)), (vec![], vec![1]));
     }
 }

@@ -26,7 +26,7 @@ const WARN_AFTER: Duration = Duration::from_secs(2);
 /// How often a member names the missing nodes again.
 const RETRY: Duration = Duration::from_secs(10);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Silence {
     /// Members that are excluded for their silence.
     pub(super) nodes: BTreeSet<NodeId>,

@@ -20,7 +20,7 @@ use crate::controller::wire::ring_from_wire;
 const MAX_HELD: usize = 100_000;
 
 /// What the members have sent during one synchronization.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Exchange {
     pub hellos: BTreeMap<NodeId, Hello>,
     pub resolution: Resolution,
@@ -33,7 +33,18 @@ pub struct Exchange {
     /// The secrets that the receivers have sent.
     secrets: Vec<Secret>,
     /// On the first holder: the configurations that it has to merge.
-    branches: BTreeMap<NodeId, State>,
+    branches: BTreeMap<NodeId, Branch>,
+}
+
+/// What a member whose commits have to be merged has sent.
+#[derive(Clone, Debug)]
+pub struct Branch {
+    /// Its configuration and revisions.
+    pub replica: State,
+    /// Its `node_state`, unless its daemon has just started.
+    pub node_state: Option<Element>,
+    /// The durable parts of its status, as XML.
+    pub memory: String,
 }
 
 impl Exchange {
@@ -126,11 +137,15 @@ impl Membership {
                 let rejoin: Rejoin =
                     self.transfer.assemble(from, rejoin.parts_bytes).unwrap_or(rejoin);
                 let state = parse(&rejoin.node_state).ok();
-                e.node_states.insert(from, state);
+                e.node_states.insert(from, state.clone());
                 e.secrets.extend(rejoin.secrets);
                 let Resolution { holders, branches, .. } = &e.resolution;
                 if holders.first() == Some(&local) && branches.contains(&from) {
-                    e.branches.extend(rejoin.branch.map(|branch| (from, branch)));
+                    let memory =
+                        e.hellos.get(&from).map(|hello| hello.memory.clone()).unwrap_or_default();
+                    let branch =
+                        rejoin.branch.map(|replica| Branch { replica, node_state: state, memory });
+                    e.branches.extend(branch.map(|branch| (from, branch)));
                     if e.has_all_branches() {
                         out.raise(Event::BranchesComplete {
                             holders: holders.clone(),

@@ -48,7 +48,7 @@ impl Default for Sizes {
 }
 
 /// What this member still has to send.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Outgoing {
     rest: Bytes,
     offset: usize,
@@ -64,7 +64,7 @@ pub(super) struct Sending {
 }
 
 /// The transfers of the current view.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Transfer {
     sizes: Sizes,
     outgoing: Option<Outgoing>,

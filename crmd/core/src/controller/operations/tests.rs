@@ -193,5 +193,6 @@ fn a_reload_leaves_a_promoted_instance_on_record_as_promoted() {
     assert_eq!(last_after(&[("monitor", 7, &[8]), reload]), "promote promoted");
     assert_eq!(last_after(&[promote, ("reload-agent", 0, &[])]), "reload-agent promoted");
     assert_eq!(last_after(&[promote, reload, demote, reload]), "start unpromoted");
-    assert_eq!(last_after(&[promote, ("reload-agent", 0, &[1])]), "start unpromoted");
+    assert_eq!(last_after(&[promote, ("reload-agent", 0, &[1])]), "promote promoted");
+    assert_eq!(last_after(&[("reload-agent", 0, &[1])]), "start unpromoted");
 }

@@ -41,7 +41,7 @@ const ONLY_WATCHDOGS: &str = "this would leave two nodes with two_node and no fe
     keep quorum in a partition, and neither would be reset. Add a fence device, an sbd disk or a quorum device first";
 
 /// The change that is in progress.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Reconfiguration {
     /// The newest list is passed to the ring once this version is acknowledged.
     pass_after: Option<Version>,

@@ -61,7 +61,7 @@ pub fn ordered_by(result: &OpResult) -> Option<u64> {
 }
 
 /// What is under way for one node, as IDs of events.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Trail {
     /// It has announced a stop or a restart.
     intent: Option<u64>,
@@ -73,7 +73,7 @@ struct Trail {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Recorder {
     /// Identifies the input that is being handled. It is equal on all members for an ordered message or a view.
     occasion: u64,

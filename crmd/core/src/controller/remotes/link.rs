@@ -23,7 +23,7 @@ use crate::controller::{Effect, Service};
 /// The parameters of a connection whose change needs a new link.
 const ADDRESSING: [&str; 5] = ["addr", "fingerprint", "identity", "port", "server"];
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Stage {
     /// This start or `migrate_from` waits until a fence device has finished with the node.
     Deferred(Box<Order>),
@@ -37,7 +37,7 @@ pub(super) enum Stage {
     Reconnecting(String),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Link {
     pub(super) target: Target,
     pub(super) stage: Stage,

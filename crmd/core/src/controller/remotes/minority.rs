@@ -19,7 +19,7 @@ const TAKEOVER: Duration = Duration::from_secs(5);
 /// Whether no other partition can be taking over this one's remote nodes.
 pub(super) fn has_no_rival(cx: &Context) -> bool {
     let is_harmless = |node: &_| cx.is_member(*node) || cx.standing(*node) == Some(Standing::Left);
-    cx.may_act() || cx.ignores_quorum() || cx.nodes().keys().all(is_harmless)
+    cx.may_run_services() || cx.nodes().keys().all(is_harmless)
 }
 
 /// Whether this partition has to stop or demote the services behind a link. A node with a watchdog needs no orders for
@@ -31,7 +31,7 @@ pub(super) fn must_stop_services(cx: &Context, target: &Target) -> bool {
 }
 
 /// The state of a link whose holder has no quorum.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Minority {
     takeover_by: Option<Duration>,
     /// The orders that wait for that time. They are void if the link ends first.

@@ -43,7 +43,7 @@ use scope::Scope;
 use settings::FailureTimeouts;
 
 /// The links of this member.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Remotes {
     /// By node.
     links: BTreeMap<String, Link>,

@@ -28,7 +28,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// The maximum after a rejection, which costs only a handshake, whereas an answer leads to a transition.
 const MAX_PAUSE_REJECTED: Duration = Duration::from_secs(4);
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Probe {
     /// None while no probe is wanted.
     target: Option<Target>,
@@ -41,7 +41,7 @@ struct Probe {
 }
 
 /// By node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Probes(BTreeMap<String, Probe>);
 
 impl Probes {

@@ -34,7 +34,7 @@ pub(super) fn target(node: &str, params: BTreeMap<String, String>) -> Result<Tar
 }
 
 /// How long nodes may be silent. One pass over the resources of a configuration serves all links.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct FailureTimeouts {
     read_from: Option<Chain>,
     /// The meta attributes, by whether their resource is a bundle, and its ID.

@@ -11,7 +11,7 @@ use crate::controller::Service;
 use crate::controller::execution::orders::{ACTIVATING, is_probe, service_of};
 
 /// By node and resource: the digest of the parameters, and the parameters.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Started(BTreeMap<(String, String), (String, Service)>);
 
 impl Started {

@@ -35,14 +35,14 @@ pub fn answer((to, request): Asker, success: bool, message: String, out: &mut Ou
 }
 
 /// A client whose request the coordinator has answered, and whose reply another component completes.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answered {
     State(RequestId),
     NodeList(RequestId),
 }
 
 /// The clients that are waiting, mostly by the number of their message.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Requests {
     /// Reads of the CIB that came before this node could answer them, with the section.
     deferred_reads: Vec<(RequestId, String)>,

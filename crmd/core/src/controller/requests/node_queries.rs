@@ -167,7 +167,7 @@ pub fn reload(request: proto::ReloadRequest) -> Result<Query, Box<Reply>> {
 }
 
 /// A query to which some members have not replied yet.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Open {
     client: RequestId,
     is_reload: bool,
@@ -178,7 +178,7 @@ struct Open {
 }
 
 /// The open queries of local clients, by request number.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct NodeQueries(BTreeMap<u64, Open>);
 
 impl NodeQueries {

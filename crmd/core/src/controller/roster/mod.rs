@@ -65,7 +65,7 @@ impl Settings {
 }
 
 /// The settings, kept up to date with the node list.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Roster {
     settings: Settings,
     newest: Listing,

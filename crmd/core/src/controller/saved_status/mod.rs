@@ -33,7 +33,7 @@ const VALIDITY: Duration = Duration::from_secs(90);
 const REFRESH: Duration = Duration::from_secs(30);
 
 /// What has been saved and restored.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct SavedStatus {
     /// The version of the replica that was examined last.
     examined: Option<Version>,
@@ -158,6 +158,11 @@ impl SavedStatus {
         }
         if memory.is_empty() { String::new() } else { memory.to_string() }
     }
+}
+
+/// The time within which the daemon that has saved this file has announced to be back.
+pub fn announced_restart(saved: &Saved) -> Option<Duration> {
+    Memory::parse(&saved.text)?.restart()
 }
 
 /// Adds to the winning replica what the other members have contributed in their `Hello`.

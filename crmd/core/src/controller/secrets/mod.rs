@@ -22,7 +22,7 @@ use super::receipts::{self, Receipts};
 use super::{Effect, Refusal, Reply, RequestId};
 
 /// The secrets, and the local clients whose changes are in flight.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Secrets {
     vault: Vault,
     clients: BTreeMap<u64, Client>,
@@ -33,7 +33,7 @@ pub struct Secrets {
 /// The stamp that the disk must have, the sender of the change, and its request.
 type Unconfirmed = (u64, NodeId, u64);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Client {
     id: RequestId,
     message: SecretMessage,
@@ -218,7 +218,7 @@ impl Secrets {
 }
 
 /// Secrets and deletions, by resource and parameter.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Vault(BTreeMap<(String, String), Secret>);
 
 impl Vault {

@@ -37,7 +37,7 @@ impl StartState {
 }
 
 /// A start state that the configuration does not have yet.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Pending {
     wanted: Option<StartState>,
     /// The configuration on which the commit in flight is based. Another commit may overtake it.

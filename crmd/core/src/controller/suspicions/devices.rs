@@ -11,7 +11,7 @@ use crate::controller::context::Context;
 /// How long the duration of a query is remembered. That is much longer than a device keeps an abandoned session.
 const REMEMBERED: Duration = Duration::from_secs(10 * 60);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum LastQuery {
     Running {
         since: Duration,
@@ -26,7 +26,7 @@ enum LastQuery {
     },
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct DeviceUse(BTreeMap<String, LastQuery>);
 
 impl DeviceUse {

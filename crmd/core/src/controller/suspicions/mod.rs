@@ -7,6 +7,7 @@ mod devices;
 mod queries;
 mod records;
 mod searches;
+mod sightings;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,10 +22,13 @@ use crm_messaging::totem::Timing;
 use super::Effect;
 use super::context::Context;
 use super::outbox::Outbox;
+use devices::DeviceUse;
 use records::Record;
 use searches::{Searches, Wait};
+use sightings::Sightings;
+pub use sightings::{Sighting, called_off};
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Suspect {
     /// When the failure timeout expires.
     expires_at: Duration,
@@ -33,10 +37,14 @@ struct Suspect {
 }
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Suspicions {
     suspects: BTreeMap<NodeId, Suspect>,
     searches: Searches,
+    sightings: Sightings,
+    devices: DeviceUse,
+    /// When this node's last pause beyond the failure timeout has ended.
+    long_pause_ended: Option<Duration>,
     records: BTreeMap<NodeId, Record>,
     /// The failure timeout that the ring reported last. A reload may have raised it.
     timeout: Duration,
@@ -44,7 +52,21 @@ pub struct Suspicions {
 
 impl Suspicions {
     pub fn wake_at(&self) -> Option<Duration> {
-        self.searches.wake_at()
+        self.searches.wake_at().into_iter().chain(self.sightings.wake_at()).min()
+    }
+
+    /// What the devices have last answered about the other members.
+    pub fn sightings(&self, cx: &Context) -> Vec<Sighting> {
+        self.sightings.report(cx)
+    }
+
+    pub fn repeat_sightings(&mut self, cx: &Context) {
+        self.sightings.repeat(cx);
+    }
+
+    /// Asks the devices about the members that are running, when that is due. The cluster `is_calm` if no node is being fenced.
+    pub fn check_devices(&mut self, cx: &Context, is_calm: bool, out: &mut Outbox) {
+        self.sightings.check(cx, is_calm && self.suspects.is_empty(), &mut self.devices, out);
     }
 
     /// Whether a suspected node has been reported as off.
@@ -71,12 +93,19 @@ impl Suspicions {
             Silence::Ended { node, length, timeout } => {
                 self.searches.discard(node);
                 self.suspects.remove(&node);
-                self.records.entry(node).or_default().note_silence(now, length);
+                // The others have excluded this node during such a pause, and send it nothing until it has rejoined.
+                let began = now.saturating_sub(length);
+                let is_own_fault =
+                    self.long_pause_ended.is_some_and(|ended| began < ended + timeout);
+                if !is_own_fault {
+                    self.records.entry(node).or_default().note_silence(now, length);
+                }
                 (Code::HeardAgain, node, "is heard again after a silence of", length, timeout)
             }
             Silence::Paused { length, timeout } => {
-                if length < timeout {
-                    self.records.entry(cx.local()).or_default().note_silence(now, length);
+                self.records.entry(cx.local()).or_default().note_silence(now, length);
+                if length >= timeout {
+                    self.long_pause_ended = Some(now);
                 }
                 (Code::Paused, cx.local(), "did not run for", length, timeout)
             }
@@ -132,9 +161,17 @@ impl Suspicions {
         let waits = (delayed.iter().map(|(node, until)| (*node, Wait::Delay(*until))))
             .chain(suspects.map(|(node, suspect)| (*node, Wait::Timeout(suspect.expires_at))));
         self.searches.set_waits(&waits.collect(), cx.now.mono);
-        if self.wake_at().is_some_and(|at| cx.now.mono >= at) {
+        if self.searches.wake_at().is_some_and(|at| cx.now.mono >= at) {
             let heard = cx.membership.active_members().filter(|it| !self.suspects.contains_key(it));
-            self.searches.query_devices(cx, &heard.collect(), is_fencing, out);
+            let heard = heard.collect();
+            self.searches.query_devices(
+                cx,
+                &heard,
+                &self.sightings,
+                &mut self.devices,
+                is_fencing,
+                out,
+            );
         }
     }
 
@@ -147,6 +184,14 @@ impl Suspicions {
         status: PowerStatus,
         out: &mut Outbox,
     ) -> Option<NodeId> {
+        self.devices.end(device, &status, cx.now.mono);
+        self.searches.resume_idle(cx.now.mono);
+        if round == sightings::ROUND {
+            let is_heard = |node| cx.is_member(node) && !self.suspects.contains_key(&node);
+            self.sightings.on_status(cx, device, status, is_heard);
+            return None;
+        }
+
         let proof = self.searches.on_status(cx, round, device, status, out)?;
         if matches!(proof.wait, Some(Wait::Timeout(_))) {
             out.push(Effect::PresumeDead(proof.node));

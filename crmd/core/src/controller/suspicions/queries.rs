@@ -13,43 +13,66 @@ const BURST: u32 = 4;
 const REPEAT_BURST: u32 = 2;
 
 /// One query to each device that could fence a node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Round {
     pub(super) id: u64,
-    /// The devices of each fencing level.
+    /// The devices of each fencing level whose "off" is believed.
     levels: Vec<Vec<String>>,
-    answers: BTreeMap<String, PowerStatus>,
+    /// Of all devices that are asked.
+    answers: BTreeMap<String, Option<PowerStatus>>,
 }
 
 impl Round {
-    pub(super) fn new(id: u64, levels: &[Vec<FenceDevice>]) -> Round {
+    pub(super) fn new(
+        id: u64,
+        levels: &[Vec<FenceDevice>],
+        is_believed: impl Fn(&FenceDevice) -> bool,
+    ) -> Round {
         let ids = |level: &Vec<FenceDevice>| level.iter().map(|device| device.id.clone()).collect();
-        Round { id, levels: levels.iter().map(ids).collect(), answers: BTreeMap::new() }
+        Round {
+            id,
+            levels: levels.iter().filter(|level| level.iter().all(&is_believed)).map(ids).collect(),
+            answers: levels.iter().flatten().map(|device| (device.id.clone(), None)).collect(),
+        }
+    }
+
+    pub(super) fn can_prove(&self) -> bool {
+        !self.levels.is_empty()
     }
 
     pub(super) fn note(&mut self, device: &str, status: PowerStatus) {
-        self.answers.insert(device.to_string(), status);
+        self.answers.insert(device.to_string(), Some(status));
     }
 
-    /// A level whose devices all report the node as off. With two power supplies, one outlet proves nothing.
+    fn has_answered(&self, device: &str, status: &PowerStatus) -> bool {
+        self.answers.get(device).and_then(Option::as_ref) == Some(status)
+    }
+
+    /// A level whose devices all report the node as off. With two power supplies, one outlet proves nothing. Neither does
+    /// a level while another device reports the node as on: a virtual machine may have migrated to another host.
     pub(super) fn proof(&self) -> Option<&[String]> {
-        let is_off = |device: &String| self.answers.get(device) == Some(&PowerStatus::Off);
+        let is_contradicted = self.answers.values().any(|answer| *answer == Some(PowerStatus::On));
+        if !self.is_complete() || is_contradicted {
+            return None;
+        }
+
+        let is_off = |device: &String| self.has_answered(device, &PowerStatus::Off);
         self.levels.iter().map(Vec::as_slice).find(|level| level.iter().all(is_off))
     }
 
     /// Whether no level can ever provide proof, and no query is running.
     pub(super) fn is_unsupported(&self) -> bool {
-        let cannot = |device: &String| self.answers.get(device) == Some(&PowerStatus::Unsupported);
+        let cannot = |device: &String| self.has_answered(device, &PowerStatus::Unsupported);
         self.is_complete() && self.levels.iter().all(|level| level.iter().any(cannot))
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.levels.iter().flatten().all(|device| self.answers.contains_key(device))
+        self.answers.values().all(Option::is_some)
     }
 }
 
 /// A token bucket for the rounds about one node.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RateLimit {
     /// When the bucket is full again.
     full_at: Duration,

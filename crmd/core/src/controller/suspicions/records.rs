@@ -9,7 +9,7 @@ const REMEMBERED: Duration = Duration::from_secs(24 * 3600);
 /// The most silences that are kept for one node.
 const MAX_SILENCES: usize = 64;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Record {
     suspicions: u64,
     /// The end and length of each silence that no later one has exceeded: oldest and longest first.

@@ -13,6 +13,7 @@ use crm_messaging::group::NodeId;
 
 use super::devices::DeviceUse;
 use super::queries::{RateLimit, Round};
+use super::sightings::Sightings;
 use crate::controller::context::Context;
 use crate::controller::fencing::devices::status_levels;
 use crate::controller::outbox::Outbox;
@@ -40,7 +41,7 @@ impl Wait {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Phase {
     /// The devices will be chosen at this time.
     Due(Duration),
@@ -53,7 +54,7 @@ enum Phase {
     Over,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Search {
     /// None while a round finishes after its wait has ended. Its answers still count, because the node is still absent.
     wait: Option<Wait>,
@@ -69,11 +70,10 @@ pub(super) struct Proof {
     pub(super) wait: Option<Wait>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Searches {
     all: BTreeMap<NodeId, Search>,
     limits: BTreeMap<NodeId, RateLimit>,
-    devices: DeviceUse,
     last_round: u64,
 }
 
@@ -126,11 +126,13 @@ impl Searches {
         self.limits.retain(|node, _| cx.nodes().contains_key(node));
     }
 
-    /// Starts the queries that are due. Of the members that are `heard`, one asks each level.
+    /// Starts the queries that are due. Of the members that are `heard`, one asks.
     pub(super) fn query_devices(
         &mut self,
         cx: &Context,
         heard: &BTreeSet<NodeId>,
+        sightings: &Sightings,
+        device_use: &mut DeviceUse,
         is_fencing: impl Fn(&str) -> bool,
         out: &mut Outbox,
     ) {
@@ -159,20 +161,23 @@ impl Searches {
             };
             let may_ask = |device: &FenceDevice| {
                 !is_fencing(&device.id)
-                    && self.devices.answers_at(cx, &device.id).is_some_and(|at| wait.outlasts(at))
+                    && device_use.answers_at(cx, &device.id).is_some_and(|at| wait.outlasts(at))
             };
             levels.retain(|level| level.iter().all(may_ask));
-            if levels.is_empty() {
+            let round = Round::new(self.last_round + 1, &levels, |device| {
+                sightings.has_seen_on(node, device)
+            });
+            if !round.can_prove() {
                 search.phase = Phase::Idle;
                 continue;
             }
             limit.spend(now);
             self.last_round += 1;
-            search.phase = Phase::Running(Round::new(self.last_round, &levels));
+            search.phase = Phase::Running(round);
             let devices: BTreeMap<String, FenceDevice> =
                 levels.into_iter().flatten().map(|device| (device.id.clone(), device)).collect();
             for device in devices.into_values() {
-                self.devices.begin(&device.id, now);
+                device_use.begin(&device.id, now);
                 let timeout = cx.properties().fencing_timeout();
                 let query =
                     PowerQuery { round: self.last_round, device, target: target.clone(), timeout };
@@ -191,8 +196,6 @@ impl Searches {
         out: &mut Outbox,
     ) -> Option<Proof> {
         let now = cx.now.mono;
-        self.devices.end(device, &status, now);
-        self.resume_idle(now);
         let is_asking = |it: &Search| matches!(&it.phase, Phase::Running(round) if round.id == id);
         let (&node, search) = self.all.iter_mut().find(|(_, search)| is_asking(search))?;
         let Phase::Running(round) = &mut search.phase else { return None };

@@ -28,6 +28,14 @@ fn power(id: &str) -> String {
     device(id, "fence_ipmilan", &[])
 }
 
+fn queries_in(output: Output) -> Vec<PowerQuery> {
+    let query = |effect| match effect {
+        Effect::QueryPower(query) => Some(*query),
+        _ => None,
+    };
+    output.effects.into_iter().filter_map(query).collect()
+}
+
 impl Bench {
     fn new(devices: &str) -> Bench {
         Bench::with(&[], devices, "")
@@ -45,7 +53,34 @@ impl Bench {
                     parse(&format!("<{name}>{content}</{name}>")).unwrap();
             }
         });
-        Bench { cx, suspicions: Suspicions::default(), delayed: BTreeMap::new() }
+        let mut bench = Bench { cx, suspicions: Suspicions::default(), delayed: BTreeMap::new() };
+        bench.check(0, |_| PowerStatus::On);
+        bench.check(2_000, |_| PowerStatus::On);
+        // Only the durations of those queries are forgotten by then.
+        pass(&mut bench.cx, 600_000);
+        bench
+    }
+
+    /// Answers the regular checks that are due after this time. Returns how many there were.
+    fn check(&mut self, ms: u64, status: impl Fn(&PowerQuery) -> PowerStatus) -> usize {
+        pass(&mut self.cx, ms);
+        let mut count = 0;
+        loop {
+            let queries =
+                queries_in(output(|out| self.suspicions.check_devices(&self.cx, true, out)));
+            if queries.is_empty() {
+                return count;
+            }
+            count += queries.len();
+            queries.iter().for_each(|query| _ = self.answer(query, status(query)));
+        }
+    }
+
+    fn defects(&self) -> Vec<String> {
+        let all = self.suspicions.sightings(&self.cx).into_iter();
+        all.filter(|sighting| sighting.defect.is_some())
+            .map(|sighting| format!("{} {}", sighting.device, sighting.target))
+            .collect()
     }
 
     /// Returns the queries that follow.
@@ -68,11 +103,7 @@ impl Bench {
         let effects = output(|out| {
             self.suspicions.query_devices(&self.cx, &self.delayed, |id| id == "busy", out)
         });
-        let query = |effect| match effect {
-            Effect::QueryPower(query) => Some(*query),
-            _ => None,
-        };
-        effects.effects.into_iter().filter_map(query).collect()
+        queries_in(effects)
     }
 
     /// Returns whether the answer ends the wait.
@@ -94,7 +125,7 @@ fn only_off_ends_the_wait_and_other_answers_are_followed_by_another_query() {
         queries = bench.pass(5_000);
     }
     assert!(bench.answer(&queries[0], PowerStatus::Off));
-    assert_eq!(bench.suspicions.wake_at(), None);
+    assert_eq!(bench.suspicions.searches.wake_at(), None);
 }
 
 #[test]
@@ -117,6 +148,64 @@ fn every_outlet_of_a_level_must_be_off() {
         assert!(!bench.answer(&queries[0], PowerStatus::Off));
         assert_eq!(bench.answer(&queries[1], second), is_proof);
     }
+}
+
+#[test]
+fn off_is_believed_only_from_a_device_that_has_seen_the_node_on_and_while_no_other_says_on() {
+    let mut bench = Bench::new(&(power("a") + &power("b")));
+    let hosts_it = |query: &PowerQuery| {
+        if query.device.id == "a" { PowerStatus::On } else { PowerStatus::Off }
+    };
+    assert_eq!(bench.check(3_600_000, hosts_it), 4);
+    assert_eq!(bench.defects(), ["b n2", "b n3"]);
+
+    for (of_a, of_b, is_proof) in [
+        (PowerStatus::Failed("no route".into()), PowerStatus::Off, false),
+        (PowerStatus::Off, PowerStatus::On, false),
+        (PowerStatus::Off, PowerStatus::Off, true),
+    ] {
+        bench.pass(60_000);
+        let queries = bench.suspect(N3, 3300);
+        assert!(!bench.answer(&queries[0], of_a));
+        assert_eq!(bench.answer(&queries[1], of_b), is_proof);
+        bench.hear(N3, 700);
+    }
+}
+
+#[test]
+fn a_device_with_other_parameters_has_to_see_the_node_again() {
+    let mut bench = Bench::new(&power("a"));
+    bench.cx.cib.tamper(|cib| cib.find_id_mut("a").unwrap().set_attr("type", "fence_virsh"));
+
+    assert!(bench.suspect(N3, 3300).is_empty());
+}
+
+#[test]
+fn a_name_that_the_device_does_not_know_is_reported_after_three_failures() {
+    let mut bench = Bench::new(&power("a"));
+    let answer = |query: &PowerQuery| match query.target.as_str() {
+        "n3" => PowerStatus::Failed("no such machine".into()),
+        _ => PowerStatus::On,
+    };
+
+    let defects = [3_600_000, 5_000, 60_000].map(|pause| {
+        bench.check(pause, answer);
+        bench.defects().join(", ")
+    });
+
+    assert_eq!(defects, ["", "", "a n3"]);
+}
+
+#[test]
+fn a_node_that_was_paused_reports_that_and_does_not_blame_its_peers() {
+    let mut bench = Bench::new("");
+    bench.report(Silence::Paused { length: MS(16_000), timeout: MS(3300) });
+    bench.pass(2_500);
+    bench.hear(N3, 2_500);
+
+    let silences =
+        bench.suspicions.report(&bench.cx).into_iter().map(|node| node.longest_silence_ms);
+    assert_eq!(Vec::from_iter(silences), [16_000, 0, 0]);
 }
 
 #[test]
@@ -208,7 +297,12 @@ fn a_device_whose_monitor_is_too_slow_is_not_asked() {
 
 #[test]
 fn an_absent_node_is_asked_about_during_a_fencing_delay() {
-    let mut bench = Bench::on(context_after_loss(1, &[]), &power("a"), "");
+    let mut bench = Bench::new(&power("a"));
+    let mut alone = Bench::on(context_after_loss(1, &[]), &power("a"), "");
+    alone.delayed.insert(N3, alone.cx.now.mono + MS(10_000));
+    assert!(alone.pass(0).is_empty(), "its device has never seen n3 on");
+
+    bench.cx = alone.cx;
     assert!(bench.pass(0).is_empty());
     bench.delayed.insert(N3, bench.cx.now.mono + MS(10_000));
     let queries = bench.pass(0);

@@ -334,10 +334,10 @@ fn restore_an_old_disk(pause_ms: u64) -> Cluster {
 }
 
 #[test]
-fn a_node_with_an_acknowledged_commit_that_the_cluster_lost_keeps_it() {
+fn an_acknowledged_commit_that_the_cluster_lost_returns_with_its_node() {
     let cluster = restore_an_old_disk(1000);
-    cluster.assert_in_sync(&[2, 3]);
-    assert!(cluster.disks[&1].cib().find_id("last").is_some());
+    cluster.assert_in_sync(&ALL);
+    assert!(cluster.disks[&3].cib().find_id("last").is_some());
 }
 
 #[test]

@@ -29,12 +29,12 @@ use super::{Refusal, Reply, RequestId};
 const MAX_PENDING: usize = 1024;
 
 /// The changes of local clients that have not been answered.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Tickets {
     pending: BTreeMap<u64, Pending>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Pending {
     client: RequestId,
     message: Message,

@@ -63,7 +63,7 @@ impl Health {
 }
 
 /// What this member knows about watchdogs.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Watchdogs {
     own: Watchdog,
     /// The ring in which this node last published its timeout, and the value, until that is delivered.

@@ -31,7 +31,7 @@ impl Copy {
 
     fn claim(&self, excluded: &BTreeSet<NodeId>) -> Claim {
         let log = (0..=self.log.len()).rev().map(|l| self.head(l)).collect();
-        Claim { mark: self.mark, log, preference: 0, excluded: excluded.clone() }
+        Claim { mark: self.mark, log, excluded: excluded.clone(), ..Claim::default() }
     }
 }
 

@@ -7,26 +7,28 @@
 
 mod daemon;
 mod devices;
+mod graph;
 mod hosts;
 mod properties;
 mod rings;
 mod setups;
 mod tests;
+mod witness;
 
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use crm_api::proto;
-use crm_core::cib::Element;
+use crm_core::cib::{Element, restart};
 use crm_messaging::group::{Departure, NodeId};
 
 use super::{Model, fingerprint};
 use crate::controller::{Input, Request, RequestId};
-use daemon::Stimulus;
+use crate::simulation::edits::set_meta;
 use hosts::Host;
 use properties::Ledger;
-use setups::{Bug, Setup};
+use setups::{Bug, SERVICE, Setup};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -36,8 +38,9 @@ const NODES: [NodeId; 2] = [N1, N2];
 const STEP: Duration = Duration::from_millis(10);
 /// Timers that expire within this time belong to the step that has set them.
 const MOMENT: Duration = Duration::from_millis(300);
-/// A cluster in which nothing changes for this long is at rest. It exceeds `dc-deadtime` and the time for a restart.
-const HORIZON: Duration = Duration::from_secs(30);
+/// A cluster in which nothing changes for this long is at rest. It exceeds `dc-deadtime`, and the time for a restart and
+/// a fencing.
+const HORIZON: Duration = Duration::from_secs(100);
 const RESTART_WITHIN: Duration = Duration::from_secs(15);
 
 fn peer(node: NodeId) -> NodeId {
@@ -64,9 +67,14 @@ enum Step {
     /// Follows the advice in the node's status: powers its peer off, and confirms that.
     Clearstate(NodeId),
     Commit(NodeId),
+    /// Commits that the service is to be stopped.
+    Hold(NodeId),
+    /// Commits that the service is to be restarted.
+    RestartService(NodeId),
 
     // Repairs.
     Reconnect,
+    WitnessReturns,
     PowerOn(NodeId),
     /// The machine has booted, or its cluster was stopped. Its daemon starts.
     Start(NodeId),
@@ -77,6 +85,7 @@ enum Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
     Cut,
+    WitnessFails,
     PowerLoss(NodeId),
     /// The node has to be fenced although it is a member.
     FenceRequest(NodeId),
@@ -106,18 +115,25 @@ struct Pair {
     is_cut: bool,
     /// The node that has the vote of the witness for itself.
     vote: Option<NodeId>,
+    has_lost_witness: bool,
     faults: u8,
     ledger: Ledger,
+    /// The node whose service the current step must not disturb.
+    protected: Option<NodeId>,
+    /// Whether the daemons' events are printed.
+    is_logged: bool,
     /// Inputs that are due within the current step.
-    due: VecDeque<(NodeId, Stimulus)>,
+    due: VecDeque<(NodeId, Input)>,
 }
 
 /// Times, counters and ring numbers are left out, so that paths which lead to the same situation are merged.
 impl Hash for Pair {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let [first, second] = &self.hosts;
-        (&self.hosts, self.is_cut, self.vote, self.faults, &self.ledger).hash(state);
+        (&self.hosts, self.is_cut, self.faults, &self.ledger).hash(state);
+        (self.vote, self.has_lost_witness).hash(state);
         first.disk.mark().era.cmp(&second.disk.mark().era).hash(state);
+        first.disk.mark().served_at_ms.cmp(&second.disk.mark().served_at_ms).hash(state);
         first.last_ring.cmp(&second.last_ring).hash(state);
     }
 }
@@ -139,6 +155,7 @@ impl Model for Pair {
         steps.extend(self.agent_steps());
         steps.extend(is_stable.then_some(Step::Wait));
         steps.extend(self.is_cut.then_some(Step::Reconnect));
+        steps.extend(self.has_lost_witness.then_some(Step::WitnessReturns));
         for node in NODES {
             let Some(process) = &self.host(node).process else {
                 steps.push(if self.host(node).is_on {
@@ -154,7 +171,7 @@ impl Model for Pair {
                 steps.push(Step::Clearstate(node));
             }
             if self.ledger.commits < bounds.commits {
-                steps.push(Step::Commit(node));
+                steps.extend([Step::Commit(node), Step::Hold(node), Step::RestartService(node)]);
             }
         }
         if self.faults < bounds.faults {
@@ -165,8 +182,11 @@ impl Model for Pair {
 
     fn take(&mut self, step: Step) {
         self.now += STEP;
+        let meets = matches!(step, Step::Meet | Step::Fault(Fault::JoinBeforeReset));
+        self.protected = self.rightful_server().filter(|_| meets);
         match step {
-            Step::Miss(node) | Step::Vote(node) => self.form(&[node], Departure::Lost),
+            Step::Miss(node) => self.form(&[node], Departure::Lost),
+            Step::Vote(node) => self.give_vote(node),
             Step::Meet => self.form(&NODES, Departure::Lost),
             Step::AgentOff(node, at) => self.agent_cuts_power(node, at),
             Step::AgentOn(node, at) => self.agent_restores_power(node, at),
@@ -178,7 +198,16 @@ impl Model for Pair {
                 self.request_fencing(node, true);
             }
             Step::Commit(node) => self.commit(node),
+            Step::Hold(node) => self.interrupt_service(node, properties::HOLD, |configuration| {
+                set_meta(configuration, SERVICE, "target-role", "Stopped");
+            }),
+            Step::RestartService(node) => {
+                self.interrupt_service(node, properties::RESTART, |configuration| {
+                    restart::request(configuration.find_id_mut(SERVICE).unwrap());
+                });
+            }
             Step::Reconnect => self.is_cut = false,
+            Step::WitnessReturns => self.has_lost_witness = false,
             Step::PowerOn(node) => self.power_on(node),
             Step::Start(node) => self.start_daemon(node),
             Step::Fault(fault) => self.inject(fault),
@@ -187,6 +216,9 @@ impl Model for Pair {
         let end = self.now + MOMENT;
         while self.ring_steps().is_empty() && self.tick_until(end) {}
         self.check_state();
+        if meets {
+            self.check_has_joined();
+        }
     }
 }
 
@@ -201,9 +233,11 @@ impl Pair {
 
     fn possible_faults(&self) -> Vec<Fault> {
         let mut faults = Vec::from_iter((!self.is_cut).then_some(Fault::Cut));
+        faults.extend(self.has_witness().then_some(Fault::WitnessFails));
         for node in NODES.into_iter().filter(|node| self.host(*node).process.is_some()) {
             faults.extend(
-                [Fault::PowerLoss, Fault::Crash, Fault::Restart, Fault::Stop].map(|it| it(node)),
+                [Fault::PowerLoss, Fault::Crash, Fault::Restart, Fault::Stop]
+                    .map(|fault| fault(node)),
             );
             faults.extend((!self.host(node).has_failed_disk).then_some(Fault::DiskFails(node)));
             if self.setup.has_fencing() && self.are_together() {
@@ -218,21 +252,22 @@ impl Pair {
         self.ledger.note_fault(fault);
         match fault {
             Fault::Cut => self.is_cut = true,
+            Fault::WitnessFails => self.lose_witness(),
             Fault::PowerLoss(node) => self.power_off(node),
             Fault::FenceRequest(node) => self.request_fencing(peer(node), false),
             Fault::Crash(node) => {
                 self.end_daemon(node);
                 self.start_daemon(node);
             }
-            Fault::Restart(node) => self.post(node, || Input::Restart { within: RESTART_WITHIN }),
-            Fault::Stop(node) => self.post(node, || Input::Stop),
+            Fault::Restart(node) => self.post(node, Input::Restart { within: RESTART_WITHIN }),
+            Fault::Stop(node) => self.post(node, Input::Stop),
             Fault::DiskFails(node) => self.host_mut(node).has_failed_disk = true,
             Fault::JoinBeforeReset => self.form(&NODES, Departure::Lost),
         }
     }
 
     fn request(&mut self, node: NodeId, id: RequestId, request: Request) {
-        self.post(node, move || Input::Client { id, request: request.clone() });
+        self.post(node, Input::Client { id, request });
     }
 
     /// A client of `node` wants its peer fenced, or confirms that it is off.
@@ -257,6 +292,12 @@ impl Pair {
                 Element::new("nvpair").with("id", &*name).with("name", &*name).with("value", "1"),
             );
         });
+    }
+
+    fn interrupt_service(&mut self, node: NodeId, id: RequestId, edit: impl FnOnce(&mut Element)) {
+        self.ledger.commits += 1;
+        self.ledger.awaits_interruption = true;
+        self.change(node, id, edit);
     }
 
     fn change(&mut self, node: NodeId, id: RequestId, edit: impl FnOnce(&mut Element)) {
@@ -292,7 +333,7 @@ impl Pair {
         self.now = at.max(self.now + Duration::from_millis(1));
         for (node, timer) in NODES.into_iter().zip(timers) {
             if timer.is_some_and(|at| at <= self.now) {
-                self.post(node, || Input::Tick);
+                self.post(node, Input::Tick);
             }
         }
         self.end_delays();

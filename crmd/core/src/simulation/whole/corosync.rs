@@ -167,6 +167,46 @@ fn a_lone_node_whose_disk_lacks_commits_does_not_act_after_a_restart() {
     races::restart_alone_with_a_failed_disk(run);
 }
 
+#[test]
+fn a_stalled_daemon_or_a_joint_pause_disturbs_nothing() {
+    for (nodes, time) in
+        [(&[N1][..], 6_000), (&[N2], 15_000), (&[N1, N2], 20_000), (&[N1, N2], 90_000)]
+    {
+        let mut w = start(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1, 3000, None).w;
+        let before = SERVICES.map(|id| (w.runs_where(id), w.starts(id)));
+
+        for &node in nodes {
+            w.pause_machine(node, time);
+            if nodes.len() > 1 {
+                w.pause_corosync(node, time);
+            }
+        }
+        w.run_for(time + 30_000);
+
+        assert_eq!(
+            (SERVICES.map(|id| (w.runs_where(id), w.starts(id))), w.fencings),
+            (before, 0),
+            "{time} ms"
+        );
+    }
+}
+
+#[test]
+fn the_last_node_continues_after_a_stop_and_start_of_only_its_daemon() {
+    let mut w = start(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1, 3000, None).w;
+    w.stop(N2);
+    w.run_to("n2 has left", |w| !w.is_up(N2));
+    w.crash(N2);
+    w.run_for(15_000);
+    w.stop(N1);
+    w.run_to("n1 has left", |w| !w.is_up(N1));
+
+    w.boot(N1);
+    w.run_for(30_000);
+
+    assert_eq!((w.runs_where("a"), w.fencings), (vec![N1], 1), "{:?}", w.troubles_of(N1));
+}
+
 /// The node is cut off as it is removed, and is in the view again before it has learned of that.
 #[test]
 fn a_removal_survives_the_return_of_the_removed_node() {

@@ -109,9 +109,10 @@ fn a_clean_stop_as_maintenance_mode_ends_hands_the_resources_over() {
 
 /// The ring of N1 has met the last node, and wins the tie, but its main loop has never got the configuration.
 #[test]
-fn a_last_man_that_has_never_synchronized_does_not_act() {
+fn a_last_man_that_has_never_synchronized_does_not_promote() {
     some_variant([500, 1_000, 2_000, 3_500], |together| {
-        let mut run = Run::new(Scenario::new(3, Quorum::LastManStanding, Fencing::Power), 1);
+        let scenario = Scenario::new(3, Quorum::LastManStanding, Fencing::Power);
+        let mut run = Run::new(Scenario { promotable: true, ..scenario }, 1);
         run.w.crash(N1);
         run.w.run_for(12_000);
         let id = run.commit(N2);
@@ -125,11 +126,10 @@ fn a_last_man_that_has_never_synchronized_does_not_act() {
         w.crash(N2);
         w.frozen.remove(&N1);
         w.restart_daemon(N1);
-        let calls = w.fence_calls.len();
-        w.run_for(40_000);
-        let is_outdated = w.is_quorate(N1) && w.who_has("k0").is_empty();
-        assert!(!is_outdated || (w.runs_on(N1).is_empty() && w.fence_calls.len() == calls));
-        is_outdated
+        w.run_for(60_000);
+        let is_stale = w.is_quorate(N1) && w.who_has("k0").is_empty();
+        assert!(!is_stale || (w.runs_where("a") == [N1] && w.safety.promoted.is_empty()));
+        is_stale
     });
 }
 
@@ -366,7 +366,7 @@ fn maintenance_exempts_a_resource_from_its_lease_only_once_the_hold_is_on_disk()
 
 /// The witness votes for N2 once N1 has failed, but N1 has committed without it.
 #[test]
-fn a_node_that_has_restarted_without_quorum_waits_for_its_peer() {
+fn a_node_that_has_restarted_without_quorum_commits_nothing_without_its_peer() {
     let mut w = Scenario::new(2, Quorum::Ffsplit, Fencing::Off).build(1);
     w.run_for(10_000);
     w.split(&[N2]);
@@ -380,5 +380,7 @@ fn a_node_that_has_restarted_without_quorum_waits_for_its_peer() {
     w.boot(N2);
     w.crash(N1);
     w.run_for(60_000);
-    assert!(w.is_quorate(N2) && w.runs_on(N2).is_empty(), "{:?}", w.runs_on(N2));
+    let id = w.commit_at(N2, "without-n1");
+    w.run_for(20_000);
+    assert!(w.is_quorate(N2) && !w.acknowledged(id));
 }

@@ -230,7 +230,7 @@ impl World {
         let replica = Arc::new(n.controller.replica().clone());
         let job = match effect {
             Effect::Store(entry) => Job::Append(entry, replica),
-            Effect::Mark(mark, version) => Job::Mark(mark, version, replica),
+            Effect::Mark(mark, version) => Job::Mark(Box::new(mark), version, replica),
             _ => Job::Snapshot(replica),
         };
         let delay = 1 + self.draw("disks", 10);

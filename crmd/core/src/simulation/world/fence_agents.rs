@@ -56,15 +56,12 @@ impl World {
     pub(super) fn kill_fence_agent(&mut self, node: NodeId, job: u64) {
         self.cancel_fence(node, job);
         let Some(later) = self.nodes.get_mut(&node).map(|n| &mut n.later) else { return };
-        let is_running =
-            |_: &_, what: &mut Later| matches!(what, Later::FenceStep(it) if it.task.job == job);
+        let is_running = |_: &_, what: &mut Later| matches!(what, Later::FenceStep(FenceAgent { task, .. }) | Later::Fenced(task, _) if task.job == job);
         let killed = later.extract_if(.., is_running).next();
-        if let Some((_, Later::FenceStep(agent))) = killed {
-            self.schedule_at(
-                node,
-                1,
-                Later::FenceEnded(job, agent.task.device, FenceVerdict::Canceled),
-            );
+        if let Some((_, Later::FenceStep(FenceAgent { task, .. }) | Later::Fenced(task, _))) =
+            killed
+        {
+            self.schedule_at(node, 1, Later::FenceEnded(job, task.device, FenceVerdict::Canceled));
         }
     }
 

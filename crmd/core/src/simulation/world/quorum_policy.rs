@@ -71,7 +71,11 @@ impl World {
             };
         assert!(is_allowed, "R4: {action} of {resource} on {node} without quorum");
         if !is_recovery {
-            self.check_is_current(node, &format!("runs {action} of {resource}"));
+            self.check_is_current(
+                node,
+                &format!("runs {action} of {resource}"),
+                action == "promote",
+            );
         }
         self.quorum_policy.note_activation(&World::name(node), action, resource);
     }

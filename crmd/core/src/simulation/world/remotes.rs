@@ -26,6 +26,8 @@ pub struct Remotes {
     closed: Vec<(NodeId, Link)>,
     /// Events that a member's main loop has not taken yet.
     inbox: BTreeMap<NodeId, VecDeque<Input>>,
+    /// Hosts that a member has told to disarm their watchdogs, until one hears that they are armed again.
+    maybe_disarmed: BTreeSet<String>,
     /// Operations that hosts have run, other than recurring ones.
     pub operations: u64,
     /// How often a host has been fenced.
@@ -172,7 +174,7 @@ impl World {
         let cib = coordinator.controller.replica().cib();
         Properties::in_force(cib).watchdog_timeout()?;
         let is_stuck = |state: &RemoteState<'_>| {
-            state.watchdog_timeout() == Some("0")
+            self.remotes.maybe_disarmed.contains(state.name())
                 && state.holder().is_none()
                 && state.node().fence_error().is_some()
         };

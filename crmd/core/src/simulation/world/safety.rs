@@ -2,13 +2,17 @@
 //!
 //! Where the manual promises nothing, the exception is here, with its reason.
 
+use bytes::Bytes;
 use crm_core::cib::attributes::value_of;
 use crm_core::model::properties::Properties;
 use crm_core::model::status::{self, history};
 
+use crm_messaging::proto::peer::envelope::Body;
+
 use super::*;
 use crate::controller::cib::configuration::node_entries;
 use crate::controller::replica::Chain;
+use crate::controller::wire;
 
 /// Orders that were given before a member learned of maintenance mode may still arrive for so long.
 const IN_FLIGHT: Ms = 1_000;
@@ -31,6 +35,8 @@ pub struct Safety {
     maintenance_since: BTreeMap<NodeId, Ms>,
     /// The configuration for which that was last determined.
     examined: BTreeMap<NodeId, Chain>,
+    /// The operations that a coordinator has ordered after the end of a maintenance which their node still had on record.
+    ordered_after_maintenance: BTreeSet<(NodeId, String, String)>,
     /// Resources whose last stop has failed, hangs or has timed out.
     unstoppable: BTreeSet<(NodeId, String)>,
     /// Members that had a failed stop on record when they lost a node: the member, that node, and the resource.
@@ -227,15 +233,30 @@ impl World {
         rivals.into_iter().for_each(|other| self.check_overlap(node, other, resource));
     }
 
-    /// Whether a commit has ended the maintenance of a node, and lies in a gap before the order that the node is executing.
-    fn has_missed_end_of_maintenance(&self, node: NodeId) -> bool {
-        let Some(own) = self.nodes.get(&node).filter(|it| it.inspect().has_gap()) else {
-            return false;
-        };
-        let replicas = self.nodes.values().map(|it| it.controller.replica());
-        let mut later =
-            replicas.filter(|it| it.version().epoch > own.controller.replica().version().epoch);
-        later.any(|replica| !configures_maintenance(replica.cib(), node))
+    /// Called when a daemon sends a message.
+    pub(super) fn note_sent(&mut self, from: NodeId, message: &Bytes) {
+        if self.safety.maintenance_since.is_empty() || !self.is_up(from) {
+            return;
+        }
+        let Some(Body::Order(order)) = wire::decode(message.clone()) else { return };
+
+        let node = NodeId(order.node);
+        if self.is_in_maintenance(node) && !configures_maintenance(self.cib_of(from), node) {
+            let resource = history::base(&order.resource).to_string();
+            self.safety.ordered_after_maintenance.insert((node, order.operation, resource));
+        }
+    }
+
+    /// Whether the commit that has ended the maintenance of a node lies in a gap before the order for this operation.
+    fn has_missed_end_of_maintenance(
+        &mut self,
+        node: NodeId,
+        action: &str,
+        resource: &str,
+    ) -> bool {
+        let operation = (node, action.to_string(), resource.to_string());
+        let follows_commit = self.safety.ordered_after_maintenance.remove(&operation);
+        follows_commit && self.nodes.get(&node).is_some_and(|daemon| daemon.inspect().has_gap())
     }
 
     /// R4 to R7: an agent is about to change a resource.
@@ -243,8 +264,8 @@ impl World {
         if !self.safety.checks_stack || self.isolated.contains(&node) {
             return;
         }
-        let since = self.safety.maintenance_since.get(&node);
-        let since = since.filter(|_| !self.has_missed_end_of_maintenance(node));
+        let has_ended = self.has_missed_end_of_maintenance(node, action, resource);
+        let since = self.safety.maintenance_since.get(&node).filter(|_| !has_ended);
         // Without fencing a node leaves a resource running only once the others have confirmed that they will hold it.
         let is_promised = (self.is_up(node) && self.has_fencing(node))
             || self.stop_rules(node).exempt.contains(resource);
@@ -285,9 +306,20 @@ impl World {
         (n.inspect().ring().seq > ring.seq && has < version).then_some(version)
     }
 
-    /// C1: a partition that formed after a commit was acknowledged does not act without it.
-    pub(super) fn check_is_current(&self, node: NodeId, what: &str) {
+    /// C1: a partition that formed after a commit was acknowledged does not act without it. A node that has started alone may
+    /// fence and start, but not promote, if a witness or a fencing excludes the other side.
+    pub(super) fn check_is_current(&self, node: NodeId, what: &str, promotes: bool) {
         let Some(version) = self.missed_commit(node) else { return };
+        let excludes_others = self.files[&node].lists().any(|conf| {
+            let options = &conf.quorum_options;
+            options.device.is_some()
+                || options.last_man_standing.is_some()
+                || (conf.quorum.two_node && self.has_fencing(node))
+        });
+        if !promotes && excludes_others && self.nodes[&node].inspect().is_stale() {
+            return;
+        }
+
         // Both are the administrator's decision to act without knowing.
         let accepts = self.may_start_alone(node) || self.policy(node) == "ignore";
         // Fabric fencing leaves its target running, and nothing tells it that it was fenced.

@@ -3,6 +3,26 @@
 use super::*;
 
 impl World {
+    /// The observer of a node has made this report.
+    pub fn observe(&mut self, node: NodeId, report: &str) {
+        let report = report.to_string().into();
+        let observation = crm_messaging::proto::peer::Observation { report, ..Default::default() };
+        self.feed(node, Input::Observed(Box::new(observation)));
+    }
+
+    /// The documents that reunions have set aside, and that the configuration reports.
+    pub fn set_aside(&self) -> Vec<Element> {
+        let replica = self.coordinator().replica();
+        let before = |(revision, _): (&str, &str)| {
+            let version = Version { epoch: revision.parse().unwrap(), ..Version::default() };
+            replica.revisions().around(replica.cib(), replica.chain(), version).unwrap().0
+        };
+        crm_core::model::ownership::conflict::listed(replica.cib())
+            .into_iter()
+            .map(before)
+            .collect()
+    }
+
     /// Runs in steps of a millisecond until the situation arises. False if it has not within `limit`.
     pub fn gets_to(&mut self, limit: Ms, situation: impl Fn(&World) -> bool) -> bool {
         let end = self.now + limit;

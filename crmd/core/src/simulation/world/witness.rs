@@ -40,6 +40,12 @@ impl World {
         }
     }
 
+    pub(super) fn yield_vote(&mut self, node: NodeId, yields: bool) {
+        if let Some(Witness::Net(qnetd)) = &mut self.witness {
+            qnetd.set_yielding(node, yields);
+        }
+    }
+
     /// Stops the quorum server, or starts it again.
     pub fn toggle_witness(&mut self, runs: bool) {
         match &mut self.witness {

@@ -123,8 +123,13 @@ pub(super) static RULES: &[Rule] = &[
     ),
     rule(
         "frozen-partition",
-        "nothing new starts while an absent node may have a newer configuration or a quorum of its own",
+        "nothing new starts while an absent node may be serving with a quorum of its own",
         Input(Shared(quorum::freeze)),
+    ),
+    rule(
+        "stale-records",
+        "replicated data is not promoted while an absent node may have newer records",
+        Input(Daemon(quorum::withhold_promotions)),
     ),
     rule(
         "required-fencing",

@@ -51,7 +51,7 @@ fn may_continue_unseen(cx: &Context, migration: &Migration) -> bool {
 
 /// A partition that cannot fence a lost target does not restart the resource, which may have arrived there.
 pub(super) fn omit_restarts(cx: &Live<'_>, selection: &mut Selection) -> Verdict {
-    if cx.may_act() || cx.ignores_quorum() {
+    if cx.may_run_services() {
         return Verdict::Complete;
     }
     let cib = cx.document();

@@ -40,6 +40,16 @@ pub struct Rule {
     stage: Stage,
 }
 
+/// The rules that apply. A test can leave one out, to show that another test needs it.
+fn rules() -> impl Iterator<Item = &'static Rule> {
+    #[cfg(test)]
+    let left_out = tests::left_out();
+    #[cfg(not(test))]
+    let left_out: Option<&str> = None;
+
+    RULES.iter().filter(move |rule| left_out != Some(rule.name))
+}
+
 /// When a rule applies, and what it changes. The stages run in this order.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
@@ -123,7 +133,7 @@ impl Situation<'_> {
     /// A document after the rules of the first stage. Later stages add simulated state, which users must not see.
     pub fn corrected(cib: &Element) -> Element {
         let mut corrected = cib.clone();
-        for rule in RULES {
+        for rule in rules() {
             if let Stage::State(correct) = rule.stage {
                 correct(cib, &mut corrected);
             }
@@ -134,7 +144,7 @@ impl Situation<'_> {
     /// The document that the scheduler gets.
     pub fn scheduler_input(&self) -> Element {
         let mut input = status::published(self.cib);
-        for rule in RULES {
+        for rule in rules() {
             self.rewrite(rule, &mut input);
         }
         input
@@ -150,7 +160,7 @@ impl Situation<'_> {
 
     /// Turns the scheduler's graph into the plan that is reported.
     pub fn revise(&self, graph: &mut Graph) -> Verdict {
-        let verdicts = RULES.iter().filter_map(|rule| match rule.stage {
+        let verdicts = rules().filter_map(|rule| match rule.stage {
             Stage::Revise(code) => Some(code.apply(self, graph)),
             _ => None,
         });
@@ -173,7 +183,7 @@ impl Situation<'_> {
         mut observe: impl FnMut(&'static Rule, &Selection, Verdict),
     ) -> Selection {
         let mut selection = Selection { graph, omitted: BTreeSet::new() };
-        for rule in RULES {
+        for rule in rules() {
             match rule.stage {
                 Stage::State(_) | Stage::Input(_) | Stage::Revise(_) => {}
                 Stage::Order(code) => code.apply(self, &mut selection.graph),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
+use crm_core::model::ownership::conflict;
 use crm_core::model::properties::{name, override_value};
 use crm_core::model::status::history::{self, ResourceHistory};
 use crm_core::model::status::{self, NodeState, Standing, StatusMut, remote_state};
@@ -39,6 +40,14 @@ pub(super) fn freeze(situation: &Situation<'_>, input: &mut Element) {
     if situation.is_frozen {
         StatusMut::new(input).set_quorum(false);
         override_value(input, name::QUORUM_POLICY, "freeze");
+    }
+}
+
+/// The records that say which copy has the newest data may have changed without this partition.
+pub(super) fn withhold_promotions(cx: &Live<'_>, input: &mut Element) {
+    let nodes: Vec<&str> = cx.nodes().values().map(String::as_str).collect();
+    for clone in cx.withheld_promotions() {
+        conflict::forbid_promotion(input, &format!("stale-records-{clone}"), clone, &nodes);
     }
 }
 

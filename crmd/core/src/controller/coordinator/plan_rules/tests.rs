@@ -1,4 +1,14 @@
+use std::sync::LazyLock;
+
 use super::*;
+
+/// Names the rule that a run of the tests leaves out.
+const WITHOUT: &str = "CRM_WITHOUT_RULE";
+
+pub(super) fn left_out() -> Option<&'static str> {
+    static NAME: LazyLock<Option<String>> = LazyLock::new(|| std::env::var(WITHOUT).ok());
+    NAME.as_deref()
+}
 
 fn stage(rule: &Rule) -> (u8, &'static str, bool) {
     fn is_shared<T, R>(code: Code<T, R>) -> bool {
@@ -32,4 +42,23 @@ fn the_manual_has_every_rule_in_its_place() {
     }
     let listed = RULES.iter().map(|rule| (rule.name, stage(rule).1.to_string(), stage(rule).2));
     assert_eq!(documented, Vec::from_iter(listed));
+}
+
+/// Each line has a rule, and a test that needs it.
+const NEEDED_BY: &str = include_str!("needed_by.txt");
+
+/// Runs this program again for each line.
+#[test]
+fn the_listed_tests_fail_without_their_rules() {
+    for (name, test) in NEEDED_BY.lines().map(|line| line.split_once(' ').unwrap()) {
+        assert!(RULES.iter().any(|rule| rule.name == name), "there is no rule {name}");
+        let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+        let output = command
+            .args(["--exact", test])
+            .env(WITHOUT, name)
+            .env_remove("CRM_LONG")
+            .output()
+            .unwrap();
+        assert!(!output.status.success(), "{test} passes without {name}, or does not exist");
+    }
 }

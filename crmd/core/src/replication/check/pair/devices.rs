@@ -19,7 +19,7 @@ enum Next {
 #[derive(Clone)]
 pub struct Agent {
     task: FenceTask,
-    target: NodeId,
+    pub target: NodeId,
     /// Until then it can be canceled.
     pub delayed_until: Option<Duration>,
     pub deadline: Duration,
@@ -121,6 +121,12 @@ impl Pair {
         }
     }
 
+    pub(super) fn kill_agent(&mut self, node: NodeId, job: u64) {
+        if let Some(at) = self.process(node).agents.iter().position(|agent| agent.task.job == job) {
+            self.end_agent(node, at, FenceVerdict::Canceled);
+        }
+    }
+
     pub(super) fn agent_cuts_power(&mut self, node: NodeId, at: usize) {
         let agent = &mut self.process_mut(node).agents[at];
         agent.next = Next::On;
@@ -146,19 +152,18 @@ impl Pair {
 
     fn end_agent(&mut self, node: NodeId, at: usize, verdict: FenceVerdict) {
         let FenceTask { job, device, .. } = self.process_mut(node).agents.remove(at).task;
-        self.post(node, move || Input::FenceDone {
-            job,
-            device: device.clone(),
-            verdict: verdict.clone(),
-        });
+        self.post(node, Input::FenceDone { job, device, verdict });
     }
 
     pub(super) fn answer_query(&mut self, node: NodeId, query: PowerQuery) {
         let is_on = self.host(node_named(&query.target)).is_on;
-        self.post(node, move || Input::PowerStatus {
-            round: query.round,
-            device: query.device.id.clone(),
-            status: if is_on { PowerStatus::On } else { PowerStatus::Off },
-        });
+        self.post(
+            node,
+            Input::PowerStatus {
+                round: query.round,
+                device: query.device.id.clone(),
+                status: if is_on { PowerStatus::On } else { PowerStatus::Off },
+            },
+        );
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +21,10 @@ use crate::controller::{
 use crate::simulation::world::Disk;
 use crate::storage::{self, Job, Writer};
 
+const SUCCESS: ExitCode = ExitCode(0);
+const NOT_RUNNING: ExitCode = ExitCode(7);
+const PROMOTED: ExitCode = ExitCode(8);
+
 const WALL_CLOCK_MS: u64 = 1_795_000_000_000;
 /// The time that a supervisor gives a new daemon to gain quorum, if there is no fencing.
 const INHERITED_LEASE: Duration = Duration::from_millis(500);
@@ -35,6 +38,9 @@ pub struct Host {
     pub disk: Arc<Replica>,
     pub has_failed_disk: bool,
     pub last_ring: u64,
+    /// An instance of the service has been started.
+    is_started: bool,
+    /// It is promoted too, if it is promotable.
     pub serves: bool,
     runtime: Runtime,
     pub process: Option<Process>,
@@ -55,6 +61,7 @@ pub struct Process {
     pub daemon: Daemon,
     pub ring: Ring,
     pub agents: Vec<Agent>,
+    pub yields_vote: bool,
     calls: u64,
     is_leaving: bool,
 }
@@ -68,12 +75,20 @@ impl Process {
 impl Hash for Host {
     fn hash<H: Hasher>(&self, state: &mut H) {
         (self.is_on, self.has_failed_disk, self.serves, self.runtime.last_run as u8).hash(state);
-        durable_part(&self.disk).hash(state);
-        self.process.as_ref().map(|it| (it.daemon.summary(), &it.ring, &it.agents)).hash(state);
+        (self.is_started, durable_part(&self.disk)).hash(state);
+        if let Some(process) = &self.process {
+            (process.daemon.summary(), &process.ring, &process.agents, process.yields_vote)
+                .hash(state);
+        }
     }
 }
 
 impl Host {
+    /// Whether its daemon has recorded that no commit can have been made without it.
+    pub fn is_current(&self) -> bool {
+        self.process.is_some() && self.runtime.last_run == LastRun::Active
+    }
+
     /// A machine that has booted with this disk.
     pub fn new(disk: Arc<Replica>) -> Host {
         Host {
@@ -83,6 +98,7 @@ impl Host {
             last_ring: disk.mark().era.seq,
             disk,
             has_failed_disk: false,
+            is_started: false,
             serves: false,
             runtime: Runtime::default(),
             process: None,
@@ -115,30 +131,28 @@ impl Pair {
             last_run: host.runtime.last_run,
             ..Settings::new(&self.setup.conf(), node)
         };
-        let (replica, runtime) = (read_back(&host.disk), host.runtime.clone());
+        let replica = read_back(&host.disk);
         let skips_wait = replica.mark().is_last()
             && match self.setup.bug {
                 Some(Bug::LastNodeDoesNotWait) => true,
                 Some(Bug::LastNodeTrustsPowerStatus) => !self.host(peer(node)).is_on,
                 _ => false,
             };
-        let create = move || {
-            let read = |name: &str| {
-                let (text, at) = runtime.saved.get(name)?;
-                Some(Saved { text: text.clone(), age: now - *at })
-            };
-            Controller::new(settings.clone(), replica.clone())
-                .with_running(runtime.running.clone())
-                .with_saved(read)
-                .with_lease(now + INHERITED_LEASE)
+        let read = |name: &str| {
+            let (text, at) = host.runtime.saved.get(name)?;
+            Some(Saved { text: text.clone(), age: now - *at })
         };
-        let controller = create();
+        let controller = Controller::new(settings, replica)
+            .with_running(host.runtime.running.clone())
+            .with_saved(read)
+            .with_lease(now + INHERITED_LEASE);
         let mut quorum = controller.initial_quorum();
         quorum.wait_for_all &= !skips_wait;
         self.host_mut(node).process = Some(Process {
-            daemon: Daemon::new(create, controller),
+            daemon: Daemon::new(controller),
             ring: Ring::new(node, quorum),
             agents: Vec::new(),
+            yields_vote: false,
             calls: 0,
             is_leaving: false,
         });
@@ -161,14 +175,17 @@ impl Pair {
         self.end_daemon(node);
         self.note_power_loss(node);
         let host = self.host_mut(node);
-        (host.is_on, host.serves, host.has_failed_disk) = (false, false, false);
+        host.is_on = false;
+        host.is_started = false;
+        host.serves = false;
+        host.has_failed_disk = false;
         host.runtime = Runtime::default();
         host.boots += 1;
     }
 
     /// Queues an input for a daemon.
-    pub(super) fn post(&mut self, node: NodeId, input: impl Fn() -> Input + 'static) {
-        self.due.push_back((node, Rc::new(input)));
+    pub(super) fn post(&mut self, node: NodeId, input: Input) {
+        self.due.push_back((node, input));
     }
 
     /// Handles all inputs that need neither time nor another step.
@@ -207,21 +224,22 @@ impl Pair {
     fn perform(&mut self, node: NodeId, effect: Effect) {
         let now = self.now;
         match effect {
-            Effect::Send(message) => self.process_mut(node).ring.unsent.push_back(message),
+            Effect::Send(message) => self.send(node, message),
+            Effect::YieldVote(_) if self.setup.bug == Some(Bug::VoteIsNotYielded) => {}
+            Effect::YieldVote(yields) => self.process_mut(node).yields_vote = yields,
             Effect::StopWaiting if self.setup.bug == Some(Bug::WaitsForever) => {}
             Effect::StopWaiting => self.stop_waiting(node),
             Effect::Execute(operation) => self.execute(node, *operation),
             Effect::Fence(task) => self.start_agent(node, task),
             Effect::CancelFence(job) => self.cancel_agent(node, job),
+            Effect::KillFence(job) => self.kill_agent(node, job),
             Effect::EndFenceDelay(job) => self.end_delay(node, job),
             Effect::QueryPower(query) => self.answer_query(node, *query),
             Effect::Store(_) | Effect::Mark(..) | Effect::Snapshot => self.write(node),
             Effect::Plan { generation, cib, now_s } => {
                 let moment = Moment { epoch: i64::try_from(now_s).unwrap(), offset: 0 };
                 let graph = schedule(&scheduler::Input::new(&cib, moment)).graph;
-                self.post(node, move || {
-                    Input::Planned(Planned { generation, graph: Ok(graph.clone()) })
-                });
+                self.post(node, Input::Planned(Planned { generation, graph: Ok(graph) }));
             }
             Effect::Reply(id, reply) => self.note_reply(node, id, &reply),
             Effect::RecordRun(run) => self.host_mut(node).runtime.last_run = run,
@@ -237,7 +255,7 @@ impl Pair {
             Effect::Save { name, text: None } => _ = self.host_mut(node).runtime.saved.remove(name),
             Effect::Leave => self.process_mut(node).is_leaving = true,
             Effect::GiveUp { reason, .. } => panic!("{node} gives up: {reason}"),
-            Effect::Event(event) if crm_sim::seeds::is_replay() => {
+            Effect::Event(event) if self.is_logged => {
                 println!("{now:>9.2?} {node}: {}", event.text)
             }
             // Records for people, hints for the ring, and features that this cluster does not use.
@@ -246,7 +264,7 @@ impl Pair {
     }
 
     fn write(&mut self, node: NodeId) {
-        let replica = Arc::clone(self.process(node).daemon.replica());
+        let replica = Arc::new(self.process(node).daemon.replica().clone());
         let result = match self.host(node).has_failed_disk {
             true => Err("Input/output error".to_string()),
             false => Ok(Job::Snapshot(Arc::clone(&replica)).durable()),
@@ -254,26 +272,41 @@ impl Pair {
         if result.is_ok() && self.setup.bug != Some(Bug::WritesAreLost) {
             self.host_mut(node).disk = replica;
         }
-        self.post(node, move || Input::Stored(result.clone()));
+        self.post(node, Input::Stored(result));
+    }
+
+    fn run_service_agent(&mut self, node: NodeId, action: &str) -> ExitCode {
+        let is_promotable = self.setup.is_promotable;
+        if action == if is_promotable { "promote" } else { "start" } {
+            self.check_start(node);
+            self.host_mut(node).serves = true;
+        } else if matches!(action, "demote" | "stop") {
+            self.check_stop(node);
+            self.host_mut(node).serves = false;
+        }
+
+        let host = self.host_mut(node);
+        match action {
+            "start" | "stop" => host.is_started = action == "start",
+            "monitor" if !host.is_started => return NOT_RUNNING,
+            "monitor" if host.serves && is_promotable => return PROMOTED,
+            _ => {}
+        }
+        SUCCESS
     }
 
     fn execute(&mut self, node: NodeId, operation: Operation) {
-        let is_service = operation.agent.class != "stonith";
-        match operation.action.as_str() {
-            "start" if is_service => {
-                self.check_start(node);
-                self.host_mut(node).serves = true;
-            }
-            "stop" if is_service => self.host_mut(node).serves = false,
-            _ => {}
-        }
-        let is_stopped = operation.action == "monitor" && !(is_service && self.host(node).serves);
+        let exit = match operation.agent.class.as_str() {
+            "stonith" if operation.action == "monitor" => NOT_RUNNING,
+            "stonith" => SUCCESS,
+            _ => self.run_service_agent(node, &operation.action),
+        };
         self.process_mut(node).calls += 1;
         let result = OperationResult {
             operation,
             call_id: CallId(self.process(node).calls),
             status: ExecutionStatus::Done,
-            exit: ExitCode(if is_stopped { 7 } else { 0 }),
+            exit,
             exit_reason: String::new(),
             stdout: Vec::new(),
             stderr: Vec::new(),
@@ -282,6 +315,6 @@ impl Pair {
             exec_time: Duration::ZERO,
             implementation: None,
         };
-        self.post(node, move || Input::Operation(Box::new(result.clone())));
+        self.post(node, Input::Operation(Box::new(result)));
     }
 }

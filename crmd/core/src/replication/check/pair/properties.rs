@@ -1,20 +1,25 @@
-//! The properties of a pair. Three are checked in each step, and two on the graph of all states.
+//! The properties of a pair. These are checked in each step, and others on the [graph](super::graph) of all states.
 
 use std::collections::BTreeSet;
 
+use crm_core::cib::restart;
 use crm_core::model::properties::Properties;
 use crm_messaging::group::NodeId;
 
-use super::super::{Counterexample, Edge, Space, explore};
-use super::{Bounds, Fault, NODES, Pair, Step, peer};
+use super::hosts::Host;
+use super::{Fault, NODES, Pair, peer};
 use crate::controller::replica::Replica;
 use crate::controller::{Reply, RequestId};
 
 pub const TWO_OWNERS: &str = "two owners";
 pub const EXTRA_RESET: &str = "a reset without a fault";
-pub const RESET_CYCLE: &str = "a cycle of resets";
 pub const LOST_COMMIT: &str = "a lost commit";
-pub const NO_SERVICE: &str = "no way to serve";
+pub const DISTURBANCE: &str = "a return disturbs the service";
+pub const EXCLUSION: &str = "a node does not join";
+
+/// The requests that stop and restart the service.
+pub const HOLD: RequestId = RequestId(u64::MAX - 1);
+pub const RESTART: RequestId = RequestId(u64::MAX - 2);
 
 /// At least as many commits as any bound allows.
 const MAX_COMMITS: u8 = 4;
@@ -26,6 +31,14 @@ pub struct Ledger {
     resets_left: u8,
     /// How many commits were accepted or are undecided.
     pub commits: u8,
+    /// A request to stop or restart the service has not been answered.
+    pub awaits_interruption: bool,
+    /// Such a request has been accepted since the service last started.
+    has_ordered_stop: bool,
+    /// A restart of the service has been accepted since the last fault.
+    has_accepted_restart: bool,
+    /// The commits that were reported as stored.
+    stored: BTreeSet<u8>,
     /// Those that were acknowledged, unless an operator has continued without them.
     acknowledged: BTreeSet<u8>,
     /// The nodes that an operator has confirmed as off while their disks name them as the last node.
@@ -34,7 +47,8 @@ pub struct Ledger {
 
 impl Ledger {
     pub fn note_fault(&mut self, fault: Fault) {
-        self.resets_left += u8::from(!matches!(fault, Fault::DiskFails(_)));
+        self.resets_left += u8::from(!matches!(fault, Fault::DiskFails(_) | Fault::WitnessFails));
+        self.has_accepted_restart = false;
     }
 }
 
@@ -47,11 +61,56 @@ pub fn commits_in(replica: &Replica) -> BTreeSet<u8> {
     (0..MAX_COMMITS).filter(|commit| properties.get(&property_of(*commit)).is_some()).collect()
 }
 
+pub fn is_held(replica: &Replica) -> bool {
+    let mut parts = replica
+        .cib()
+        .at(&["configuration", "resources"])
+        .into_iter()
+        .flat_map(|all| all.descendants());
+    !is_restarting(replica) && parts.any(|part| part.attr("name") == Some("target-role"))
+}
+
+pub fn is_restarting(replica: &Replica) -> bool {
+    replica.cib().child("configuration").is_some_and(|all| !restart::requests(all).is_empty())
+}
+
 impl Pair {
-    /// The service starts on a node.
-    pub(super) fn check_start(&self, node: NodeId) {
+    /// The service starts, or is promoted, on a node. Only a promotion needs all records.
+    pub(super) fn check_start(&mut self, node: NodeId) {
+        self.ledger.has_ordered_stop = false;
+        if self.setup.ignores_quorum {
+            return;
+        }
         assert!(!self.host(peer(node)).serves, "{TWO_OWNERS}: {node} starts the service");
-        self.check_is_current(node);
+        if self.setup.is_promotable {
+            self.check_is_current(node);
+        }
+    }
+
+    /// The service is stopped or demoted on a node.
+    pub(super) fn check_stop(&self, node: NodeId) {
+        assert!(self.protected != Some(node), "{DISTURBANCE} on {node}");
+    }
+
+    /// The only node that runs the service, unless it is being fenced or has been told to stop.
+    pub(super) fn rightful_server(&self) -> Option<NodeId> {
+        let node = NODES.into_iter().find(|node| self.host(*node).serves)?;
+        let daemon = &self.host(node).process.as_ref()?.daemon;
+        let is_to_stop = self.ledger.awaits_interruption
+            || self.ledger.has_ordered_stop
+            || self.agents().any(|agent| agent.target == node)
+            || daemon.summary().is_stopping
+            || is_held(daemon.replica())
+            || is_restarting(daemon.replica());
+
+        (!self.host(peer(node)).serves && !is_to_stop).then_some(node)
+    }
+
+    /// The nodes have formed a ring.
+    pub(super) fn check_has_joined(&self) {
+        for node in NODES.into_iter().filter(|_| self.are_together()) {
+            assert!(self.process(node).daemon.summary().is_in_sync, "{EXCLUSION}: {node}");
+        }
     }
 
     /// A node acts only with all acknowledged commits. A node cannot know that it was confirmed as off, so the commits
@@ -75,6 +134,9 @@ impl Pair {
     }
 
     pub(super) fn note_reply(&mut self, node: NodeId, id: RequestId, reply: &Reply) {
+        if [HOLD, RESTART].contains(&id) {
+            return self.note_interruption(id, reply);
+        }
         let Some(commit) = u8::try_from(id.0).ok().filter(|it| *it < self.ledger.commits) else {
             return;
         };
@@ -82,6 +144,10 @@ impl Pair {
             Reply::Committed(_) => {
                 self.check_is_current(node);
                 self.ledger.acknowledged.insert(commit);
+                self.ledger.stored.insert(commit);
+            }
+            Reply::Provisional(..) if !self.host(node).has_failed_disk => {
+                self.ledger.stored.insert(commit);
             }
             // A change that is refused does not count against the bound.
             Reply::Refused(..) if commit + 1 == self.ledger.commits && !self.is_stored(commit) => {
@@ -89,6 +155,19 @@ impl Pair {
             }
             _ => {}
         }
+    }
+
+    fn note_interruption(&mut self, id: RequestId, reply: &Reply) {
+        self.ledger.awaits_interruption = false;
+        let is_accepted = matches!(reply, Reply::Committed(_) | Reply::Provisional(..));
+        self.ledger.has_ordered_stop |= is_accepted;
+        self.ledger.has_accepted_restart |=
+            is_accepted && id == RESTART && self.ring_steps().is_empty();
+
+        let is_ordered = |replica: &Replica| is_held(replica) || is_restarting(replica);
+        let has_no_effect = matches!(reply, Reply::Refused(..))
+            && !self.hosts.iter().any(|host| is_ordered(&host.disk));
+        self.ledger.commits -= u8::from(has_no_effect);
     }
 
     /// An operator lets a node continue without its peer, whatever that one has.
@@ -104,7 +183,7 @@ impl Pair {
 
     /// Called at the end of each step.
     pub(super) fn check_state(&mut self) {
-        let lost = self.ledger.acknowledged.iter().find(|commit| !self.is_stored(**commit));
+        let lost = self.ledger.stored.iter().find(|commit| !self.is_stored(**commit));
         assert!(lost.is_none(), "{LOST_COMMIT}: it is on no disk");
         for node in NODES {
             if !self.host(node).disk.mark().is_last() {
@@ -123,102 +202,27 @@ impl Pair {
         }
     }
 
-    /// Whether a node with a daemon runs the service, or there is no such node.
-    fn is_served(&self) -> bool {
-        let mut running = self.hosts.iter().filter(|host| host.process.is_some()).peekable();
-        running.peek().is_none() || running.any(|host| host.serves)
+    /// Whether the service may stay down until an operator confirms that a node is off.
+    ///
+    /// Pacemaker waits too while `two_node` has no quorum. Without fencing, and on records that may be stale, it risks the data instead.
+    pub(super) fn may_wait_for_operator(&self) -> bool {
+        let setup = self.setup;
+        let lacks_quorum =
+            |host: &Host| host.process.as_ref().is_some_and(|process| !process.ring.view.quorate);
+        let waits_for_all = !setup.has_witness && self.hosts.iter().any(lacks_quorum);
+        let cannot_know = !setup.has_witness && !setup.has_fencing();
+        let may_be_stale = setup.is_promotable && !self.hosts.iter().any(Host::is_current);
+
+        !setup.ignores_quorum
+            && !self.ledger.has_accepted_restart
+            && (waits_for_all || cannot_know || may_be_stale)
     }
-}
 
-/// Checks all properties in all states within the bounds. Returns the number of states.
-pub fn check(first: Pair, bounds: Bounds) -> Result<usize, Counterexample<Step>> {
-    let (mut edges, mut served) = (Vec::new(), BTreeSet::from_iter(first.is_served().then_some(0)));
-    let space = explore(first, bounds, |edge, after| {
-        edges.push(edge);
-        served.extend(after.is_served().then_some(edge.to));
-    })?;
-    find_reset_cycle(&space, &edges)?;
-    find_dead_end(&space, &edges, served)?;
-    Ok(space.states())
-}
-
-/// For each state, the edges that lead to it, as far as their steps are `allowed`.
-fn incoming(
-    space: &Space<Step>,
-    edges: &[Edge<Step>],
-    allowed: fn(Step) -> bool,
-) -> Vec<Vec<Edge<Step>>> {
-    let mut incoming = vec![Vec::new(); space.states()];
-    edges.iter().filter(|edge| allowed(edge.step)).for_each(|edge| incoming[edge.to].push(*edge));
-    incoming
-}
-
-/// For each state from which a goal can be reached, the first step of a shortest path there. The goals have none.
-fn paths_to(
-    incoming: &[Vec<Edge<Step>>],
-    goals: BTreeSet<usize>,
-) -> Vec<Option<Option<Edge<Step>>>> {
-    let mut next = vec![None; incoming.len()];
-    goals.iter().for_each(|goal| next[*goal] = Some(None));
-    let mut queue = std::collections::VecDeque::from_iter(goals);
-    while let Some(state) = queue.pop_front() {
-        for edge in &incoming[state] {
-            if next[edge.from].is_none() {
-                next[edge.from] = Some(Some(*edge));
-                queue.push_back(edge.from);
-            }
-        }
-    }
-    next
-}
-
-/// Looks for a reset that can repeat for ever, without a fault or a person.
-fn find_reset_cycle(space: &Space<Step>, edges: &[Edge<Step>]) -> Result<(), Counterexample<Step>> {
-    let is_unattended = |step| {
-        !matches!(
-            step,
-            Step::Fault(_)
-                | Step::Clearstate(_)
-                | Step::Commit(_)
-                | Step::Reconnect
-                | Step::PowerOn(_)
-        )
-    };
-    let incoming = incoming(space, edges, is_unattended);
-    for reset in edges.iter().filter(|edge| matches!(edge.step, Step::AgentOff(..))) {
-        let next = paths_to(&incoming, [reset.from].into());
-        if next[reset.to].is_some() {
-            let cycle = std::iter::successors(Some(*reset), |edge| next[edge.to].flatten());
-            let cycle: Vec<Step> = cycle.map(|edge| edge.step).collect();
-            return Err(Counterexample {
-                violation: format!("{RESET_CYCLE}: {cycle:?}"),
-                path: space.path_to(reset.from),
-            });
-        }
-    }
-    Ok(())
-}
-
-/// Looks for a state in which a daemon runs, and the service cannot be started without a repair. The operator does only
-/// what the status advises.
-fn find_dead_end(
-    space: &Space<Step>,
-    edges: &[Edge<Step>],
-    served: BTreeSet<usize>,
-) -> Result<(), Counterexample<Step>> {
-    let needs_no_repair = |step| {
-        !matches!(
-            step,
-            Step::Fault(_) | Step::Commit(_) | Step::Reconnect | Step::PowerOn(_) | Step::Start(_)
-        )
-    };
-    match paths_to(&incoming(space, edges, needs_no_repair), served)
-        .iter()
-        .position(Option::is_none)
-    {
-        Some(state) => {
-            Err(Counterexample { violation: NO_SERVICE.into(), path: space.path_to(state) })
-        }
-        None => Ok(()),
+    /// Whether a node with a daemon runs the service or has been told not to, or there is no such node.
+    pub(super) fn is_served(&self) -> bool {
+        let mut running =
+            self.hosts.iter().filter_map(|host| Some((host, host.process.as_ref()?))).peekable();
+        running.peek().is_none()
+            || running.any(|(host, process)| host.serves || is_held(process.daemon.replica()))
     }
 }

@@ -9,7 +9,7 @@ use crm_messaging::group::{Departure, NodeId, RingId, Silence, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::quorum::{self, Ballot, QuorumConfig};
 
-use super::{N1, N2, NODES, Pair, Step};
+use super::{Bug, N1, N2, NODES, Pair, Step};
 use crate::controller::{Input, wire};
 
 /// One daemon's part in the ring.
@@ -70,7 +70,7 @@ impl Pair {
             let lacks_vote = self.view(node).is_some_and(|view| !view.quorate);
             if self.is_stalled(node) {
                 steps.push(Step::Miss(node));
-            } else if self.setup.has_witness && self.vote.is_none() && lacks_vote {
+            } else if lacks_vote && self.may_get_vote(node) {
                 steps.push(Step::Vote(node));
             }
         }
@@ -90,14 +90,18 @@ impl Pair {
         if self.setup.has_witness {
             // The vote stays with its holder. A new daemon forms its first ring before it has reached the witness.
             self.vote = match members {
-                [node] if !self.process(*node).ring.view.members.is_empty() => {
+                [node]
+                    if self.has_witness() && !self.process(*node).ring.view.members.is_empty() =>
+                {
                     self.vote.or(Some(*node))
                 }
                 [_] => self.vote,
                 _ => None,
             };
-            verdict.quorate = members.len() == 2 || self.vote == Some(members[0]);
-            verdict.votes = u32::try_from(members.len()).unwrap() + u32::from(verdict.quorate);
+            let has_vote =
+                self.has_witness() && (members.len() == 2 || self.vote == Some(members[0]));
+            verdict.votes = u32::try_from(members.len()).unwrap() + u32::from(has_vote);
+            verdict.quorate = verdict.votes >= 2;
             verdict.expected_votes = 3;
         }
         for &node in members {
@@ -122,12 +126,12 @@ impl Pair {
             {
                 let (length, timeout) = (Duration::ZERO, Duration::ZERO);
                 let began = Silence::Began { node: lost, length, timeout, may_end_early: false };
-                self.post(node, move || Input::Silence(began));
+                self.post(node, Input::Silence(began));
             }
             self.host_mut(node).last_ring = seq;
             let ring = &mut self.process_mut(node).ring;
             (ring.view, ring.ballot.seen_all) = (view.clone(), verdict.seen_all);
-            self.post(node, move || Input::View(view.clone()));
+            self.post(node, Input::View(view));
         }
         if members.len() == 2 {
             self.note_meeting();
@@ -141,6 +145,16 @@ impl Pair {
         }
     }
 
+    pub(super) fn send(&mut self, node: NodeId, mut message: Bytes) {
+        if self.setup.bug == Some(Bug::RulesOfRelease04)
+            && let Some(Body::Hello(mut hello)) = wire::decode(message.clone())
+        {
+            hello.feature_level = 4;
+            message = wire::encode(Body::Hello(hello));
+        }
+        self.process_mut(node).ring.unsent.push_back(message);
+    }
+
     /// Delivers one message to all members of its sender's ring, if there is one to deliver.
     pub(super) fn order_message(&mut self) -> bool {
         for from in NODES {
@@ -150,8 +164,7 @@ impl Pair {
             let ring = &mut self.process_mut(from).ring;
             let Some(data) = ring.unsent.pop_front() else { continue };
             for node in ring.view.members.clone() {
-                let data = data.clone();
-                self.post(node, move || Input::Message { from, data: data.clone() });
+                self.post(node, Input::Message { from, data: data.clone() });
             }
             return true;
         }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crm_core::cib::parse;
+use crm_core::cib::{Element, parse};
 use crm_messaging::config::ClusterConf;
 
 use super::super::Model;
@@ -12,7 +12,12 @@ use super::hosts::Host;
 use super::{Bounds, N1, N2, Pair, Step};
 use crate::controller::RequestId;
 use crate::controller::replica::{Chain, Replica, empty_cib};
+use crate::simulation::chaos::set_property;
+use crate::simulation::edits::set_meta;
 use crate::simulation::world::cluster_conf;
+
+/// The ID of the resource that clients use.
+pub const SERVICE: &str = "service";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fencing {
@@ -36,12 +41,19 @@ pub enum Bug {
     LastNodeTrustsPowerStatus,
     /// The ring ignores the end of `wait_for_all`.
     WaitsForever,
+    /// The witness is not told that a node yields its vote.
+    VoteIsNotYielded,
+    /// Each node takes the other for one of release 0.4, which ranks copies by their eras and excludes forks.
+    RulesOfRelease04,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
     pub fencing: Fencing,
     pub has_witness: bool,
+    pub ignores_quorum: bool,
+    /// The service is the promoted instance of a clone.
+    pub is_promotable: bool,
     pub bug: Option<Bug>,
     /// Whether a node that an operator has confirmed as off may later act without the commits that were made since.
     /// With a witness it is a majority, and neither of them knows of the confirmation.
@@ -55,6 +67,8 @@ impl Setup {
         Setup {
             fencing,
             has_witness: false,
+            ignores_quorum: false,
+            is_promotable: false,
             bug: None,
             excuses_overruled: false,
             counts_resets: true,
@@ -63,6 +77,15 @@ impl Setup {
 
     pub fn witness(fencing: Fencing) -> Setup {
         Setup { has_witness: true, excuses_overruled: true, ..Setup::two_node(fencing) }
+    }
+
+    /// The pair of most tutorials.
+    pub fn ignoring_quorum() -> Setup {
+        Setup { ignores_quorum: true, ..Setup::two_node(Fencing::Off) }
+    }
+
+    pub fn promotable(self) -> Setup {
+        Setup { is_promotable: true, ..self }
     }
 
     pub fn has_fencing(self) -> bool {
@@ -85,9 +108,37 @@ impl Setup {
              <nvpair id='hosts' name='pcmk_host_list' value='n1 n2'/>{delay}</instance_attributes></primitive>"
         );
         let device = if self.has_fencing() { &device } else { "" };
-        format!(
-            "<resources><primitive id='db' class='ocf' provider='heartbeat' type='Dummy'/>{device}</resources>"
-        )
+        let service = match self.is_promotable {
+            true => format!(
+                "<clone id='{SERVICE}'><primitive id='db' class='ocf' provider='heartbeat' type='Stateful'/>\
+                 <meta_attributes id='clone'><nvpair id='promotable' name='promotable' value='true'/></meta_attributes></clone>"
+            ),
+            false => {
+                format!("<primitive id='{SERVICE}' class='ocf' provider='heartbeat' type='Dummy'/>")
+            }
+        };
+        format!("<resources>{service}{device}</resources>")
+    }
+
+    /// The service starts on n1, and then stays where it is.
+    fn configure(self, configuration: &mut Element) {
+        *configuration.child_or_insert("resources") = parse(&self.resources()).unwrap();
+        set_meta(configuration, SERVICE, "resource-stickiness", "100");
+
+        let role = if self.is_promotable { "Promoted" } else { "Started" };
+        let preference = if self.is_promotable { 0 } else { 40 };
+        for (node, score) in [("n1", 10 + preference), ("n2", 10)] {
+            let location = format!(
+                "<rsc_location id='on-{node}' rsc='{SERVICE}' role='{role}' node='{node}' score='{score}'/>"
+            );
+            configuration.child_or_insert("constraints").push(parse(&location).unwrap());
+        }
+
+        let own_properties = Element::new("cluster_property_set").with("id", "scenario");
+        configuration.child_or_insert("crm_config").push(own_properties);
+        let policy = if self.ignores_quorum { "ignore" } else { "stop" };
+        set_property(configuration, "no-quorum-policy", Some(policy));
+        set_property(configuration, "stonith-enabled", Some(&self.has_fencing().to_string()));
     }
 
     /// Both nodes have started from these disks, and have formed a ring.
@@ -98,6 +149,9 @@ impl Setup {
             hosts: disks.map(Host::new),
             is_cut: false,
             vote: None,
+            has_lost_witness: false,
+            protected: None,
+            is_logged: false,
             faults: 0,
             ledger: Default::default(),
             due: VecDeque::new(),
@@ -110,28 +164,15 @@ impl Setup {
     pub fn after(self, steps: &[Step]) -> Pair {
         let blank = Arc::new(Replica::from_disk(empty_cib(), Chain::default(), VecDeque::new()));
         let mut new = self.started([Arc::clone(&blank), blank]);
-        new.change(N1, RequestId(u64::MAX), |configuration| {
-            *configuration.child_or_insert("resources") = parse(&self.resources()).unwrap();
-            let home = "<rsc_location id='home' rsc='db' node='n1' score='50'/>";
-            configuration.child_or_insert("constraints").push(parse(home).unwrap());
-            let property = format!(
-                "<nvpair id='fencing' name='stonith-enabled' value='{}'/>",
-                self.has_fencing()
-            );
-            let set = configuration.child_or_insert("crm_config").children_mut().next().unwrap();
-            set.push(parse(&property).unwrap());
-        });
+        new.change(N1, RequestId(u64::MAX), |configuration| self.configure(configuration));
         new.settle();
-        // New daemons have shorter histories to replay.
+        // New daemons have less to copy.
         let mut pair = self.started(new.hosts.map(|host| host.disk));
         assert!(pair.host(N1).serves);
         pair.setup = self;
         for step in steps {
             let possible = pair.steps(Bounds { faults: u8::MAX, commits: u8::MAX });
             assert!(possible.contains(step), "{step:?} is not among {possible:?}");
-            if crm_sim::seeds::is_replay() {
-                println!("{step:?}");
-            }
             pair.take(*step);
         }
         Pair { faults: 0, ..pair }

@@ -1,9 +1,10 @@
-use super::super::more;
+use super::super::{Model, more};
 use super::Fault::*;
 use super::Step::*;
-use super::properties::{EXTRA_RESET, LOST_COMMIT, NO_SERVICE, RESET_CYCLE, TWO_OWNERS, check};
+use super::graph::{NO_SERVICE, RESET_CYCLE, check};
+use super::properties::{DISTURBANCE, EXCLUSION, EXTRA_RESET, LOST_COMMIT, TWO_OWNERS};
 use super::setups::{Bug, Fencing, Setup};
-use super::{Bounds, N1, N2, Step};
+use super::{Bounds, N1, N2, Pair, Step};
 
 /// The link has failed, n1 has won the fence race, and n2 is booting.
 const N1_IS_LAST: &[Step] =
@@ -11,10 +12,18 @@ const N1_IS_LAST: &[Step] =
 /// The operator then powers n1 off, and lets n2 continue.
 const THEN_N2_IS_LAST: &[Step] = &[Start(N2), Clearstate(N2)];
 
-/// Checks all properties on all paths that follow these steps.
+/// Checks all properties on all paths that follow these steps. A counterexample is replayed with the daemons' events.
 fn holds(setup: Setup, steps: &[Step], faults: u8, commits: u8) {
     let bounds = Bounds { faults: faults + more(), commits };
-    let states = check(setup.after(steps), bounds).unwrap();
+    let states = check(setup.after(steps), bounds).unwrap_or_else(|found| {
+        println!("{found:?}");
+        let mut pair = Pair { is_logged: true, ..setup.after(steps) };
+        for step in &found.path {
+            println!("{step:?}");
+            pair.take(*step);
+        }
+        panic!("{found:?}")
+    });
     println!("{:?}, witness: {}, {bounds:?}: {states} states", setup.fencing, setup.has_witness);
 }
 
@@ -31,7 +40,7 @@ fn planted(fencing: Fencing, bug: Bug) -> Setup {
 
 #[test]
 fn a_pair_with_a_fencing_delay() {
-    holds(Setup::two_node(Fencing::Delayed), &[], 1, more());
+    holds(Setup::two_node(Fencing::Delayed), &[], 1, 1);
 }
 
 #[test]
@@ -41,7 +50,7 @@ fn a_pair_with_a_fence_race() {
 
 #[test]
 fn a_pair_without_fencing() {
-    holds(Setup::two_node(Fencing::Off), &[], 1, more());
+    holds(Setup::two_node(Fencing::Off), &[], 1, 1);
 }
 
 #[test]
@@ -51,7 +60,27 @@ fn a_pair_with_a_witness_and_fencing() {
 
 #[test]
 fn a_pair_with_a_witness_and_leases() {
-    holds(Setup::witness(Fencing::Off), &[], 1, more());
+    holds(Setup::witness(Fencing::Off), &[], 1, 1);
+}
+
+#[test]
+fn a_pair_that_ignores_quorum() {
+    holds(Setup::ignoring_quorum(), &[], 1, 1);
+}
+
+#[test]
+fn a_primary_in_a_pair_that_ignores_quorum() {
+    holds(Setup::ignoring_quorum().promotable(), &[], 1, 1);
+}
+
+#[test]
+fn a_primary_in_a_pair_with_a_fence_race() {
+    holds(Setup::two_node(Fencing::Racing).promotable(), &[], 1, 1);
+}
+
+#[test]
+fn a_primary_in_a_pair_with_a_witness() {
+    holds(Setup::witness(Fencing::Racing).promotable(), &[], 1, 1);
 }
 
 #[test]
@@ -92,5 +121,35 @@ fn a_node_that_waits_in_spite_of_the_operator_is_found() {
 fn a_last_node_must_wait_even_if_its_peer_is_off() {
     let steps = [N1_IS_LAST, THEN_N2_IS_LAST, &[Commit(N2), Fault(PowerLoss(N2))]].concat();
     holds(Setup::two_node(Fencing::Racing), &steps, 0, 1);
-    violates(planted(Fencing::Racing, Bug::LastNodeTrustsPowerStatus), &steps, 1, LOST_COMMIT);
+    violates(
+        planted(Fencing::Racing, Bug::LastNodeTrustsPowerStatus).promotable(),
+        &steps,
+        1,
+        LOST_COMMIT,
+    );
+}
+
+#[test]
+fn the_exclusion_of_a_fork_is_found() {
+    let steps = [N1_IS_LAST, &[Commit(N1)], THEN_N2_IS_LAST, &[Commit(N2)]].concat();
+    holds(Setup::two_node(Fencing::Racing), &steps, 0, 2);
+    violates(planted(Fencing::Racing, Bug::RulesOfRelease04), &steps, 2, EXCLUSION);
+}
+
+/// The node that was stopped last has the latest era, and an acknowledged hold that the serving node has never seen.
+#[test]
+fn a_returning_node_that_overrules_the_serving_one_is_found() {
+    let setup = Setup::ignoring_quorum();
+    let steps = [Fault(Stop(N1)), Hold(N2), Fault(PowerLoss(N2)), Start(N1)];
+    holds(setup, &steps, 0, 1);
+    violates(Setup { bug: Some(Bug::RulesOfRelease04), ..setup }, &steps, 1, DISTURBANCE);
+}
+
+/// The witness returns while n1 is the last node and n2 has booted behind a broken link.
+#[test]
+fn a_vote_that_is_wasted_on_a_stale_node_is_found() {
+    let setup = Setup::witness(Fencing::Off).promotable();
+    let steps = [Fault(Stop(N2)), Fault(Cut), Fault(WitnessFails), Start(N2)];
+    holds(setup, &steps, 0, 0);
+    violates(Setup { bug: Some(Bug::VoteIsNotYielded), ..setup }, &steps, 0, NO_SERVICE);
 }

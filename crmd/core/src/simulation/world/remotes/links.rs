@@ -19,6 +19,27 @@ pub(super) struct Link {
     from_host: VecDeque<Event>,
 }
 
+/// The value of `stonith-watchdog-timeout` that disarms a watchdog.
+const DISARMED: &str = "0";
+
+impl Link {
+    /// Whether this event tells the member that the host's watchdog is armed, and no later order disarms it.
+    fn confirms_watchdog(&self, event: &Event) -> bool {
+        let value = match event {
+            Event::Connected { .. } if !self.is_probe => self.target.watchdog.as_deref(),
+            Event::WatchdogChecked(value) => Some(value.as_str()),
+            _ => None,
+        };
+        let disarms = |command: &Command| matches!(command, Command::CheckWatchdog(value) if value == DISARMED);
+        let has_disarmed =
+            |event: &Event| matches!(event, Event::WatchdogChecked(value) if value == DISARMED);
+
+        value.is_some_and(|value| value != DISARMED)
+            && !self.to_host.iter().any(disarms)
+            && !self.from_host.iter().any(has_disarmed)
+    }
+}
+
 impl Remotes {
     pub(super) fn reply(&mut self, node: &str, (member, id): Client, event: Event) {
         if let Some(link) = self.links.get_mut(&(member, node.into())).filter(|link| link.id == id)
@@ -64,6 +85,15 @@ impl World {
         command: Command,
     ) {
         let is_probe = matches!(command, Command::Probe(_));
+        let watchdog = match &command {
+            Command::Connect(target) => target.watchdog.as_deref(),
+            Command::CheckWatchdog(value) => Some(value.as_str()),
+            _ => None,
+        };
+        if watchdog == Some(DISARMED) {
+            self.remotes.maybe_disarmed.insert(node.clone());
+        }
+
         match command {
             Command::Connect(target) | Command::Probe(target) => {
                 self.remotes.close(member, &node);
@@ -116,6 +146,10 @@ impl World {
                 None => self.try_to_connect(member, &mut link, &mut events),
                 Some(_) => self.exchange(member, &mut link, &mut events),
             };
+            if events.iter().any(|event| link.confirms_watchdog(event)) {
+                self.remotes.maybe_disarmed.remove(&key.1);
+            }
+
             let (id, is_over) = (link.target.link, end.is_some());
             let input = |event| Input::Remote { node: key.1.clone(), link: id, event };
             self.remotes

@@ -1,0 +1,75 @@
+//! What a partition that runs resources may start and promote.
+
+use crm_api::trouble::Trouble;
+use crm_core::cib::Element;
+use crm_core::model::ownership::replicated;
+use crm_core::model::status::{self, Standing};
+use crm_messaging::group::NodeId;
+
+use crate::controller::context::Context;
+use crate::controller::facts::promotions::is_promoted;
+
+impl Context {
+    /// Whether this partition keeps its resources running, and recovers them.
+    pub fn may_run_services(&self) -> bool {
+        self.may_act() || self.ignores_quorum()
+    }
+
+    /// The absent nodes that have to be fenced before anything starts.
+    pub(super) fn unclean_nodes(&self) -> Vec<NodeId> {
+        let is_unclean = |node: &NodeId| match self.standing(*node) {
+            None => self.fences_unknown_nodes(),
+            Some(standing) => {
+                standing == Standing::Lost && status::is_expected(self.document(), *node)
+            }
+        };
+        let absent = self.cib.absent_nodes().into_iter();
+        absent.filter(|node| self.is_fencing_enabled() && is_unclean(node)).collect()
+    }
+
+    /// What has to happen before this partition can start a resource that is stopped; none if it can now.
+    pub fn condition_for_starts(&self) -> Option<String> {
+        if !self.may_run_services() || self.awaits_confirmation() {
+            return Some(self.return_of_absent_nodes());
+        }
+
+        let unclean = self.unclean_nodes();
+        let names = self.roster.names_of(&unclean);
+        (!unclean.is_empty()).then(|| format!("{names} is fenced, back or confirmed as off"))
+    }
+
+    /// The replicated clones that a stale partition does not promote. An instance that is promoted already keeps its role.
+    pub fn withheld_promotions(&self) -> Vec<&str> {
+        let clones = self.clones_with_stale_records().into_iter();
+        clones.filter(|clone| !self.has_primary(clone)).filter_map(Element::id).collect()
+    }
+
+    /// What has to happen before every resource that is stopped now could get its role back; none if it could at once.
+    pub(super) fn condition_for_recovery(&self) -> Option<String> {
+        let clones = self.clones_with_stale_records();
+        let has_stale_primary = clones.into_iter().any(|clone| self.has_primary(clone));
+        self.condition_for_starts()
+            .or_else(|| has_stale_primary.then(|| self.return_of_absent_nodes()))
+    }
+
+    fn return_of_absent_nodes(&self) -> String {
+        format!("{} is back or confirmed as off", self.roster.names_of(&self.cib.absent_nodes()))
+    }
+
+    fn clones_with_stale_records(&self) -> Vec<&Element> {
+        let configuration = self.document().child("configuration").filter(|_| self.is_stale());
+        configuration.map(replicated::clones).unwrap_or_default()
+    }
+
+    fn has_primary(&self, clone: &Element) -> bool {
+        self.members().iter().any(|node| is_promoted(self.document(), *node, clone))
+    }
+
+    /// The warning about [`Context::withheld_promotions`].
+    pub fn unpromoted_warning(&self) -> Option<Trouble> {
+        let resources: Vec<String> =
+            self.withheld_promotions().into_iter().map(String::from).collect();
+        let nodes = self.roster.names(&self.cib.absent_nodes());
+        (!resources.is_empty()).then_some(Trouble::UnpromotedAlone { resources, nodes })
+    }
+}

@@ -1,0 +1,325 @@
+//! Merges what returning nodes have committed into the replica that has won a synchronization.
+//!
+//! Only the first holder does this, and all members adopt its result before anything is scheduled. The changes of a side are
+//! applied together, if they [disturb](disturbance) nothing. Otherwise one commit has them and the next takes them back, so
+//! that the history keeps them. The records about a replicated clone follow its [primary](primaries).
+
+mod disturbance;
+mod primaries;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_core::cib::{self, Element, changed_objects, impose, restart};
+use crm_core::model::ownership::{conflict, keep_facts, replicated};
+use crm_core::model::status::{NodeState, Standing, StatusMut};
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::Commit;
+
+use super::replica::{Chain, CommitError, Replica};
+use crate::controller::commits::by_cluster;
+use crate::controller::context::Context;
+use crate::controller::membership::Branch;
+use crate::controller::outbox::Outbox;
+use crate::revisions::{name, version_of};
+pub use primaries::lifted_ban;
+
+const SCHEMA: &str = "validate-with";
+
+/// This member's replica, after all `branches` have been merged. `holders` are the members that share it.
+pub fn merge(
+    cx: &Context,
+    holders: &BTreeSet<NodeId>,
+    branches: &BTreeMap<NodeId, Branch>,
+    out: &mut Outbox,
+) -> Replica {
+    let mut sides: BTreeMap<&[u8], Vec<(NodeId, &Branch)>> = BTreeMap::new();
+    for (node, branch) in branches {
+        sides.entry(&branch.replica.chain).or_default().push((*node, branch));
+    }
+
+    let mut merged = cx.replica().clone();
+    for returning in sides.into_values() {
+        let names = cx.roster.names_of(returning.iter().map(|(node, _)| node));
+        let mut other = cx.replica().clone();
+        let outcome = other.adopt(&returning[0].1.replica).and_then(|()| {
+            let reunion =
+                Reunion { cx, holders, returning: &returning, names: &names, other: &other };
+            reunion.merge_into(merged.clone()).map_err(|error| error.to_string())
+        });
+        match outcome {
+            Ok(replica) => merged = replica,
+            Err(why) => {
+                let text = format!("the changes of {names} cannot be merged: {why}");
+                out.log_failure("commit", &cx.name_of(returning[0].0), "", text);
+            }
+        }
+    }
+    merged
+}
+
+/// Whether a replica has all commits of another, or has merged them.
+pub fn includes(replica: &Replica, other: &Replica) -> bool {
+    ancestors(replica).any(|chain| chain == other.chain())
+}
+
+/// Logs the commits that the merge has added to this member's replica, which was `before`.
+pub fn log(cx: &Context, before: &Replica, out: &mut Outbox) {
+    let newer = cx.replica().revisions().iter().take_while(|it| {
+        !it.merged.is_empty() && version_of(it.made.as_ref()) > before.version().configuration()
+    });
+    for revision in Vec::from_iter(newer).into_iter().rev() {
+        let (number, command) = (
+            name(version_of(revision.made.as_ref())),
+            revision.commit.as_ref().map_or("", |it| &it.command),
+        );
+        out.log(
+            "commit",
+            &revision.node,
+            "",
+            format!("configuration revision {number}: {command}"),
+        );
+    }
+}
+
+/// The chains whose changes a replica is known to contain, newest first.
+fn ancestors(replica: &Replica) -> impl Iterator<Item = Chain> {
+    let earlier = replica.revisions().iter().flat_map(|it| [&it.merged, &it.before]);
+    let earlier = earlier.filter_map(|digest| Chain::from_bytes(digest));
+    let mark = replica.mark();
+    let marked = [mark.branch, mark.parting.map(|parting| parting.head)];
+    let marked = marked.into_iter().flatten().map(|head| Chain(head.digest));
+    std::iter::once(replica.chain()).chain(earlier).chain(marked)
+}
+
+/// The document that a replica had when its chain was this one.
+fn document_at(replica: &Replica, chain: Chain) -> Option<Element> {
+    if replica.chain() == chain {
+        return Some(replica.cib().clone());
+    }
+    let next = replica.revisions().iter().find(|it| it.before[..] == chain.0)?;
+    let around =
+        replica.revisions().around(replica.cib(), replica.chain(), version_of(next.made.as_ref()));
+    around.ok().map(|(before, _)| before)
+}
+
+/// The newest document from which both descend, unless neither can reconstruct it any more.
+fn common_ancestor(ours: &Replica, theirs: &Replica) -> Option<Element> {
+    let known: BTreeSet<Chain> = ancestors(ours).collect();
+    let common = ancestors(theirs).find(|chain| known.contains(chain))?;
+    document_at(theirs, common).or_else(|| document_at(ours, common))
+}
+
+fn configuration(cib: &Element) -> Element {
+    cib.child("configuration").cloned().unwrap_or_else(|| Element::new("configuration"))
+}
+
+/// `cib` with the configuration and the schema of `source`.
+fn with_configuration_of(cib: &Element, source: &Element) -> Element {
+    let mut new = cib.clone();
+    *new.child_or_insert("configuration") = configuration(source);
+    if let Some(schema) = source.attr(SCHEMA) {
+        new.set_attr(SCHEMA, schema);
+    }
+    new
+}
+
+/// Whether `theirs` ends before anything that `ours` remembers, and there is no sign that it has changes of its own.
+fn is_far_behind(theirs: &Replica, ours: &Replica) -> bool {
+    let head = theirs.head();
+    let precedes_parting =
+        ours.mark().parting.is_none_or(|parting| head.index < parting.head.index);
+
+    theirs.mark().provisional.is_none()
+        && precedes_parting
+        && ours.has((theirs.version().configuration(), theirs.chain()))
+}
+
+/// Three documents, each with the schema and the configuration of a side.
+struct Versions {
+    /// Their common ancestor, if it is known.
+    base: Option<Element>,
+    ours: Element,
+    theirs: Element,
+}
+
+impl Versions {
+    fn of(ours: &Replica, theirs: &Replica) -> Versions {
+        let base = match common_ancestor(ours, theirs) {
+            _ if includes(ours, theirs) => Some(theirs.cib().clone()),
+            None if is_far_behind(theirs, ours) => Some(theirs.cib().clone()),
+            base => base,
+        };
+        let mut versions =
+            Versions { base, ours: ours.cib().clone(), theirs: theirs.cib().clone() };
+
+        // The other side's restarts have ended with it, and the cluster maintains its facts by itself.
+        let current = configuration(&versions.ours);
+        for document in versions.base.iter_mut().chain([&mut versions.theirs]) {
+            restart::finish_all(document);
+            keep_facts(&current, document.child_or_insert("configuration"));
+        }
+        versions
+    }
+
+    /// Gives all three the records about a clone that one of the sides has.
+    fn settle_records(&mut self, clone: &Element, takes_theirs: bool) {
+        let source = configuration(if takes_theirs { &self.theirs } else { &self.ours });
+        for document in self.base.iter_mut().chain([&mut self.ours, &mut self.theirs]) {
+            replicated::copy_records(&source, document.child_or_insert("configuration"), clone);
+        }
+    }
+
+    /// Our document with this configuration, and with their schema if they have changed it.
+    fn combined(&self, configuration: Element) -> Element {
+        let mut new = self.ours.clone();
+        *new.child_or_insert("configuration") = configuration;
+
+        let base_schema = self.base.as_ref().and_then(|base| base.attr(SCHEMA));
+        if let Some(schema) = self.theirs.attr(SCHEMA).filter(|schema| Some(*schema) != base_schema)
+        {
+            new.set_attr(SCHEMA, schema);
+        }
+        new
+    }
+
+    /// The changes of both sides, or why they cannot be combined.
+    fn merged(&self) -> Result<Element, String> {
+        let base = self.base.as_ref().ok_or("the two histories have no known common revision")?;
+        cib::merge(&configuration(base), &configuration(&self.ours), &configuration(&self.theirs))
+            .map(|both| self.combined(both))
+            .map_err(|objects| format!("both sides have changed {}", objects.join(", ")))
+    }
+
+    /// The changes of both sides, where theirs prevail.
+    fn preferring_theirs(&self) -> Option<Element> {
+        let base = configuration(self.base.as_ref()?);
+        let (both, _) = impose(&base, &configuration(&self.ours), &configuration(&self.theirs));
+        Some(self.combined(both))
+    }
+}
+
+/// The merge of the replica that some returning nodes share.
+struct Reunion<'a> {
+    cx: &'a Context,
+    holders: &'a BTreeSet<NodeId>,
+    returning: &'a [(NodeId, &'a Branch)],
+    /// Their names, for users.
+    names: &'a str,
+    other: &'a Replica,
+}
+
+impl Reunion<'_> {
+    fn merge_into(&self, mut replica: Replica) -> Result<Replica, CommitError> {
+        let joint = self.joint_status(replica.cib());
+        let mut versions = Versions::of(&replica, self.other);
+        let their_version = versions.preferring_theirs();
+
+        let rulings = primaries::decide(self, &versions, &joint, &replica);
+        for ruling in &rulings {
+            versions.settle_records(&ruling.clone, ruling.keeps_theirs);
+        }
+
+        let outcome = self.harmless_merge(&versions, &joint, &replica);
+        let mut result = outcome.clone().unwrap_or_else(|_| versions.ours.clone());
+        for ruling in &rulings {
+            ruling.write_ban(self.cx, &mut result);
+        }
+
+        let names = self.names;
+        if outcome.is_ok() && !rulings.iter().any(|ruling| ruling.drops_their_records) {
+            let is_unchanged =
+                result.child("configuration") == replica.cib().child("configuration");
+            if !(is_unchanged && includes(&replica, self.other)) {
+                self.commit(&mut replica, &result, format!("crmd: merge the changes of {names}"))?;
+            }
+            return Ok(replica);
+        }
+
+        let is_valid =
+            |new: &Element| replica.would_take(&with_configuration_of(replica.cib(), new));
+        let their_version =
+            their_version.filter(is_valid).unwrap_or_else(|| versions.theirs.clone());
+        self.commit(
+            &mut replica,
+            &their_version,
+            format!("crmd: keep the changes of {names} in the history"),
+        )?;
+
+        let command = match outcome {
+            Ok(_) => format!("crmd: set aside what the agents on {names} have recorded"),
+            Err(reason) => {
+                let text = format!(
+                    "the changes that {names} has made meanwhile ({}) are not applied, because {reason}",
+                    changes_of_theirs(&versions)
+                );
+                let revision = name(replica.version().next_epoch());
+                conflict::record(result.child_or_insert("configuration"), &revision, &text);
+                format!("crmd: set aside the changes of {names}")
+            }
+        };
+        self.commit(&mut replica, &result, command)?;
+        Ok(replica)
+    }
+
+    /// The document with the changes of both sides, or why theirs are not applied.
+    fn harmless_merge(
+        &self,
+        versions: &Versions,
+        joint: &Element,
+        replica: &Replica,
+    ) -> Result<Element, String> {
+        let merged = versions.merged()?;
+        if !replica.would_take(&merged) {
+            return Err("they do not fit the present configuration".into());
+        }
+
+        let before = with_configuration_of(joint, &versions.ours);
+        let after = with_configuration_of(joint, &merged);
+        match disturbance::find(before, after, self.cx.moment()) {
+            Some(disturbance) => Err(format!("they would {disturbance}")),
+            None => Ok(merged),
+        }
+    }
+
+    /// `cib` with the status that the members will have together.
+    fn joint_status(&self, cib: &Element) -> Element {
+        let mut joint = cib.clone();
+        let mut status = StatusMut::new(&mut joint);
+        status.set_quorum(true);
+        for node in self.cx.membership.active_members() {
+            status.set_standing(node, &self.cx.name_of(node), Standing::Member);
+        }
+        for (node, branch) in self.returning {
+            let mut state = status.node(node, &self.cx.name_of(*node));
+            match &branch.node_state {
+                Some(sent) => state.adopt_contents(NodeState::from_xml(sent)),
+                None => state.erase_contents(),
+            }
+        }
+        joint
+    }
+
+    fn commit(
+        &self,
+        replica: &mut Replica,
+        source: &Element,
+        command: String,
+    ) -> Result<(), CommitError> {
+        let note = Commit { time_ms: self.cx.now.wall_ms, ..by_cluster(command) };
+        let origin = self.cx.name_of(self.returning[0].0);
+        replica.commit_merged(
+            &with_configuration_of(replica.cib(), source),
+            self.other,
+            note,
+            &origin,
+        )
+    }
+}
+
+/// The names of the objects that the returning side has changed.
+fn changes_of_theirs(versions: &Versions) -> String {
+    let base = configuration(versions.base.as_ref().unwrap_or(&versions.ours));
+    let objects = changed_objects(&base, &configuration(&versions.theirs));
+    let names = objects.iter().map(|object| object.trim_start_matches(['+', '-', '~']));
+    Vec::from_iter(names).join(", ")
+}

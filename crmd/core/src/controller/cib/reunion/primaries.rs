@@ -1,0 +1,188 @@
+//! Which side keeps the primary of a replicated clone, and whether the copies of the other side may be promoted.
+
+use std::collections::BTreeSet;
+
+use crm_api::observation::NodeReport;
+use crm_core::cib::Element;
+use crm_core::cib::attributes::value_of;
+use crm_core::model::change::{primitives, resources};
+use crm_core::model::ownership::conflict::{self, Ban};
+use crm_core::model::ownership::replicated;
+use crm_core::model::status::saved::Memory;
+use crm_core::model::status::{self, history};
+use crm_core::scalar::gtid::Position;
+use crm_messaging::group::NodeId;
+
+use super::{Reunion, Versions, configuration};
+use crate::controller::Observations;
+use crate::controller::context::Context;
+use crate::controller::facts::promotions::is_promoted;
+use crate::controller::facts::{self, Fact};
+use crate::controller::replica::Replica;
+
+/// The decision about one clone.
+pub(super) struct Ruling {
+    pub(super) clone: Element,
+    /// The primary and the records of the returning side stay.
+    pub(super) keeps_theirs: bool,
+    /// The returning side has written records that do not stay.
+    pub(super) drops_their_records: bool,
+    /// The nodes whose copies may have diverged from the primary's.
+    banned: Vec<NodeId>,
+}
+
+impl Ruling {
+    pub(super) fn write_ban(&self, cx: &Context, cib: &mut Element) {
+        let names = cx.roster.names(&self.banned);
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        if let Some(clone) = self.clone.id().filter(|_| !names.is_empty()) {
+            conflict::ban_promotion(cib, clone, &names);
+        }
+    }
+}
+
+/// What one side has done with a clone while the nodes were apart.
+struct Side {
+    nodes: Vec<NodeId>,
+    /// Those that have a promoted instance now.
+    primaries: Vec<NodeId>,
+    has_promoted: bool,
+    has_recorded: bool,
+}
+
+impl Side {
+    fn new(
+        nodes: Vec<NodeId>,
+        clone: &Element,
+        joint: &Element,
+        facts: &[Fact],
+        has_recorded: bool,
+    ) -> Side {
+        let primaries: Vec<NodeId> =
+            nodes.iter().copied().filter(|node| is_promoted(joint, *node, clone)).collect();
+        let is_promotion = |fact: &Fact| {
+            matches!(fact, Fact::Promoted { resource, node }
+                if nodes.contains(node) && primitives(clone).any(|id| id == resource))
+        };
+        let has_promoted = !primaries.is_empty() || facts.iter().any(is_promotion);
+        Side { nodes, primaries, has_promoted, has_recorded }
+    }
+
+    /// The side with the greater evidence keeps its primary.
+    fn evidence(&self) -> (bool, bool, bool) {
+        (!self.primaries.is_empty(), self.has_promoted, self.has_recorded)
+    }
+
+    /// What its primary has committed, if the agent publishes that.
+    fn position(&self, clone: &Element, joint: &Element) -> Option<Position> {
+        let attribute = format!("{}-position", database(clone)?);
+        Position::published(status::transient(joint, self.primaries.first()?, &attribute)?)
+    }
+}
+
+/// Decides about every replicated clone. `joint` has the status of both sides.
+pub(super) fn decide(
+    reunion: &Reunion<'_>,
+    versions: &Versions,
+    joint: &Element,
+    replica: &Replica,
+) -> Vec<Ruling> {
+    let our_facts: Vec<Fact> = facts::all(replica.cib()).collect();
+    let memories = reunion.returning.iter().filter_map(|(_, branch)| Memory::parse(&branch.memory));
+    let their_facts: Vec<Fact> =
+        memories.flat_map(|memory| Vec::from_iter(memory.facts())).collect();
+    // Otherwise the second promotion has followed a fencing, as in any failover.
+    let have_parted = replica.mark().parting != reunion.other.mark().parting;
+
+    let base = versions.base.as_ref().map(configuration);
+    let [ours, theirs] = [&versions.ours, &versions.theirs].map(configuration);
+    let rule = |clone: &Element| {
+        let records_differ = replicated::records_differ(&ours, &theirs, clone);
+        let has_recorded = |side: &Element| {
+            records_differ
+                && base.as_ref().is_none_or(|base| replicated::records_differ(base, side, clone))
+        };
+        let returning = reunion.returning.iter().map(|(node, _)| *node).collect();
+        let holders = reunion.holders.iter().copied().collect();
+        let our_side = Side::new(holders, clone, joint, &our_facts, has_recorded(&ours));
+        let their_side = Side::new(returning, clone, joint, &their_facts, has_recorded(&theirs));
+
+        let positions = their_side.position(clone, joint).zip(our_side.position(clone, joint));
+        let is_ahead =
+            positions.is_some_and(|(theirs, ours)| theirs.holds(&ours) && !ours.holds(&theirs));
+        let keeps_theirs = is_ahead || their_side.evidence() > our_side.evidence();
+
+        let both_may_have_written =
+            (have_parted && our_side.has_promoted && their_side.has_promoted)
+                || (our_side.has_recorded && their_side.has_recorded);
+        let drops_their_records = their_side.has_recorded && !keeps_theirs;
+        let other_side = if keeps_theirs { our_side } else { their_side };
+        let banned = match both_may_have_written {
+            false => Vec::new(),
+            // This agent refuses to promote a copy that is not current. The ban only chooses the instance to be demoted.
+            true if database(clone).is_some() => other_side.primaries,
+            true => other_side.nodes,
+        };
+        Ruling { clone: clone.clone(), keeps_theirs, drops_their_records, banned }
+    };
+    replicated::clones(&ours).into_iter().map(rule).collect()
+}
+
+/// The primitive of a clone that the built-in `mysql` agent runs.
+fn database(clone: &Element) -> Option<&str> {
+    let is_built_in = |part: &&Element| {
+        part.attr("provider") == Some("crm") && part.attr("type") == Some("mysql")
+    };
+    clone.descendants().find(is_built_in)?.id()
+}
+
+/// A constraint that is no longer needed, because the agent can tell by itself whether the copies are current.
+pub fn lifted_ban<'a>(cx: &'a Context, observations: &Observations) -> Option<Ban<'a>> {
+    let cib = cx.document();
+    conflict::bans(cib).find(|ban| {
+        let all = cib.child("configuration").map(resources).unwrap_or_default();
+        let nodes: Option<BTreeSet<NodeId>> =
+            ban.nodes.iter().map(|name| cx.node_named(name)).collect();
+        let (Some(clone), Some(nodes)) =
+            (all.get(ban.clone), nodes.filter(|nodes| !nodes.is_empty()))
+        else {
+            return false;
+        };
+
+        match database(clone) {
+            Some(id) => nodes.iter().all(|node| has_stepped_down(cx, *node, clone, id)),
+            None => is_drbd_in_sync(cx, clone, observations),
+        }
+    })
+}
+
+/// Whether the server on a node has been demoted, and its agent has withdrawn the score of a primary.
+fn has_stepped_down(cx: &Context, node: NodeId, clone: &Element, id: &str) -> bool {
+    let cib = cx.document();
+    let score =
+        |node: NodeId| status::transient(cib, node, &format!("master-{id}"))?.parse::<i64>().ok();
+    let is_settled = |recorded: history::ResourceHistory<'_>| {
+        history::base(recorded.id()) == id && recorded.last().is_some_and(|last| !last.is_pending())
+    };
+    let mut primaries = cx.members().iter().filter(|member| is_promoted(cib, **member, clone));
+
+    cx.is_member(node)
+        && history::resources(cib, node).any(is_settled)
+        && primaries.all(|primary| *primary != node && score(*primary) > score(node))
+}
+
+/// Whether a clone runs DRBD, and its primary reports that all peers are connected and up to date.
+fn is_drbd_in_sync(cx: &Context, clone: &Element, observations: &Observations) -> bool {
+    let agent = clone.descendants().find(|part| part.attr("type") == Some("drbd"));
+    let Some(name) = agent.and_then(|primitive| value_of(primitive, "drbd_resource")) else {
+        return false;
+    };
+
+    let of_primaries =
+        observations.reports().iter().filter(|(node, _)| is_promoted(cx.document(), **node, clone));
+    let reports =
+        of_primaries.filter_map(|(_, report)| serde_json::from_slice::<NodeReport>(report).ok());
+    reports
+        .flat_map(|report| report.drbd)
+        .any(|drbd| drbd.name == name && drbd.primary && drbd.is_fully_replicated())
+}

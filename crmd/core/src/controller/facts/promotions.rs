@@ -1,0 +1,60 @@
+//! Which instances have been promoted while some node was absent. A [reunion](crate::controller::cib::reunion) needs that even
+//! after a power failure.
+
+use crm_core::cib::Element;
+use crm_core::model::change::primitives;
+use crm_core::model::ownership::replicated;
+use crm_core::model::status::history::{self, ResourceHistory};
+use crm_messaging::group::NodeId;
+
+use super::{Fact, all, edit};
+use crate::controller::context::StatusWriter;
+use crate::controller::membership::Capability;
+use crate::controller::outbox::Outbox;
+
+/// Whether a node has a promoted instance of a clone.
+pub fn is_promoted(cib: &Element, node: NodeId, clone: &Element) -> bool {
+    promoted_primitives(cib, node, clone).next().is_some()
+}
+
+fn promoted_primitives<'a>(
+    cib: &'a Element,
+    node: NodeId,
+    clone: &'a Element,
+) -> impl Iterator<Item = &'a str> {
+    let is_promoted = |recorded: &ResourceHistory<'_>| {
+        recorded.activity().is_some_and(|activity| activity.is_promoted)
+    };
+    let promoted = history::resources(cib, node).filter(is_promoted);
+    promoted
+        .map(|recorded| history::base(recorded.id()))
+        .filter(|id| primitives(clone).any(|own| own == *id))
+}
+
+/// Brings these facts up to date after a view or a promotion.
+pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
+    let is_complete = cx.nodes().keys().all(|node| cx.is_member(*node));
+    if is_complete {
+        if all(cx.document()).any(|fact| matches!(fact, Fact::Promoted { .. })) {
+            edit(cx, out, |facts| facts.retain(|fact| !matches!(fact, Fact::Promoted { .. })));
+        }
+        return;
+    }
+    // A partition without quorum demotes its instances before another one promotes any.
+    if !cx.all_support(Capability::Release05) || !(cx.has_quorum() || cx.ignores_quorum()) {
+        return;
+    }
+
+    let cib = cx.document();
+    let mut current = Vec::new();
+    for clone in cib.child("configuration").map(replicated::clones).unwrap_or_default() {
+        for &node in cx.members() {
+            let promoted = promoted_primitives(cib, node, clone);
+            current.extend(promoted.map(|id| Fact::Promoted { resource: id.into(), node }));
+        }
+    }
+    edit(cx, out, |facts| {
+        current.retain(|fact| !facts.contains(fact));
+        facts.extend(current);
+    });
+}

@@ -1,0 +1,5 @@
+<status>
+  <facts>
+    <departed node="2"/>
+  </facts>
+</status>

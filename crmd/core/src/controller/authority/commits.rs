@@ -12,6 +12,7 @@ use crm_core::model::change::resources;
 use crm_core::model::ownership::Purpose;
 use crm_messaging::group::NodeId;
 
+use crate::controller::cib::configuration::has_resources;
 use crate::controller::context::Context;
 use crate::controller::membership::Capability;
 use crate::replication::Closed;
@@ -115,10 +116,12 @@ impl Context {
     /// Whether this partition may make provisional commits. A node of an older release would not merge them.
     pub fn may_commit_provisionally(&self) -> bool {
         let is_older = |node: &NodeId| self.membership.capabilities().predates_release_04(*node);
+        let waits_with_resources =
+            || has_resources(self.document()) && self.outdated_warning().is_some();
         self.is_in_sync()
             && self.all_support(Capability::Release04)
             && !self.nodes().keys().any(is_older)
-            && (self.may_run_services() || self.outdated_warning().is_some())
+            && (self.may_run_services() || waits_with_resources())
     }
 
     /// A partition that cannot start a resource does not stop it in order to start it.

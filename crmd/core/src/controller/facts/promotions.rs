@@ -8,6 +8,7 @@ use crm_core::model::status::history::{self, ResourceHistory};
 use crm_messaging::group::NodeId;
 
 use super::{Fact, all, edit};
+use crate::controller::cib::configuration;
 use crate::controller::context::StatusWriter;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
@@ -33,8 +34,9 @@ fn promoted_primitives<'a>(
 
 /// Brings these facts up to date after a view or a promotion.
 pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
-    let is_complete = cx.nodes().keys().all(|node| cx.is_member(*node));
-    if is_complete {
+    // Members learn of a new node at different times, but get its entry at the same position.
+    let has_entry = |node: NodeId| configuration::has_entry(cx.document(), node);
+    if !cx.cib.absent_nodes().into_iter().any(has_entry) {
         if all(cx.document()).any(|fact| matches!(fact, Fact::Promoted { .. })) {
             edit(cx, out, |facts| facts.retain(|fact| !matches!(fact, Fact::Promoted { .. })));
         }

@@ -214,7 +214,7 @@ shard_aarch64_packages() {
 
 shard_aarch64_tests() { # the simulations are deterministic, and would take over an hour in the emulator
     prepare
-    step "unit tests on aarch64" on_aarch64 tests/aarch64/unit-tests --skip simulation:: --skip replication::check:: --skip the_listed_tests_fail
+    step "unit tests on aarch64" on_aarch64 tests/aarch64/unit-tests --skip simulation:: --skip replication::check:: --skip each_rule_has_a_test
 }
 
 shard_console() {

@@ -67,6 +67,13 @@ pub fn context_after_loss(survivors: u32, properties: &[(&str, &str)]) -> Contex
 
 /// The controllers of three synchronized nodes with these cluster properties.
 pub fn controllers(properties: &[(&str, &str)]) -> Vec<Controller> {
+    let mut members = new_controllers(properties);
+    install(&mut members, &view(1, 3));
+    members
+}
+
+/// The same before their first view.
+pub fn new_controllers(properties: &[(&str, &str)]) -> Vec<Controller> {
     let mut set = Element::new("cluster_property_set").with("id", "cib-bootstrap-options");
     for (name, value) in properties {
         set.push(
@@ -76,10 +83,7 @@ pub fn controllers(properties: &[(&str, &str)]) -> Vec<Controller> {
     let mut cib = empty_cib();
     cib.at_mut(&["configuration", "crm_config"]).unwrap().push(set);
     let replica = Replica::from_disk(cib, Chain::default(), VecDeque::new());
-    let mut members: Vec<_> =
-        (1..=3).map(|n| Controller::new(settings(3, n), replica.clone())).collect();
-    install(&mut members, &view(1, 3));
-    members
+    (1..=3).map(|n| Controller::new(settings(3, n), replica.clone())).collect()
 }
 
 /// Passes one input to a controller. The messages that it sends are not delivered.
@@ -99,6 +103,11 @@ pub fn changed_list(nodes: u32) -> Listing {
 
 /// Delivers a view, and everything that follows from it on a perfect ring with perfect disks.
 pub fn install(members: &mut [Controller], view: &View) {
+    install_altered(members, view, |_, body| body);
+}
+
+/// The same, but each message is changed on its way from its sender.
+pub fn install_altered(members: &mut [Controller], view: &View, alter: fn(NodeId, Body) -> Body) {
     let count = members.len();
     let mut queue: VecDeque<_> = (0..count).map(|at| (at, Input::View(view.clone()))).collect();
     while let Some((at, input)) = queue.pop_front() {
@@ -106,6 +115,7 @@ pub fn install(members: &mut [Controller], view: &View) {
             match effect {
                 Effect::Send(data) => {
                     let from = members[at].context.local();
+                    let data = wire::encode(alter(from, wire::decode(data).unwrap()));
                     queue.extend(
                         (0..count).map(|to| (to, Input::Message { from, data: data.clone() })),
                     );

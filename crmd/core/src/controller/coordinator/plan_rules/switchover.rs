@@ -167,8 +167,9 @@ mod tests {
         let cib = crm_core::cib::parse(xml).unwrap();
         let nodes = BTreeMap::new();
         let now = Moment::default();
-        let mut graph = scheduler::schedule(&Input::new(&cib, now)).graph;
-        promote_before_stopping(&Situation::new(&cib, &nodes, now, true, false), &mut graph);
+        let scheduled = scheduler::schedule(&Input::new(&cib, now)).graph;
+        let graph =
+            Situation::new(&cib, &nodes, now, true, false).select(scheduled, |_, _, _| {}).graph;
         assert_eq!(graph.deadlocked().count(), 0);
 
         let chains = graph.included().map(|(ix, _)| longest_chain(&graph, ix));

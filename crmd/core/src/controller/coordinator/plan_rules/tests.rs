@@ -1,3 +1,5 @@
+mod plans;
+
 use std::sync::LazyLock;
 
 use super::*;
@@ -45,20 +47,22 @@ fn the_manual_has_every_rule_in_its_place() {
 }
 
 /// Each line has a rule, and a test that needs it.
-const NEEDED_BY: &str = include_str!("needed_by.txt");
+const NEEDED_BY: &str = include_str!("tests/needed_by.txt");
 
-/// Runs this program again for each line.
+/// Runs this program again for each rule.
 #[test]
-fn the_listed_tests_fail_without_their_rules() {
-    for (name, test) in NEEDED_BY.lines().map(|line| line.split_once(' ').unwrap()) {
-        assert!(RULES.iter().any(|rule| rule.name == name), "there is no rule {name}");
+fn each_rule_has_a_test_that_fails_without_it() {
+    let lines = Vec::from_iter(NEEDED_BY.lines().map(|line| line.split_once(' ').unwrap()));
+    assert!(lines.iter().map(|(name, _)| *name).eq(RULES.iter().map(|rule| rule.name)));
+
+    let passes_without = |(name, test): &&(&str, &str)| {
         let mut command = std::process::Command::new(std::env::current_exe().unwrap());
-        let output = command
-            .args(["--exact", test])
-            .env(WITHOUT, name)
-            .env_remove("CRM_LONG")
-            .output()
-            .unwrap();
-        assert!(!output.status.success(), "{test} passes without {name}, or does not exist");
-    }
+        command.args(["--exact", test]).env(WITHOUT, name).env_remove("CRM_LONG");
+        command.output().unwrap().status.success()
+    };
+    let unproven = Vec::from_iter(lines.iter().filter(passes_without));
+    assert!(
+        unproven.is_empty(),
+        "these tests pass without their rules, or do not exist: {unproven:?}"
+    );
 }

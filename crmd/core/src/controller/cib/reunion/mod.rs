@@ -64,14 +64,13 @@ pub fn includes(replica: &Replica, other: &Replica) -> bool {
 
 /// Logs the commits that the merge has added to this member's replica, which was `before`.
 pub fn log(cx: &Context, before: &Replica, out: &mut Outbox) {
-    let newer = cx.replica().revisions().iter().take_while(|it| {
-        !it.merged.is_empty() && version_of(it.made.as_ref()) > before.version().configuration()
+    let newer = cx.replica().revisions().iter().take_while(|revision| {
+        !revision.merged.is_empty()
+            && version_of(revision.made.as_ref()) > before.version().configuration()
     });
     for revision in Vec::from_iter(newer).into_iter().rev() {
-        let (number, command) = (
-            name(version_of(revision.made.as_ref())),
-            revision.commit.as_ref().map_or("", |it| &it.command),
-        );
+        let number = name(version_of(revision.made.as_ref()));
+        let command = revision.commit.as_ref().map_or("", |commit| &commit.command);
         out.log(
             "commit",
             &revision.node,
@@ -83,7 +82,8 @@ pub fn log(cx: &Context, before: &Replica, out: &mut Outbox) {
 
 /// The chains whose changes a replica is known to contain, newest first.
 fn ancestors(replica: &Replica) -> impl Iterator<Item = Chain> {
-    let earlier = replica.revisions().iter().flat_map(|it| [&it.merged, &it.before]);
+    let earlier =
+        replica.revisions().iter().flat_map(|revision| [&revision.merged, &revision.before]);
     let earlier = earlier.filter_map(|digest| Chain::from_bytes(digest));
     let mark = replica.mark();
     let marked = [mark.branch, mark.parting.map(|parting| parting.head)];
@@ -96,7 +96,7 @@ fn document_at(replica: &Replica, chain: Chain) -> Option<Element> {
     if replica.chain() == chain {
         return Some(replica.cib().clone());
     }
-    let next = replica.revisions().iter().find(|it| it.before[..] == chain.0)?;
+    let next = replica.revisions().iter().find(|revision| revision.before[..] == chain.0)?;
     let around =
         replica.revisions().around(replica.cib(), replica.chain(), version_of(next.made.as_ref()));
     around.ok().map(|(before, _)| before)

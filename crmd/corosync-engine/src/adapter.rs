@@ -361,9 +361,9 @@ impl Adapter {
         Some(self.lease.as_ref()?.expires(self.tolerated_stall()))
     }
 
-    /// The processes that have failed.
-    fn silent_processes(&self) -> impl Iterator<Item = Process> + '_ {
-        self.peers.silent(self.timing.missed_heartbeats(self.tolerated_stall()))
+    /// The processes that have been silent for `token` and this much longer.
+    fn silent_processes(&self, stall: Duration) -> impl Iterator<Item = Process> + '_ {
+        self.peers.silent(self.timing.missed_heartbeats(stall))
     }
 
     /// A node that waits for its disk stays silent, so that the others form a view without it if that takes too long.

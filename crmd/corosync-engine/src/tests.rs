@@ -246,8 +246,10 @@ fn a_daemon_that_is_restarted_after_a_crash_is_missing_from_no_view() {
 #[test]
 fn a_stopped_daemon_is_excluded_and_rejoins() {
     let mut cluster = Cluster::new(3);
-    cluster.model.pause_daemon(N3, ms(3000));
-    cluster.run(2000);
+    cluster.model.pause_daemon(N3, ms(29_000));
+    cluster.run(24_000);
+    assert_eq!(cluster.state(N1), (3, true));
+    cluster.run(4000);
     assert_eq!(cluster.state(N1), (2, true));
     cluster.run(2000);
     assert_eq!((cluster.state(N1), cluster.state(N3)), ((3, true), (3, true)));

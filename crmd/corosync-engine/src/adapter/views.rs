@@ -112,12 +112,13 @@ impl Adapter {
         }
     }
 
-    /// Starts a round if a process that this node depends on has fallen silent.
+    /// Starts a round if a process that this node depends on has fallen silent. A round tolerates no stall, because a failover
+    /// may be waiting for it.
     pub(super) fn check_silence(&mut self) {
-        let is_needed = |process| {
-            self.round.awaits(process) || self.order.as_ref().is_some_and(|o| o.contains(process))
-        };
-        let is_blocked = self.silent_processes().any(is_needed);
+        let is_member = |process| self.order.as_ref().is_some_and(|order| order.contains(process));
+        let is_blocked =
+            self.silent_processes(Duration::ZERO).any(|process| self.round.awaits(process))
+                || self.silent_processes(self.tolerated_stall()).any(is_member);
         self.candidacy.wants_round |= is_blocked;
     }
 
@@ -210,7 +211,7 @@ impl Adapter {
         let accepts = &self.votes.listed() | &self.view.members;
         let offer = Offer {
             number: self.numbers.next,
-            silent: self.silent_processes().map(Process::packed).collect(),
+            silent: self.silent_processes(Duration::ZERO).map(Process::packed).collect(),
             accepts: accepts.iter().map(|node| node.0).collect(),
             list: self.votes.newest().id.into(),
             is_quorate: self.view.quorate && self.events.iter().all(|(at, _)| *at <= now),

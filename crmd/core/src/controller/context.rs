@@ -17,7 +17,7 @@ use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::Ring;
 
 use super::authority::Authority;
-use super::cib::calls::Host;
+use super::cib::calls::{Host, Releases};
 use super::cib::replica::Replica;
 use super::cib::{self, Cib};
 use super::membership::{self, Capability, Membership};
@@ -149,6 +149,14 @@ impl Context {
 
     pub fn supports_remote_nodes(&self) -> bool {
         self.all_support(Capability::RemoteNodes)
+    }
+
+    /// How all members record a result.
+    pub fn releases(&self) -> Releases {
+        Releases {
+            is_release_03: self.all_support(Capability::Release03),
+            is_release_05: self.all_support(Capability::Release05),
+        }
     }
 
     pub fn view(&self) -> Option<&View> {

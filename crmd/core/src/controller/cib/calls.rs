@@ -12,9 +12,6 @@ use crm_lrm::operation::{ExecutionStatus, ExitCode};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Agent, Order, Result as OpResult};
 
-use crate::controller::context::Context;
-use crate::controller::membership::Capability;
-
 /// A member, or a remote or guest node.
 pub type Host = status::Host<NodeId>;
 
@@ -148,17 +145,8 @@ pub fn record_order(
 /// What all members support of the ways to record a result.
 #[derive(Clone, Copy, Debug)]
 pub struct Releases {
-    is_release_03: bool,
-    is_release_05: bool,
-}
-
-impl Releases {
-    pub fn of(cx: &Context) -> Releases {
-        Releases {
-            is_release_03: cx.all_support(Capability::Release03),
-            is_release_05: cx.all_support(Capability::Release05),
-        }
-    }
+    pub is_release_03: bool,
+    pub is_release_05: bool,
 }
 
 /// Records a result, and counts it if it is a failure that its order wants counted. Returns false, and records nothing,

@@ -1,18 +1,16 @@
 //! The `Hello`, with which a member reports its state at the start of a synchronization.
 
-use std::time::Duration;
-
 use crm_core::model::status::transient::AttributeSets;
 use crm_core::model::status::{self, NodeState};
 use crm_core::scheduler::model::DAEMON_FEATURE_SET;
 use crm_messaging::group::NodeId;
-use crm_messaging::proto::peer::{self, Hello, Position};
+use crm_messaging::proto::peer::{Hello, Position};
 
 use super::capabilities;
 use crate::controller::cib::replica::mark_to_wire;
 use crate::controller::cib::xml_length;
 use crate::controller::context::Context;
-use crate::controller::wire::ring_to_wire;
+use crate::controller::wire::{activity_to_wire, ring_to_wire};
 use crate::replication::Activity;
 
 /// Bytes that the transient attributes of all nodes may take in a `Hello`.
@@ -85,21 +83,6 @@ pub fn hello(cx: &Context, own: Introduction) -> Hello {
         activity: Some(activity_to_wire(own.activity)),
         fence_targets: own.fence_targets.iter().map(|node| node.0).collect(),
     }
-}
-
-fn activity_to_wire(
-    Activity { runs_services, is_majority, serving_for }: Activity,
-) -> peer::Activity {
-    let serving_for_ms =
-        serving_for.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-    peer::Activity { runs_services, is_majority, serving_for_ms }
-}
-
-/// What the sender's partition was doing for clients; nothing, if its release does not say.
-pub(super) fn activity_of(hello: &Hello) -> Activity {
-    let peer::Activity { runs_services, is_majority, serving_for_ms } =
-        hello.activity.unwrap_or_default();
-    Activity { runs_services, is_majority, serving_for: serving_for_ms.map(Duration::from_millis) }
 }
 
 fn uptime_ms(cx: &Context) -> Option<u64> {

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Hello, Position};
 
-use super::hello::activity_of;
 use super::{capabilities, older_releases};
 use crate::controller::cib::replica::{head, links_from_wire, mark_from_wire};
+use crate::controller::wire::activity_of;
 use crate::replication::{self, Claim as Copy, Mark, NO_ERA};
 
 /// What the members of a view conclude from each other's [`Hello`]s.

@@ -180,7 +180,7 @@ fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &m
     // The start has replaced the entry of the stop. Once its failure expires, an older arrival would show it as running.
     let forgets_arrival = is_failed_connect && cx.all_support(Capability::Release04);
     let (mut is_current, is_release_03) = (true, cx.all_support(Capability::Release03));
-    let releases = calls::Releases::of(cx);
+    let releases = cx.releases();
     let is_first_run = calls::is_first_run(cx.document(), node, &result);
     let keeps_time = is_release_03 && calls::is_ignored_failure(&result, is_first_run);
     let is_pending = result.agent.is_some() && calls::is_pending(cx.document(), node, &result);
@@ -363,7 +363,7 @@ pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, ou
         .and_then(|node| as_result(cx.document(), &node, failure).map(|result| (node, result)));
     if let Some((node, result)) = &found {
         let name = cx.name_of_host(node);
-        let releases = calls::Releases::of(cx);
+        let releases = cx.releases();
         if failure.ends_pending && cx.all_support(Capability::Release04) {
             cx.update(|status| status.forget_operations(node, resource, |op| op.is_pending()));
         }

@@ -326,13 +326,49 @@ impl Replica {
             return Err(stale);
         }
         // A merged change that conflicts with another is not invalid: it has to be rebuilt on the current version.
-        let (mut new, back) = self.changed(commit).map_err(|why| if fits { why } else { stale })?;
+        let (new, back) = self.changed(commit).map_err(|why| if fits { why } else { stale })?;
         let asked = Version::of(&new);
         let version = if asked.admin_epoch > current.admin_epoch {
             Version { num_updates: 0, ..asked }
         } else {
             current.next_epoch()
         };
+        Ok(self.append(commit, origin, version, new, &back))
+    }
+
+    /// Commits a document that takes account of `other`, the replica of another partition. The commit is provisional, and
+    /// its version exceeds those of both. It cannot be replayed from the log, so the replica has to be stored whole.
+    ///
+    /// The document is not validated: whatever one side has accepted must fit into the history, and must be revertible.
+    pub(super) fn commit_merged(
+        &mut self,
+        new: Element,
+        other: &Replica,
+        note: peer::Commit,
+        origin: &str,
+    ) {
+        let before = self.head();
+        let base = self.version().max(other.version()).configuration();
+        let patch = Patch::between(&self.cib, &new).to_xml(base, base.next_epoch());
+        let back = Patch::between(&new, &self.cib);
+        let commit =
+            peer::Commit { admin_epoch: base.admin_epoch, epoch: base.epoch, patch, ..note };
+
+        base.write(&mut self.cib);
+        self.append(&commit, origin, base.next_epoch(), new, &back);
+        self.revisions.note_merged(other.chain);
+        self.mark = self.mark.with_provisional(before, self.head(), false);
+    }
+
+    /// Makes `new`, the result of a commit, the document of this version. `back` is the inverse patch.
+    fn append(
+        &mut self,
+        commit: &peer::Commit,
+        origin: &str,
+        version: Version,
+        mut new: Element,
+        back: &Patch,
+    ) -> LogEntry {
         version.write(&mut new);
         stamp(&mut new, commit, origin);
         let entry = LogEntry {
@@ -342,31 +378,8 @@ impl Replica {
             note: Note::of(commit, origin),
             mark: self.mark,
         };
-        self.advance(&entry, new, &back);
-        Ok(entry)
-    }
-
-    /// Commits a document that takes account of `other`, the replica of another partition. The commit is provisional, and
-    /// its version exceeds those of both. It cannot be replayed from the log, so the replica has to be stored whole.
-    pub(super) fn commit_merged(
-        &mut self,
-        new: &Element,
-        other: &Replica,
-        note: peer::Commit,
-        origin: &str,
-    ) -> Result<(), CommitError> {
-        let (before, base) = (self.head(), self.version().max(other.version()).configuration());
-        let patch = Patch::between(&self.cib, new).to_xml(base, base.next_epoch());
-        let mut merged = self.clone();
-        base.write(&mut merged.cib);
-        merged.commit(
-            &peer::Commit { admin_epoch: base.admin_epoch, epoch: base.epoch, patch, ..note },
-            origin,
-        )?;
-        merged.revisions.note_merged(other.chain);
-        merged.mark = self.mark.with_provisional(before, merged.head(), false);
-        *self = merged;
-        Ok(())
+        self.advance(&entry, new, back);
+        entry
     }
 
     /// The document with a commit's change, and the inverse patch.
@@ -669,6 +682,24 @@ mod tests {
         assert_eq!((b.chain(), b.version()), (a.chain(), a.version()));
         assert_eq!(b.cib(), a.cib());
         assert!(b.replay(&entry).is_err(), "an entry is replayed once");
+    }
+
+    #[test]
+    fn a_merge_keeps_a_configuration_that_this_side_would_refuse() {
+        let mut replica = fresh();
+        let ours = replica.cib().clone();
+        let mut theirs = ours.clone();
+        add_primitive("not an ID")(&mut theirs);
+        assert!(!replica.would_take(&theirs));
+
+        replica.commit_merged(theirs.clone(), &fresh(), peer::Commit::default(), "n2");
+        replica.commit_merged(ours.clone(), &fresh(), peer::Commit::default(), "n2");
+
+        let newest = replica.version().configuration();
+        let (kept, current) =
+            replica.revisions().around(replica.cib(), replica.chain(), newest).unwrap();
+        assert_eq!(kept.child("configuration"), theirs.child("configuration"));
+        assert_eq!(current.child("configuration"), ours.child("configuration"));
     }
 
     #[test]

@@ -15,7 +15,7 @@ use crm_core::model::status::{NodeState, Standing, StatusMut};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Commit;
 
-use super::replica::{Chain, CommitError, Replica};
+use super::replica::{Chain, Replica};
 use crate::controller::commits::by_cluster;
 use crate::controller::context::Context;
 use crate::controller::membership::Branch;
@@ -41,18 +41,15 @@ pub fn merge(
     for returning in sides.into_values() {
         let names = cx.roster.names_of(returning.iter().map(|(node, _)| node));
         let mut other = cx.replica().clone();
-        let outcome = other.adopt(&returning[0].1.replica).and_then(|()| {
-            let reunion =
-                Reunion { cx, holders, returning: &returning, names: &names, other: &other };
-            reunion.merge_into(merged.clone()).map_err(|error| error.to_string())
-        });
-        match outcome {
-            Ok(replica) => merged = replica,
-            Err(why) => {
-                let text = format!("the changes of {names} cannot be merged: {why}");
-                out.log_failure("commit", &cx.name_of(returning[0].0), "", text);
-            }
+        // A member has written it, so it was damaged in a way that the ring did not detect.
+        if let Err(why) = other.adopt(&returning[0].1.replica) {
+            let text = format!("the configuration of {names} cannot be read: {why}");
+            out.log_failure("commit", &cx.name_of(returning[0].0), "", text);
+            continue;
         }
+
+        let reunion = Reunion { cx, holders, returning: &returning, names: &names, other: &other };
+        merged = reunion.merge_into(merged);
     }
     merged
 }
@@ -209,7 +206,7 @@ struct Reunion<'a> {
 }
 
 impl Reunion<'_> {
-    fn merge_into(&self, mut replica: Replica) -> Result<Replica, CommitError> {
+    fn merge_into(&self, mut replica: Replica) -> Replica {
         let joint = self.joint_status(replica.cib());
         let mut versions = Versions::of(&replica, self.other);
         let their_version = versions.preferring_theirs();
@@ -230,9 +227,9 @@ impl Reunion<'_> {
             let is_unchanged =
                 result.child("configuration") == replica.cib().child("configuration");
             if !(is_unchanged && includes(&replica, self.other)) {
-                self.commit(&mut replica, &result, format!("crmd: merge the changes of {names}"))?;
+                self.commit(&mut replica, &result, format!("crmd: merge the changes of {names}"));
             }
-            return Ok(replica);
+            return replica;
         }
 
         let is_valid =
@@ -243,7 +240,7 @@ impl Reunion<'_> {
             &mut replica,
             &their_version,
             format!("crmd: keep the changes of {names} in the history"),
-        )?;
+        );
 
         let command = match outcome {
             Ok(_) => format!("crmd: set aside what the agents on {names} have recorded"),
@@ -257,8 +254,8 @@ impl Reunion<'_> {
                 format!("crmd: set aside the changes of {names}")
             }
         };
-        self.commit(&mut replica, &result, command)?;
-        Ok(replica)
+        self.commit(&mut replica, &result, command);
+        replica
     }
 
     /// The document with the changes of both sides, or why theirs are not applied.
@@ -299,20 +296,11 @@ impl Reunion<'_> {
         joint
     }
 
-    fn commit(
-        &self,
-        replica: &mut Replica,
-        source: &Element,
-        command: String,
-    ) -> Result<(), CommitError> {
+    fn commit(&self, replica: &mut Replica, source: &Element, command: String) {
         let note = Commit { time_ms: self.cx.now.wall_ms, ..by_cluster(command) };
         let origin = self.cx.name_of(self.returning[0].0);
-        replica.commit_merged(
-            &with_configuration_of(replica.cib(), source),
-            self.other,
-            note,
-            &origin,
-        )
+        let new = with_configuration_of(replica.cib(), source);
+        replica.commit_merged(new, self.other, note, &origin);
     }
 }
 

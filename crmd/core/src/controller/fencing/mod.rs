@@ -571,7 +571,7 @@ impl Fencing {
     /// Ends the orders and jobs that a record answers. A failed job stays if the plan needs it.
     pub fn close_jobs(&mut self, fenced: &Fenced, out: &mut Outbox) {
         let Fenced { target, action, success, .. } = fenced;
-        self.orders.close(target, action);
+        let continuing = self.orders.close(fenced);
         if fenced.device == OPERATOR {
             // The operator may power it on at any time, and no order would account for a reset after that.
             self.tasks.kill(target, out);
@@ -584,6 +584,11 @@ impl Fencing {
             if !job.serves(target, action) {
                 return true;
             }
+            if continuing.contains(&job.id) {
+                is_still_needed |= job.is_planned;
+                return true;
+            }
+
             askers.append(&mut job.askers);
             // The device has ended an earlier incarnation, which says nothing about what runs there now.
             let is_later = job.is_outdated || (fenced.returned && job.id != fenced.job);

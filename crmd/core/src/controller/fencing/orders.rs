@@ -12,7 +12,7 @@ use crm_core::devices::is_self_fencing;
 use crm_core::model::status;
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
-use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Hello};
+use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Fenced, Hello};
 
 use super::{SCHEDULER, WATCHDOG, same_purpose};
 use crate::controller::context::Context;
@@ -278,9 +278,24 @@ impl Orders {
         });
     }
 
-    /// Forgets the orders that a record answers.
-    pub(super) fn close(&mut self, target: &str, action: &str) {
-        self.0.retain(|_, order| !(order.target == target && same_purpose(&order.purpose, action)));
+    /// Forgets the orders that a record answers. Returns the jobs of those that remain for its target: the end of an earlier
+    /// boot does not answer an order for the present one.
+    pub(super) fn close(&mut self, fenced: &Fenced) -> BTreeSet<u64> {
+        let has_ended_earlier_boot = fenced.success && fenced.returned;
+        let mut continuing = BTreeSet::new();
+        self.0.retain(|job, order| {
+            if order.target != fenced.target || !same_purpose(&order.purpose, &fenced.action) {
+                return true;
+            }
+
+            let continues = has_ended_earlier_boot
+                && *job != fenced.job
+                && order.outcome != Outcome::Failed
+                && !order.is_superseded();
+            continuing.extend(continues.then_some(*job));
+            continues
+        });
+        continuing
     }
 
     pub(super) fn get(&self, job: u64) -> Option<&Order> {

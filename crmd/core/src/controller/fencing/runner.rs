@@ -176,14 +176,19 @@ impl Runner<'_> {
             return self.order_step(id);
         }
         job.state = State::Ended;
+
+        let returned = job.action != "on" && order.is_superseded();
+        let record = job.record(cx, self.orders, true);
         // The order is that of the last device that powered off, not of one that powered on again.
         let record = Fenced {
             device: order.device.clone(),
             executor: cx.name_of(order.executor),
-            returned: job.action != "on" && order.is_superseded(),
+            returned,
+            // Another order may be for the boot that is a member now, but this success is not.
+            unnoticed_in: record.unnoticed_in.filter(|_| !returned),
             // Members from before eras do not keep it.
             order: if cx.all_support(Capability::Eras) { order.id.clone() } else { String::new() },
-            ..job.record(cx, self.orders, true)
+            ..record
         };
         match job.action.as_str() {
             "on" => self.out.raise(Event::Unfenced(Box::new(record))),

@@ -89,6 +89,14 @@ fn a_pair_whose_last_node_loses_power() {
     holds(Setup::two_node(Fencing::Racing), &steps, 0, 1);
 }
 
+/// The agent of the first request confirms only after its target has rejoined, and is to be fenced again.
+#[test]
+fn a_late_confirmation_does_not_count_for_the_next_boot() {
+    let first = [Fault(FenceRequest(N1)), AgentOff(N2, 0), AgentOn(N2, 0), Start(N1), Meet];
+    let steps = [&first[..], &[Fault(FenceRequest(N1))]].concat();
+    holds(Setup::two_node(Fencing::Racing), &steps, 0, 0);
+}
+
 #[test]
 fn a_last_node_that_does_not_wait_is_found_to_be_a_second_owner() {
     violates(planted(Fencing::Off, Bug::LastNodeDoesNotWait), &[Fault(Cut)], 0, TWO_OWNERS);

@@ -192,7 +192,11 @@ impl Controller {
     fn coordinate(&mut self) {
         // A coordinator that hands over must start nothing new, so this is decided first.
         self.step(|c| {
-            c.coordination.hand_over(&c.context, c.fencing.is_device_running(), &mut c.out)
+            c.coordination.hand_over(
+                &c.context,
+                c.fencing.is_device_running(&c.context),
+                &mut c.out,
+            )
         });
         // These three can invalidate the current plan, so they precede its execution.
         self.step(|c| {

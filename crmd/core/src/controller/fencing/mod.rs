@@ -121,9 +121,9 @@ impl Fencing {
         !self.jobs.is_empty()
     }
 
-    /// Whether a job has a device running, or an outcome that is not recorded yet.
-    pub fn is_device_running(&self) -> bool {
-        self.jobs.iter().any(Job::has_started)
+    /// Whether a device is running, also for an earlier coordinator, or a job has an outcome that is not recorded yet.
+    pub fn is_device_running(&self, cx: &Context) -> bool {
+        self.jobs.iter().any(Job::has_started) || self.orders.awaits_outcome(cx)
     }
 
     /// Those jobs, for clients.

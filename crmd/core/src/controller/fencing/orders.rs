@@ -318,6 +318,10 @@ impl Orders {
         self.0.iter().filter(move |(_, order)| is_decisive(order)).map(|(job, _)| *job)
     }
 
+    pub(super) fn awaits_outcome(&self, cx: &Context) -> bool {
+        self.0.values().any(|order| order.is_running(cx) && cx.now.mono < order.deadline)
+    }
+
     pub(super) fn targets(&self) -> impl Iterator<Item = &str> {
         self.0.values().map(|order| order.target.as_str())
     }

@@ -102,7 +102,15 @@ pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
             resolution.branches.extend(is_merged.then_some(node));
         }
     }
-    let able = |n: &NodeId| hellos.get(n).is_some_and(|h| h.storage_ok && !h.leaving);
+
+    // Such a node may lose power at any moment, and does not know of the order. Older releases do not consider this.
+    let is_being_fenced = |node: &NodeId| {
+        all_merge && hellos.values().any(|hello| hello.fence_targets.contains(&node.0))
+    };
+    let able = |node: &NodeId| {
+        hellos.get(node).is_some_and(|hello| hello.storage_ok && !hello.leaving)
+            && !is_being_fenced(node)
+    };
     let kept = NodeId(winner.coordinator);
     resolution.coordinator = if resolution.holders.contains(&kept) && able(&kept) {
         Some(kept)

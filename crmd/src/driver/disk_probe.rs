@@ -1,15 +1,17 @@
-//! Writes to the state directory now and then, so that a bad disk is known before a failover needs it.
+//! Tests the disk of the state directory now and then, so that a bad disk is known before a failover needs it.
 
 use std::io;
-use std::path::PathBuf;
-use std::sync::mpsc::{Receiver, sync_channel};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
 use crm_api::trouble::Trouble;
-use crmd_core::storage::space::{self, Space};
+use crmd_core::storage::space::{self, Access, Space};
 
 /// With the timeout, less than the 15 s in which a monitor that runs every 10 s is expected to notice a fault.
 const INTERVAL_S: u64 = 3;
+/// Every 40th probe writes, which is one in two minutes, or 15 MB a day.
+const PROBES_PER_WRITE: u64 = 40;
 /// Longer than the timeout of a commit's write, because nothing waits for a probe.
 const TIMEOUT_S: u64 = 10;
 
@@ -29,11 +31,8 @@ impl DiskProbe {
     /// It cannot be created.
     pub fn start(cib_directory: PathBuf) -> io::Result<DiskProbe> {
         let (sender, results) = sync_channel(1);
-        std::thread::Builder::new().name("disk-probe".into()).spawn(move || {
-            while sender.send(space::probe(&cib_directory)).is_ok() {
-                std::thread::sleep(Duration::from_secs(INTERVAL_S));
-            }
-        })?;
+        let thread = std::thread::Builder::new().name("disk-probe".into());
+        thread.spawn(move || probe_until_closed(&cib_directory, &sender))?;
         Ok(DiskProbe { results, silent_s: 0, space: Space::Enough, has_failed: false })
     }
 
@@ -62,6 +61,22 @@ impl DiskProbe {
             Space::FewInodes(limit) => format!("fewer than {limit} inodes"),
         };
         Some(Trouble::DiskLow { node: node.into(), left })
+    }
+}
+
+fn probe_until_closed(cib_directory: &Path, results: &SyncSender<io::Result<Space>>) {
+    let mut has_failed = false;
+    for number in 0.. {
+        // A read cannot show that writes work again.
+        let is_write_due = has_failed || number % PROBES_PER_WRITE == 0;
+        let access = if is_write_due { Access::Write } else { Access::Read };
+
+        let result = space::probe(cib_directory, access);
+        has_failed = matches!(result, Err(_) | Ok(Space::Full));
+        if results.send(result).is_err() {
+            return;
+        }
+        std::thread::sleep(Duration::from_secs(INTERVAL_S));
     }
 }
 

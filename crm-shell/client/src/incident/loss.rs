@@ -418,8 +418,8 @@ impl<'a> Case<'_, 'a> {
 
     /// The other nodes that were reset together with the one whose start is at `at`.
     fn reset_together(&self, at: usize) -> BTreeSet<&'a str> {
-        // The last signs of life of two daemons are at most two probes of a disk apart.
-        const TOGETHER_MS: u64 = 10_000;
+        // A daemon leaves a sign of life on its disk every two minutes.
+        const TOGETHER_MS: u64 = 130_000;
         let facts = &self.log.facts;
         let near = at.saturating_sub(MAX_EVIDENCE)..facts.len().min(at + MAX_EVIDENCE);
         let is_reset = |it: &Fact<'_>| {
@@ -429,7 +429,18 @@ impl<'a> Case<'_, 'a> {
             let (first, second) = (at.min(*other), at.max(*other));
             let (early, late) = (facts[first].subject(), facts[second].subject());
             if let Some((one, other)) = facts[first].last_alive().zip(facts[second].last_alive()) {
-                return one.abs_diff(other) <= TOGETHER_MS;
+                let shows_survivor = |fact: &Fact<'_>| {
+                    let has_missed = |survivor, node, alive_at| {
+                        fact.subject() == node
+                            && fact.time >= alive_at
+                            && fact.is_recorded_by(survivor)
+                    };
+                    fact.is(Code::Lost)
+                        && (has_missed(late, early, one) || has_missed(early, late, other))
+                };
+                return one.abs_diff(other) <= TOGETHER_MS
+                    && !facts[near.start..first].iter().any(shows_survivor)
+                    && !facts[first..second].iter().any(|fact| fact.is_recorded_by(late));
             }
             let mut before = facts[near.start..first].iter().rev();
             let last_signs = before.find(|it| it.is_recorded_by(early) || it.is_recorded_by(late));

@@ -440,6 +440,24 @@ fn a_power_loss_of_all_nodes_names_them_and_is_noted_for_the_availability() {
 }
 
 #[test]
+fn nodes_were_reset_together_unless_one_has_outlived_another() {
+    let titles = |has_outlived: bool| {
+        let mut story = Story::new();
+        if has_outlived {
+            story.by("n2").add(60_000, Code::Lost, "n1", &[]).interval_ms = TIMEOUT;
+        }
+        for (node, absence_ms) in [("n1", 150_000), ("n2", 40_000)] {
+            story.start(200_000, node, "reset");
+            story.entries.last_mut().unwrap().event.interval_ms = absence_ms;
+        }
+        Vec::from_iter(story.analyze().incidents.into_iter().map(|incident| incident.title))
+    };
+    let joint = "n1, n2 crashed or lost power".to_string();
+    assert!(titles(false).contains(&joint), "{:?}", titles(false));
+    assert!(!titles(true).contains(&joint), "{:?}", titles(true));
+}
+
+#[test]
 fn failed_probes_are_neither_a_second_instance_nor_an_outage() {
     let mut story = Story::new();
     let commit = story.add(60_000, Code::Commit, "n1", &[]).id;

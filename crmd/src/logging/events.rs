@@ -45,6 +45,8 @@ pub(crate) fn log_event(event: &Event, operation: Option<(&str, i32)>) {
         Priority::Error => log!(module_path!(), Level::ERROR),
         Priority::Warning => log!(module_path!(), Level::WARN),
         Priority::Notice => log!(module_path!(), Level::INFO),
+        // An agent may report a new value with every monitor. The history has them all.
+        _ if event.is_routine() => log!(module_path!(), Level::DEBUG),
         _ => log!(ROUTINE, Level::INFO),
     }
 }

@@ -155,7 +155,7 @@ impl Controller {
             let delayed = c.fencing.delayed_targets(&c.context);
             c.suspicions.query_devices(&c.context, &delayed, is_fencing, &mut c.out);
             let is_calm = c.fencing.ordered_targets().next().is_none() && !c.lifecycle.is_exiting();
-            c.suspicions.check_devices(&c.context, is_calm, &mut c.out);
+            c.suspicions.check_devices(&c.context, is_calm, c.notices.external_timeout, &mut c.out);
         });
         self.step(|c| c.tickets.answer_clients(&c.context, &mut c.out));
         self.step(|c| c.secrets.answer_clients(&c.context, &mut c.out));
@@ -445,7 +445,10 @@ impl Controller {
                 operations::on_cleanup(&mut cx.status(), from, &forget, released, out);
             }
             Body::Failure(failure) => operations::on_failure(&mut cx.status(), from, &failure, out),
-            Body::FenceOrder(order) => self.fencing.on_order(cx, from, order, out),
+            Body::FenceOrder(order) => match self.suspicions.refusal(cx, &order) {
+                Some(reason) => self.fencing.refuse_order(cx, from, &order, reason, out),
+                None => self.fencing.on_order(cx, from, order, out),
+            },
             Body::FenceOutcome(outcome) => {
                 self.fencing.on_outcome(cx, &self.watchdogs, from, &outcome, out)
             }
@@ -554,7 +557,7 @@ impl Controller {
             Recorded::Node(target) => self.step(|c| c.route_fencing(&target, fenced)),
         }
         // Last, so that the plan continues only when the status shows all that follows from the fencing.
-        self.fencing.close_jobs(fenced, &mut self.out);
+        self.fencing.close_jobs(&self.context, fenced, &mut self.out);
     }
 
     fn route_fencing(&mut self, target: &FencedNode, fenced: &Fenced) {

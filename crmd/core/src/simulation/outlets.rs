@@ -2,11 +2,12 @@
 
 use crm_messaging::totem::Timing;
 
-use super::interruptions::cluster;
+use super::interruptions::{cluster, use_agent_with_status};
 use super::scenario::{Fencing, Quorum, Scenario};
 use super::two_nodes::pair;
 use super::world::Status;
 use super::*;
+use crate::controller::Input;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -32,6 +33,38 @@ fn a_device_that_calls_a_running_node_off_is_reported_and_not_believed() {
     w.merge_all();
     w.run_for(5_000);
     assert_eq!(w.disturbances(), before);
+}
+
+#[test]
+fn such_a_device_fences_only_after_it_has_seen_the_node_on() {
+    let mut w = pair(Quorum::TwoNode, Fencing::Power, N2).w;
+    use_agent_with_status(&mut w);
+    w.power.status = Status::AlwaysOff;
+    w.run_for(3_700_000);
+
+    w.crash(N2);
+    w.run_for(20_000);
+    assert_eq!((w.fence_calls.len(), w.runs_where("a")), (0, vec![]));
+
+    // As when a virtual machine has moved to the hypervisor of this device.
+    w.power.status = Status::AlwaysOn;
+    w.run_to("the service is recovered", |w| w.runs_where("a") == [N1]);
+}
+
+#[test]
+fn a_node_that_loses_power_just_before_a_query_is_still_fenced() {
+    for lead_ms in (0..600).step_by(100) {
+        let mut w = pair(Quorum::TwoNode, Fencing::Power, N2).w;
+        use_agent_with_status(&mut w);
+        w.run_for(5_000);
+
+        w.feed(N1, Input::DevicesTested);
+        w.crash(N2);
+        w.run_for(lead_ms);
+        w.feed(N1, Input::DevicesTested);
+
+        w.run_to("the service is recovered", |w| w.runs_where("a") == [N1]);
+    }
 }
 
 #[test]

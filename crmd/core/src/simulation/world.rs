@@ -465,7 +465,7 @@ impl World {
         self.frozen.contains(&node) || self.stopped.contains_key(&node)
     }
 
-    fn feed(&mut self, node: NodeId, input: Input) {
+    pub(super) fn feed(&mut self, node: NodeId, input: Input) {
         if self.has_wires() && self.hangs(node) {
             // Nobody hears the client.
             return;

@@ -489,6 +489,29 @@ impl Fencing {
         self.tasks.on_order(cx, order, out);
     }
 
+    /// An order has been delivered that this member would have to run, and must not.
+    pub fn refuse_order(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        order: &FenceOrder,
+        message: String,
+        out: &mut Outbox,
+    ) {
+        if !cx.is_from_coordinator(from, order.ring.as_ref()) {
+            return;
+        }
+
+        self.orders.add(cx, order);
+        out.send(Body::FenceOutcome(FenceOutcome {
+            job: order.job,
+            device: order.device.clone(),
+            message,
+            unusable: true,
+            ..FenceOutcome::default()
+        }));
+    }
+
     /// Decides whether the agents that this member is about to start or to retry are still needed.
     pub fn check_tasks(&mut self, cx: &Context, out: &mut Outbox) {
         self.tasks.check(cx, &self.orders, &self.reported_off, out);
@@ -569,9 +592,9 @@ impl Fencing {
     }
 
     /// Ends the orders and jobs that a record answers. A failed job stays if the plan needs it.
-    pub fn close_jobs(&mut self, fenced: &Fenced, out: &mut Outbox) {
+    pub fn close_jobs(&mut self, cx: &Context, fenced: &Fenced, out: &mut Outbox) {
         let Fenced { target, action, success, .. } = fenced;
-        let continuing = self.orders.close(fenced);
+        let continuing = self.orders.close(cx, fenced);
         if fenced.device == OPERATOR {
             // The operator may power it on at any time, and no order would account for a reset after that.
             self.tasks.kill(target, out);

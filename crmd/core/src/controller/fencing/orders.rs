@@ -279,8 +279,8 @@ impl Orders {
     }
 
     /// Forgets the orders that a record answers. Returns the jobs of those that remain for its target: the end of an earlier
-    /// boot does not answer an order for the present one.
-    pub(super) fn close(&mut self, fenced: &Fenced) -> BTreeSet<u64> {
+    /// boot does not answer another order, whose agent may yet end the present one.
+    pub(super) fn close(&mut self, cx: &Context, fenced: &Fenced) -> BTreeSet<u64> {
         let has_ended_earlier_boot = fenced.success && fenced.returned;
         let mut continuing = BTreeSet::new();
         self.0.retain(|job, order| {
@@ -288,10 +288,11 @@ impl Orders {
                 return true;
             }
 
+            let has_ended_present_boot =
+                order.outcome == Outcome::Succeeded && !order.is_superseded();
             let continues = has_ended_earlier_boot
                 && *job != fenced.job
-                && order.outcome != Outcome::Failed
-                && !order.is_superseded();
+                && (order.is_running(cx) || has_ended_present_boot);
             continuing.extend(continues.then_some(*job));
             continues
         });

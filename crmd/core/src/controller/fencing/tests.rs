@@ -95,7 +95,7 @@ fn a_failed_device_is_tried_from_the_next_member_and_only_success_fences() {
         matches!(fencing.record(&mut cx.status(), record), Recorded::Node(target) if target.is_dead)
     );
     assert!(matches!(fencing.record(&mut cx.status(), record), Recorded::Duplicate));
-    let sent = output(|out| fencing.close_jobs(record, out)).sent();
+    let sent = output(|out| fencing.close_jobs(&cx, record, out)).sent();
     assert!(matches!(&sent[..], [Body::Answer(answer)] if answer.success) && !fencing.has_jobs());
 }
 
@@ -105,7 +105,7 @@ fn an_operators_confirmation_ends_the_agent() {
     let record =
         Fenced { device: OPERATOR.into(), ..new_record(&cx, &fencing.orders, "n3", "off", true) };
     assert!(!is_canceled(&cx, &mut fencing));
-    let effects = output(|out| fencing.close_jobs(&record, out)).effects;
+    let effects = output(|out| fencing.close_jobs(&cx, &record, out)).effects;
     assert!(
         effects.iter().any(|effect| matches!(effect, Effect::KillFence(job) if *job == order.job))
     );

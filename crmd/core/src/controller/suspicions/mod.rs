@@ -17,6 +17,7 @@ use crm_api::proto::Event as Entry;
 use crm_api::proto::NodeSuspicions;
 use crm_lrm::PowerStatus;
 use crm_messaging::group::{Departure, NodeId, Silence, View};
+use crm_messaging::proto::peer::FenceOrder;
 use crm_messaging::totem::Timing;
 
 use super::Effect;
@@ -65,8 +66,35 @@ impl Suspicions {
     }
 
     /// Asks the devices about the members that are running, when that is due. The cluster `is_calm` if no node is being fenced.
-    pub fn check_devices(&mut self, cx: &Context, is_calm: bool, out: &mut Outbox) {
-        self.sightings.check(cx, is_calm && self.suspects.is_empty(), &mut self.devices, out);
+    /// `external_timeout` is the failure timeout of Corosync, if that is the engine.
+    pub fn check_devices(
+        &mut self,
+        cx: &Context,
+        is_calm: bool,
+        external_timeout: Option<Duration>,
+        out: &mut Outbox,
+    ) {
+        let is_calm = is_calm && self.suspects.is_empty();
+        let timeout = external_timeout.unwrap_or_else(|| self.failure_timeout(cx));
+        self.sightings.check(cx, is_calm, timeout, &mut self.devices, out);
+    }
+
+    /// Why this member must not run the device of an order: its success would say nothing about the target.
+    pub fn refusal(&mut self, cx: &Context, order: &FenceOrder) -> Option<String> {
+        let is_own = order.executor == cx.local().0 && order.action != "on";
+        let node = cx.node_named(&order.target).filter(|_| is_own)?;
+        self.sightings.refuses(cx, node, &order.device).then(|| {
+            format!(
+                "it is not used, because it has reported {0} as off while that node was running; correct the outlet or \
+                 machine name that it has for {0}",
+                order.target
+            )
+        })
+    }
+
+    fn failure_timeout(&self, cx: &Context) -> Duration {
+        let conf = &cx.settings().conf;
+        Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after.max(self.timeout)
     }
 
     /// Whether a suspected node has been reported as off.
@@ -125,8 +153,9 @@ impl Suspicions {
     /// before their timeout, each with the time at which that expires. Until then it may keep its quorum, and its supervisor
     /// may wait for its daemon.
     pub fn begin_view(&mut self, cx: &Context, view: &View) -> Vec<(NodeId, Duration)> {
-        let conf = &cx.settings().conf;
-        let timeout = Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after.max(self.timeout);
+        self.sightings.begin_view(view);
+
+        let timeout = self.failure_timeout(cx);
         let whole = |node: &NodeId| (*node, cx.now.mono + timeout);
         // A node that is lost without a suspicion was heard a moment ago: one of its links has failed, or it has a new daemon.
         let is_unsuspected = |(node, how): &&(NodeId, Departure)| {

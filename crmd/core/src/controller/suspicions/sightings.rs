@@ -1,13 +1,13 @@
 //! What each fence device says about the other members while they are known to run.
 //!
 //! A device that names the wrong outlet or virtual machine answers "off" for a running node. "Off" is therefore believed only
-//! from a device that has answered "on" for that node.
+//! from a device that has answered "on" for that node. One that was caught in that error does not fence the node either.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_lrm::{FenceDevice, PowerStatus};
-use crm_messaging::group::{NodeId, RingId};
+use crm_messaging::group::{NodeId, RingId, View};
 
 use super::devices::DeviceUse;
 use crate::controller::context::Context;
@@ -45,6 +45,12 @@ pub struct Sighting {
 struct Outlet {
     device: FenceDevice,
     has_seen_on: bool,
+    /// The first of its consecutive answers "off" for a member.
+    off_since: Option<Duration>,
+    /// The node has outlasted that answer by more than a failure timeout, so it had not just lost power.
+    is_wrong: bool,
+    /// A fencing waits for the next answer.
+    is_urgent: bool,
     failures: usize,
     /// None while a query is running, and if the agent has no status.
     due: Option<Duration>,
@@ -61,6 +67,8 @@ pub(super) struct Sightings {
     basis: Option<(Chain, RingId)>,
     derive_at: Option<Duration>,
     wake_at: Option<Duration>,
+    /// For how long a node without power can remain a member.
+    failure_timeout: Duration,
 }
 
 impl Sightings {
@@ -72,6 +80,20 @@ impl Sightings {
     pub(super) fn has_seen_on(&self, node: NodeId, device: &FenceDevice) -> bool {
         let outlet = self.outlets.get(&(node, device.id.clone()));
         outlet.is_some_and(|outlet| outlet.has_seen_on && outlet.device == *device)
+    }
+
+    /// Whether a device is known to watch another machine than this node. If so, it is asked again at once, because a virtual
+    /// machine may have moved to its hypervisor since.
+    pub(super) fn refuses(&mut self, cx: &Context, node: NodeId, device: &str) -> bool {
+        let outlet = self.outlets.get_mut(&(node, device.to_string()));
+        let Some(outlet) = outlet.filter(|outlet| outlet.is_wrong) else { return false };
+        if !power_devices(cx, &cx.name_of(node)).contains(&outlet.device) {
+            return false;
+        }
+
+        outlet.is_urgent = true;
+        outlet.due = outlet.due.and(Some(cx.now.mono));
+        true
     }
 
     /// Those about the present members.
@@ -88,31 +110,40 @@ impl Sightings {
         }
     }
 
-    /// Starts the queries that are due, if the cluster `is_calm`.
+    /// An "off" may have been right about a node that is absent from this view, or has rebooted.
+    pub(super) fn begin_view(&mut self, view: &View) {
+        for ((node, _), outlet) in &mut self.outlets {
+            if !view.members.contains(node) || view.joined.contains(node) {
+                outlet.off_since = None;
+            }
+        }
+    }
+
+    /// Starts the queries that are due, if the cluster `is_calm` or a fencing waits for them.
     pub(super) fn check(
         &mut self,
         cx: &Context,
         is_calm: bool,
+        failure_timeout: Duration,
         devices: &mut DeviceUse,
         out: &mut Outbox,
     ) {
         self.wake_at = None;
-        if !is_calm || !cx.is_in_sync() {
+        self.failure_timeout = failure_timeout;
+        if !cx.is_in_sync() {
             return;
         }
 
         let now = cx.now.mono;
-        let basis = Some((cx.replica().chain(), cx.ring()));
-        if std::mem::replace(&mut self.basis, basis) != basis {
-            self.derive_at.get_or_insert(now + SETTLING + offset(cx));
-        }
-        if self.derive_at.take_if(|at| now >= *at).is_some() {
-            self.derive(cx);
+        if is_calm {
+            self.follow_changes(cx);
         }
 
-        for ((node, id), outlet) in
-            self.outlets.iter_mut().filter(|((node, _), _)| cx.is_member(*node))
-        {
+        let is_asked = |node, outlet: &Outlet| outlet.is_urgent || (is_calm && cx.is_member(node));
+        for ((node, id), outlet) in &mut self.outlets {
+            if !is_asked(*node, outlet) {
+                continue;
+            }
             if outlet.due.is_none_or(|due| now < due) || self.running.contains_key(id) {
                 continue;
             }
@@ -122,6 +153,7 @@ impl Sightings {
             }
 
             outlet.due = None;
+            outlet.is_urgent = false;
             self.running.insert(id.clone(), *node);
             devices.begin(id, now);
             out.push(Effect::QueryPower(Box::new(PowerQuery {
@@ -132,8 +164,19 @@ impl Sightings {
             })));
         }
 
-        let times = self.outlets.values().filter_map(|outlet| outlet.due).chain(self.derive_at);
-        self.wake_at = times.filter(|at| *at > now).min();
+        let awaited = self.outlets.values().filter(|outlet| is_calm || outlet.is_urgent);
+        let times = awaited.filter_map(|outlet| outlet.due);
+        self.wake_at = times.chain(self.derive_at.filter(|_| is_calm)).filter(|at| *at > now).min();
+    }
+
+    fn follow_changes(&mut self, cx: &Context) {
+        let basis = Some((cx.replica().chain(), cx.ring()));
+        if std::mem::replace(&mut self.basis, basis) != basis {
+            self.derive_at.get_or_insert(cx.now.mono + SETTLING + offset(cx));
+        }
+        if self.derive_at.take_if(|at| cx.now.mono >= *at).is_some() {
+            self.derive(cx);
+        }
     }
 
     /// Follows the configuration and the members. What is known about an absent node stays, for its fencing delay.
@@ -148,6 +191,9 @@ impl Sightings {
                 let new = || Outlet {
                     device,
                     has_seen_on: false,
+                    off_since: None,
+                    is_wrong: false,
+                    is_urgent: false,
                     failures: 0,
                     due: Some(cx.now.mono),
                     last: None,
@@ -183,6 +229,8 @@ impl Sightings {
             PowerStatus::Unsupported => return,
             PowerStatus::On => {
                 outlet.has_seen_on = true;
+                outlet.off_since = None;
+                outlet.is_wrong = false;
                 outlet.failures = 0;
                 outlet.last = sighting(None);
                 INTERVAL
@@ -192,7 +240,10 @@ impl Sightings {
             PowerStatus::Off => {
                 outlet.has_seen_on = false;
                 outlet.last = sighting(Some(called_off(&target)));
-                outlet.count_failure()
+
+                let off_since = *outlet.off_since.get_or_insert(cx.now.mono);
+                outlet.is_wrong |= cx.now.mono > off_since + self.failure_timeout + SETTLING;
+                outlet.count_failure().max(self.failure_timeout + 2 * SETTLING)
             }
             PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
                 let pause = outlet.count_failure();

@@ -67,7 +67,7 @@ impl Bench {
         let mut count = 0;
         loop {
             let queries =
-                queries_in(output(|out| self.suspicions.check_devices(&self.cx, true, out)));
+                queries_in(output(|out| self.suspicions.check_devices(&self.cx, true, None, out)));
             if queries.is_empty() {
                 return count;
             }

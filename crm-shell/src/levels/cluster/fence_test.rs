@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use crm_api::proto::FenceRequest;
 use crm_client::fence_test::{FenceTest, Verdict};
+use crm_core::model::status;
 use crm_language::message::Message;
 
 use crate::command::Call;
@@ -13,6 +14,8 @@ use crate::session::Session;
 
 /// How long a node may take to come back.
 const BACK: Duration = Duration::from_secs(600);
+/// A node that is a member for this long with its old boot ID has not been reset.
+const UNCHANGED: Duration = Duration::from_secs(10);
 const LOOK: Duration = Duration::from_secs(1);
 
 /// `cluster fence-test [--for-real] [<node>]`.
@@ -82,25 +85,15 @@ pub(crate) fn for_real(session: &mut Session, nodes: &[String], own: &str) -> Ou
         if !session.ask(&question) {
             return Err("fence-test: not done without a confirmation (-F or -y)".into());
         }
+
+        let old_boot = boot_of_member(session, node)?;
         let line = Progress::begin(&session.printer, format!("{node} is being fenced"));
         let request =
             FenceRequest { node: node.clone(), action: "reboot".into(), ..FenceRequest::default() };
         session.access.fence(&request)?;
-        line.say(format!("{node} is off; waiting until it is back"));
-        let end = Instant::now() + BACK;
-        loop {
-            let members = session.access.state(None)?.members;
-            if members.iter().any(|m| m.name == *node && m.online && !m.pending) {
-                break;
-            }
-            if Instant::now() > end {
-                return Err(Failure::from(format!(
-                    "{node} was fenced and is not back after {} s",
-                    BACK.as_secs()
-                )));
-            }
-            std::thread::sleep(LOOK);
-        }
+
+        line.say(format!("the device has confirmed; waiting until {node} is back"));
+        await_new_boot(session, node, old_boot.as_deref())?;
         drop(line);
         session.printer.print(&format!("{node} was fenced and is back"));
     }
@@ -110,4 +103,39 @@ pub(crate) fn for_real(session: &mut Session, nodes: &[String], own: &str) -> Ou
         ));
     }
     Ok(())
+}
+
+/// The boot ID of a node that is online. It is empty if the node's release reports none.
+fn boot_of_member(session: &mut Session, node: &str) -> Result<Option<String>, Failure> {
+    let members = session.access.state(None)?.members;
+    let Some(member) =
+        members.iter().find(|member| member.name == node && member.online && !member.pending)
+    else {
+        return Ok(None);
+    };
+
+    let cib = session.access.cib_without_history()?;
+    Ok(Some(status::boot(&cib, member.id).unwrap_or_default().to_string()))
+}
+
+/// A node that learns of its own fencing restarts its daemon and rejoins, so only a new boot ID proves the reset.
+fn await_new_boot(session: &mut Session, node: &str, old_boot: Option<&str>) -> Outcome {
+    let began = Instant::now();
+    let mut unchanged_since = None;
+    while began.elapsed() < BACK {
+        match boot_of_member(session, node)? {
+            None => unchanged_since = None,
+            Some(boot) if boot.is_empty() || old_boot != Some(&boot) => return Ok(()),
+            Some(_) if unchanged_since.get_or_insert_with(Instant::now).elapsed() > UNCHANGED => {
+                return Err(Failure::from(format!(
+                    "{node} was not reset, although the fence device has confirmed that: it has the same boot ID as before. \
+                     The device may have reset another machine; correct the outlet or machine name that it has for {node}"
+                )));
+            }
+            Some(_) => {}
+        }
+        std::thread::sleep(LOOK);
+    }
+
+    Err(Failure::from(format!("{node} was fenced and is not back after {} s", BACK.as_secs())))
 }

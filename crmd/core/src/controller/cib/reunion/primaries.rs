@@ -9,7 +9,7 @@ use crm_core::model::change::{primitives, resources};
 use crm_core::model::ownership::conflict::{self, Ban};
 use crm_core::model::ownership::replicated;
 use crm_core::model::status::saved::Memory;
-use crm_core::model::status::{self, history};
+use crm_core::model::status::{self, NodeState, Standing, history};
 use crm_core::scalar::gtid::Position;
 use crm_messaging::group::NodeId;
 
@@ -46,6 +46,8 @@ struct Side {
     nodes: Vec<NodeId>,
     /// Those that have a promoted instance now.
     primaries: Vec<NodeId>,
+    /// The daemon of such a node is restarting. Its instance cannot be demoted now, so the other primary would be.
+    is_held: bool,
     has_promoted: bool,
     has_recorded: bool,
 }
@@ -56,6 +58,7 @@ impl Side {
         clone: &Element,
         joint: &Element,
         facts: &[Fact],
+        restarting: &BTreeSet<NodeId>,
         has_recorded: bool,
     ) -> Side {
         let primaries: Vec<NodeId> =
@@ -65,12 +68,13 @@ impl Side {
                 if nodes.contains(node) && primitives(clone).any(|id| id == resource))
         };
         let has_promoted = !primaries.is_empty() || facts.iter().any(is_promotion);
-        Side { nodes, primaries, has_promoted, has_recorded }
+        let is_held = primaries.iter().any(|node| restarting.contains(node));
+        Side { nodes, primaries, is_held, has_promoted, has_recorded }
     }
 
     /// The side with the greater evidence keeps its primary.
-    fn evidence(&self) -> (bool, bool, bool) {
-        (!self.primaries.is_empty(), self.has_promoted, self.has_recorded)
+    fn evidence(&self) -> [bool; 4] {
+        [!self.primaries.is_empty(), self.is_held, self.has_promoted, self.has_recorded]
     }
 
     /// What its primary has committed, if the agent publishes that.
@@ -94,6 +98,7 @@ pub(super) fn decide(
     // Otherwise the second promotion has followed a fencing, as in any failover.
     let have_parted = replica.mark().parting != reunion.other.mark().parting;
 
+    let restarting = restarting_nodes(reunion, replica);
     let base = versions.base.as_ref().map(configuration);
     let [ours, theirs] = [&versions.ours, &versions.theirs].map(configuration);
     let rule = |clone: &Element| {
@@ -104,8 +109,10 @@ pub(super) fn decide(
         };
         let returning = reunion.returning.iter().map(|(node, _)| *node).collect();
         let holders = reunion.holders.iter().copied().collect();
-        let our_side = Side::new(holders, clone, joint, &our_facts, has_recorded(&ours));
-        let their_side = Side::new(returning, clone, joint, &their_facts, has_recorded(&theirs));
+        let our_side =
+            Side::new(holders, clone, joint, &our_facts, &restarting, has_recorded(&ours));
+        let their_side =
+            Side::new(returning, clone, joint, &their_facts, &restarting, has_recorded(&theirs));
 
         let positions = their_side.position(clone, joint).zip(our_side.position(clone, joint));
         let is_ahead =
@@ -126,6 +133,18 @@ pub(super) fn decide(
         Ruling { clone: clone.clone(), keeps_theirs, drops_their_records, banned }
     };
     replicated::clones(&ours).into_iter().map(rule).collect()
+}
+
+/// The members of both sides that have announced a restart of their daemons, and have not left yet.
+fn restarting_nodes(reunion: &Reunion<'_>, replica: &Replica) -> BTreeSet<NodeId> {
+    let ours = reunion.holders.iter().map(|node| (*node, status::standing(replica.cib(), *node)));
+    let theirs = reunion.returning.iter().map(|(node, branch)| {
+        let state = branch.node_state.as_ref().map(NodeState::from_xml);
+        (*node, state.and_then(NodeState::standing))
+    });
+
+    let away = ours.chain(theirs).filter(|(_, standing)| *standing == Some(Standing::Away));
+    away.map(|(node, _)| node).collect()
 }
 
 /// The primitive of a clone that the built-in `mysql` agent runs.

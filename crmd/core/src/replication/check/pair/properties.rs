@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::restart;
+use crm_core::model::ownership::conflict;
 use crm_core::model::properties::Properties;
 use crm_messaging::group::NodeId;
 
@@ -23,6 +24,9 @@ pub const RESTART: RequestId = RequestId(u64::MAX - 2);
 
 /// At least as many commits as any bound allows.
 const MAX_COMMITS: u8 = 4;
+
+/// More than any bound of faults. Without a limit, a vote that passes back and forth would make the search endless.
+const MAX_RESETS_LEFT: u8 = 4;
 
 /// What the properties need to know of the past.
 #[derive(Clone, Default, Hash)]
@@ -49,6 +53,11 @@ impl Ledger {
     pub fn note_fault(&mut self, fault: Fault) {
         self.resets_left += u8::from(!matches!(fault, Fault::DiskFails(_) | Fault::WitnessFails));
         self.has_accepted_restart = false;
+    }
+
+    /// The node that gets the vote cannot reach the one that has yielded it, and has to fence it before it serves.
+    pub fn note_yielded_vote(&mut self) {
+        self.resets_left = (self.resets_left + 1).min(MAX_RESETS_LEFT);
     }
 }
 
@@ -218,11 +227,22 @@ impl Pair {
             && (waits_for_all || cannot_know || may_be_stale)
     }
 
+    /// Whether both sides have been promoted, and only the node whose copy may have diverged is left to serve.
+    fn has_only_banned_copy(&self, replica: &Replica) -> bool {
+        let banned = Vec::from_iter(conflict::bans(replica.cib()).flat_map(|ban| ban.nodes));
+        let is_banned = |node: &NodeId| banned.contains(&format!("n{node}").as_str());
+        let is_lost = |node: NodeId| self.host(node).process.is_none() || self.is_cut;
+        NODES.into_iter().filter(is_banned).any(|node| is_lost(peer(node)))
+    }
+
     /// Whether a node with a daemon runs the service or has been told not to, or there is no such node.
     pub(super) fn is_served(&self) -> bool {
         let mut running =
             self.hosts.iter().filter_map(|host| Some((host, host.process.as_ref()?))).peekable();
         running.peek().is_none()
-            || running.any(|(host, process)| host.serves || is_held(process.daemon.replica()))
+            || running.any(|(host, process)| {
+                let replica = process.daemon.replica();
+                host.serves || is_held(replica) || self.has_only_banned_copy(replica)
+            })
     }
 }

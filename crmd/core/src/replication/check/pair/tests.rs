@@ -27,6 +27,12 @@ fn holds(setup: Setup, steps: &[Step], faults: u8, commits: u8) {
     println!("{:?}, witness: {}, {bounds:?}: {states} states", setup.fencing, setup.has_witness);
 }
 
+/// One commit, unless `CHECK_COMMITS` has another bound.
+fn holds_from_the_start(setup: Setup) {
+    let commits = std::env::var("CHECK_COMMITS").map_or(1, |text| text.parse().unwrap());
+    holds(setup, &[], 1, commits);
+}
+
 /// Expects the violation of this property on a path that follows these steps without a further fault.
 fn violates(setup: Setup, steps: &[Step], commits: u8, property: &str) {
     let found = check(setup.after(steps), Bounds { faults: 0, commits }).unwrap_err();
@@ -40,47 +46,47 @@ fn planted(fencing: Fencing, bug: Bug) -> Setup {
 
 #[test]
 fn a_pair_with_a_fencing_delay() {
-    holds(Setup::two_node(Fencing::Delayed), &[], 1, 1);
+    holds_from_the_start(Setup::two_node(Fencing::Delayed));
 }
 
 #[test]
 fn a_pair_with_a_fence_race() {
-    holds(Setup::two_node(Fencing::Racing), &[], 1, 1);
+    holds_from_the_start(Setup::two_node(Fencing::Racing));
 }
 
 #[test]
 fn a_pair_without_fencing() {
-    holds(Setup::two_node(Fencing::Off), &[], 1, 1);
+    holds_from_the_start(Setup::two_node(Fencing::Off));
 }
 
 #[test]
 fn a_pair_with_a_witness_and_fencing() {
-    holds(Setup::witness(Fencing::Racing), &[], 1, 1);
+    holds_from_the_start(Setup::witness(Fencing::Racing));
 }
 
 #[test]
 fn a_pair_with_a_witness_and_leases() {
-    holds(Setup::witness(Fencing::Off), &[], 1, 1);
+    holds_from_the_start(Setup::witness(Fencing::Off));
 }
 
 #[test]
 fn a_pair_that_ignores_quorum() {
-    holds(Setup::ignoring_quorum(), &[], 1, 1);
+    holds_from_the_start(Setup::ignoring_quorum());
 }
 
 #[test]
 fn a_primary_in_a_pair_that_ignores_quorum() {
-    holds(Setup::ignoring_quorum().promotable(), &[], 1, 1);
+    holds_from_the_start(Setup::ignoring_quorum().promotable());
 }
 
 #[test]
 fn a_primary_in_a_pair_with_a_fence_race() {
-    holds(Setup::two_node(Fencing::Racing).promotable(), &[], 1, 1);
+    holds_from_the_start(Setup::two_node(Fencing::Racing).promotable());
 }
 
 #[test]
 fn a_primary_in_a_pair_with_a_witness() {
-    holds(Setup::witness(Fencing::Racing).promotable(), &[], 1, 1);
+    holds_from_the_start(Setup::witness(Fencing::Racing).promotable());
 }
 
 #[test]
@@ -95,6 +101,31 @@ fn a_late_confirmation_does_not_count_for_the_next_boot() {
     let first = [Fault(FenceRequest(N1)), AgentOff(N2, 0), AgentOn(N2, 0), Start(N1), Meet];
     let steps = [&first[..], &[Fault(FenceRequest(N1))]].concat();
     holds(Setup::two_node(Fencing::Racing), &steps, 0, 0);
+}
+
+/// The target was the coordinator. It rejoins before the agent has confirmed, and would take over from a failed disk.
+#[test]
+fn the_target_of_a_running_agent_does_not_coordinate() {
+    let reset = [Fault(FenceRequest(N1)), AgentOff(N2, 0), AgentOn(N2, 0), Start(N1)];
+    let steps = [&reset[..], &[Fault(DiskFails(N2))]].concat();
+    holds(Setup::two_node(Fencing::Racing), &steps, 0, 0);
+}
+
+/// The daemon of the serving node restarts while the two sides of a split brain meet.
+#[test]
+fn a_restart_during_a_reunion_disturbs_nothing() {
+    for node in [N1, N2] {
+        let steps = [Fault(Cut), Miss(N1), Miss(N2), Reconnect, Fault(Restart(node))];
+        holds(Setup::ignoring_quorum().promotable(), &steps, 0, 0);
+    }
+}
+
+/// The first agent confirms only after a second one has been started for the next boot.
+#[test]
+fn a_late_confirmation_leaves_a_later_agent_on_record() {
+    let first = [Fault(FenceRequest(N1)), Wait, AgentOff(N2, 0), AgentOn(N2, 0), Start(N1), Meet];
+    let steps = [&first[..], &[Fault(PowerLoss(N1))]].concat();
+    holds(Setup::two_node(Fencing::Delayed), &steps, 0, 0);
 }
 
 #[test]

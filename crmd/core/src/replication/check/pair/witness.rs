@@ -17,6 +17,9 @@ impl Pair {
 
     pub(super) fn give_vote(&mut self, node: NodeId) {
         let holder = self.vote.replace(node);
+        if holder.is_some() {
+            self.ledger.note_yielded_vote();
+        }
         self.withdraw_vote(holder);
         self.form(&[node], Departure::Lost);
     }

@@ -93,6 +93,8 @@ impl Topic {
         matches!(
             self,
             Topic::Readiness
+                | Topic::Units(_)
+                | Topic::Agents(_)
                 | Topic::History(
                     Part::Missed(_) | Part::Events { .. } | Part::Inputs(_) | Part::Input { .. }
                 )
@@ -115,8 +117,10 @@ impl Topic {
     /// How long the members may take to reply.
     pub fn timeout(&self) -> Duration {
         Duration::from_secs(match self {
-            Topic::FenceDevices | Topic::AgentLog(_) | Topic::TestNotification => 25,
-            Topic::Readiness => 10,
+            Topic::FenceDevices
+            | Topic::AgentLog(_)
+            | Topic::Readiness
+            | Topic::TestNotification => 25,
             Topic::Task(task) => task.timeout().as_secs() + 15,
             _ => 15,
         })
@@ -136,6 +140,16 @@ mod tests {
         assert_eq!(Topic::StopDaemon.encode(), r#""stop-daemon""#);
         assert_eq!(Topic::decode(r#"{"units":["a"]}"#), Ok(Topic::Units(vec!["a".into()])));
         assert!(Topic::decode(r#""teleport""#).unwrap_err().contains("does not support"));
+    }
+
+    #[test]
+    fn a_reader_may_ask_what_the_health_check_asks_and_nothing_that_acts() {
+        for topic in [Topic::Readiness, Topic::Units(Vec::new()), Topic::Agents(Vec::new())] {
+            assert!(topic.is_for_readers(), "{topic:?}");
+        }
+        for topic in [Topic::FenceDevices, Topic::StopDaemon, Topic::TestNotification] {
+            assert!(!topic.is_for_readers(), "{topic:?}");
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The reply to a query for [`Topic::Units`](crate::topic::Topic::Units).
+//! What a member reports about systemd units: regularly, and in reply to [`Topic::Units`](crate::topic::Topic::Units).
 
 use std::collections::BTreeMap;
 
@@ -28,3 +28,14 @@ pub struct Unit {
 
 /// The units that are installed on a node, by name.
 pub type Units = BTreeMap<String, Unit>;
+
+/// The units of a member's resources, as its last readiness checks have found them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// By the ID of the resource.
+    pub units: BTreeMap<String, Unit>,
+    /// The highest call ID in the member's history before the units were read. After a further operation, the report no
+    /// longer shows which units are active.
+    pub last_call: Option<u64>,
+}

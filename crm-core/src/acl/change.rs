@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::commands::{READINESS_COMMAND, readiness_commands};
 use super::{Policy, Rights};
 use crate::cib::{Child, Element};
 use crate::model::status;
@@ -37,7 +38,17 @@ impl Policy {
     pub fn allows(&self, before: &Element, after: &Element) -> Result<(), Denied> {
         let (old, new) = (Index::new(before), Index::new(after));
         let (old, new) = (Rights::new(self, &old), Rights::new(self, &new));
-        Change { old, new }.compare(0, 0)
+        let change = Change { old, new };
+        change.compare(0, 0)?;
+
+        let adds_command = !readiness_commands(after).is_subset(&readiness_commands(before));
+        if adds_command && !may_define_resources(&change.old) {
+            let path = format!(
+                "{READINESS_COMMAND}, which takes write access to /cib/configuration/resources"
+            );
+            return Err(Denied { path });
+        }
+        Ok(())
     }
 }
 
@@ -55,6 +66,13 @@ fn denied(rights: &Rights<'_>, at: usize) -> Denied {
     let mut steps: Vec<String> = steps.map(step).collect();
     steps.reverse();
     Denied { path: steps.concat() }
+}
+
+fn may_define_resources(rights: &Rights<'_>) -> bool {
+    let index = rights.index;
+    let child = |parent, name| index.children(parent).find(|&at| index.element(at).name() == name);
+    let section = child(0, "configuration").and_then(|at| child(at, "resources"));
+    section.is_some_and(|at| rights.writable[at])
 }
 
 fn text_and_comments(element: &Element) -> impl Iterator<Item = &Child> {

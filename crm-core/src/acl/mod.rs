@@ -8,6 +8,7 @@
 //! `docs/reference/access.md` lists where this is stricter than Pacemaker 2.1.
 
 mod change;
+mod commands;
 mod request;
 mod sight;
 #[cfg(test)]
@@ -19,6 +20,7 @@ use crate::model::properties::Properties;
 use crate::xpath::{Index, XPath};
 
 pub use change::Denied;
+pub use commands::{READINESS_COMMAND, readiness_commands};
 pub use sight::graft;
 
 /// Users whom nothing is denied.

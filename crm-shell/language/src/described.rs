@@ -27,8 +27,9 @@ const DEPRECATED: [&str; 5] = [
     "stop-removed-resources",
 ];
 /// Names that we still read and Pacemaker 3 does not list.
-const UNLISTED: [&str; 13] = [
+const UNLISTED: [&str; 14] = [
     crate::meta::READINESS_CHECKS,
+    crm_core::acl::READINESS_COMMAND,
     "crmd-finalization-timeout",
     "crmd-integration-timeout",
     "crmd-transition-delay",

@@ -1,5 +1,6 @@
 //! The meta attributes: what a resource, a clone or a group tells the cluster about itself.
 
+use crm_core::acl::READINESS_COMMAND;
 use crm_core::model::properties::name::REMOTE_FAILURE_TIMEOUT;
 
 use crate::properties::{Kind, Property};
@@ -8,7 +9,7 @@ const fn m(name: &'static str, kind: Kind, default: &'static str, about: &'stati
     Property { name, kind, default, about }
 }
 
-/// The only meta attribute of resources that Pacemaker lacks.
+/// Which readiness checks the members make for a resource. Pacemaker lacks it.
 pub const READINESS_CHECKS: &str = "readiness-checks";
 
 const ROLES: &[&str] = &["Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave"];
@@ -87,6 +88,12 @@ pub const RESOURCE: &[Property] = &[
         Kind::OneOf(&["all", "presence", "none"]),
         "all",
         "what the nodes check in advance; presence lets files and versions differ",
+    ),
+    m(
+        READINESS_COMMAND,
+        Kind::Text,
+        "",
+        "a shell command that every node runs as root to check whether it could start the resource",
     ),
     m(
         "requires",

@@ -146,6 +146,12 @@ impl Bus {
         })
     }
 
+    pub(super) async fn active(&self, ids: &[&str]) -> Reply<Vec<String>> {
+        let reply = self.call("ListUnitsByPatterns", &(vec!["active"], ids.to_vec())).await?;
+        let rows: Vec<UnitRow> = reply.body().deserialize()?;
+        Ok(rows.into_iter().map(|row| row.0).filter(|id| ids.contains(&id.as_str())).collect())
+    }
+
     /// Queues a job with `StartUnit` or `StopUnit`, and returns its id.
     pub(super) async fn enqueue(&self, method: &str, unit: &str, mode: &str) -> Reply<u32> {
         let job: OwnedObjectPath = self.call(method, &(unit, mode)).await?.body().deserialize()?;
@@ -255,6 +261,13 @@ impl Bus {
         let reply = self.connection.call_method(Some(NAME), path, Some(PROPERTIES), "Get", &body);
         let value: OwnedVariant = reply.await?.body().deserialize()?;
         T::try_from(value).map_err(|error| error.into().into())
+    }
+
+    /// The properties of all interfaces of a unit.
+    pub(super) async fn properties(&self, path: &str) -> Reply<HashMap<String, OwnedVariant>> {
+        let reply =
+            self.connection.call_method(Some(NAME), path, Some(PROPERTIES), "GetAll", &("",));
+        Ok(reply.await?.body().deserialize()?)
     }
 
     async fn call<B>(&self, method: &str, body: &B) -> Reply<Message>

@@ -1,7 +1,9 @@
 //! Unit names and unit files, for callers that do not talk to systemd.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 
 /// systemd's search path for system units.
 const DIRECTORIES: &[&str] = &[
@@ -62,13 +64,56 @@ pub fn installed() -> Vec<String> {
     services.into_iter().collect()
 }
 
+/// The directory of a mount or automount unit, which its name encodes.
+pub fn mount_point(unit: &str) -> Option<PathBuf> {
+    let name = unit.strip_suffix(".mount").or(unit.strip_suffix(".automount"))?;
+    let escaped = name.replace('-', "/");
+    let mut parts = escaped.trim_start_matches('/').split("\\x");
+
+    let mut bytes = format!("/{}", parts.next()?).into_bytes();
+    for part in parts {
+        let (code, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(code, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8(bytes).ok().map(PathBuf::from)
+}
+
+/// A number that changes with the files that define a unit, and when systemd reloads. `known` are the files that
+/// systemd has last reported for it.
+pub fn fingerprint(kind: &str, known: &[PathBuf]) -> u64 {
+    let unit = unit_name(kind);
+    let names = [Some(unit.clone()), template(&unit)].into_iter().flatten();
+    let mut entries = Vec::from_iter(names.flat_map(|name| [format!("{name}.d"), name]));
+    entries.push(format!("{}.d", unit_type(&unit)));
+
+    let mut paths = known.to_vec();
+    // A reload creates this directory again.
+    paths.push("/run/systemd/generator".into());
+    for directory in DIRECTORIES {
+        paths.extend(entries.iter().map(|entry| Path::new(directory).join(entry)));
+    }
+
+    let mut hasher = DefaultHasher::new();
+    for path in paths {
+        // A link is not followed, because it may lead to a volume that hangs.
+        let file = path.symlink_metadata().ok();
+        file.map(|file| (file.ino(), file.ctime(), file.ctime_nsec())).hash(&mut hasher);
+    }
+    hasher.finish()
+}
+
 /// The unit's type, such as `service`.
 pub(super) fn unit_type(unit: &str) -> &str {
     unit.rsplit('.').next().unwrap_or_default()
 }
 
+fn template(unit: &str) -> Option<String> {
+    unit.split_once('@').map(|(name, _)| format!("{name}@.{}", unit_type(unit)))
+}
+
 fn is_in(directory: &Path, unit: &str) -> bool {
-    let template = unit.split_once('@').map(|(name, _)| format!("{name}@.{}", unit_type(unit)));
+    let template = template(unit);
     // A template cannot run without an instance name.
     template.as_deref() != Some(unit)
         && [Some(unit), template.as_deref()]
@@ -91,6 +136,24 @@ mod tests {
         ] {
             assert_eq!(unit_name(kind), unit);
         }
+    }
+
+    #[test]
+    fn the_name_of_a_mount_unit_encodes_its_directory() {
+        assert_eq!(mount_point(r"srv-my\x2ddata.mount"), Some("/srv/my-data".into()));
+        assert_eq!(mount_point("-.mount"), Some("/".into()));
+        assert_eq!(mount_point(r"srv\x2.mount"), None);
+        assert_eq!(mount_point("srv.service"), None);
+    }
+
+    #[test]
+    fn the_fingerprint_changes_with_a_file_of_the_unit() {
+        let directory = tempfile::tempdir().unwrap();
+        let files = [directory.path().join("override.conf")];
+        let before = fingerprint("no-such-unit", &files);
+
+        std::fs::write(&files[0], "").unwrap();
+        assert_ne!(fingerprint("no-such-unit", &files), before);
     }
 
     #[test]

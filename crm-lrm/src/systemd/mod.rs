@@ -4,6 +4,7 @@
 //! condition has skipped, and for a stop that has left the processes running.
 
 mod bus;
+mod definition;
 mod drop_in;
 mod files;
 mod jobs;
@@ -22,8 +23,9 @@ use tokio::time::{Instant, sleep};
 
 pub use self::bus::SystemdError;
 use self::bus::{Bus, Reply, Signal};
-pub use self::files::{installed, is_installed, is_native, unit_name};
-pub use self::settings::{UnitCommand, UnitSettings};
+pub use self::definition::{Load, ServiceDefinition, UnitDefinition};
+pub use self::files::{fingerprint, installed, is_installed, is_native, mount_point, unit_name};
+pub use self::settings::UnitSettings;
 use self::state::Activity;
 use self::unit::Unit;
 use crate::operation::{ExecutionStatus, ExitCode, Operation};
@@ -162,12 +164,23 @@ impl Systemd {
         settings
     }
 
-    /// What a unit runs, if it is a service.
+    /// The definition of the unit that `systemd:KIND` names.
+    ///
+    /// systemd parses an inactive unit for every request, and logs its warnings each time. A periodic caller should
+    /// therefore keep the result while its [`fingerprint`] stays the same.
+    ///
+    /// # Errors
+    /// systemd does not run or does not answer, or the name is invalid.
+    pub async fn definition(&self, kind: &str) -> Result<UnitDefinition, SystemdError> {
+        definition::read(&*self.connect().await?, &unit_name(kind)).await
+    }
+
+    /// Those of these units that are active, by their primary names. systemd loads no unit for that.
     ///
     /// # Errors
     /// systemd does not run, or does not answer.
-    pub async fn command(&self, kind: &str) -> Result<Option<UnitCommand>, SystemdError> {
-        settings::command(&*self.connect().await?, &unit_name(kind)).await
+    pub async fn active(&self, ids: &[&str]) -> Result<Vec<String>, SystemdError> {
+        self.connect().await?.active(ids).await
     }
 
     /// Calls `suspect` with each running unit that may have failed or finished a restart, as soon as systemd signals it.

@@ -78,33 +78,3 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
         stop_timeout,
     }))
 }
-
-/// What a service unit runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct UnitCommand {
-    /// The executable of `ExecStart=`.
-    pub program: String,
-    /// Its arguments, in which variables are not expanded.
-    pub arguments: Vec<String>,
-    /// The account that must exist for it.
-    pub user: Option<String>,
-}
-
-/// `None` for a unit that runs nothing, such as a mount.
-pub(super) async fn command(bus: &Bus, unit: &str) -> Reply<Option<UnitCommand>> {
-    type Exec = (String, Vec<String>, bool, u64, u64, u64, u64, u32, i32, i32);
-    if unit_type(unit) != "service" {
-        return Ok(None);
-    }
-    let status = bus.status(unit).await?;
-    let path = status.path.as_str();
-    let is_dynamic: bool = bus.property(path, "Service", "DynamicUser").await?;
-    let user: String = bus.property(path, "Service", "User").await?;
-    let user = Some(user).filter(|name| !name.is_empty() && !is_dynamic);
-    let all: Vec<Exec> = bus.property(path, "Service", "ExecStart").await?;
-    Ok(all.into_iter().next().map(|(program, arguments, ..)| UnitCommand {
-        program,
-        arguments,
-        user,
-    }))
-}

@@ -12,7 +12,7 @@ use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, RscIx, View as _};
 use crm_lrm::agents::Interface;
 use crm_lrm::operation::AgentName;
-use crm_lrm::systemd::{Systemd, SystemdError, SystemdPlaces, UnitCommand};
+use crm_lrm::systemd::{ServiceDefinition, Systemd, SystemdError, SystemdPlaces};
 use crm_lrm::{Catalog, secrets};
 use resource_agents::interface::{self, Carrier};
 use tokio::runtime::Runtime;
@@ -236,7 +236,10 @@ impl<'a> Survey<'a> {
         let Some(systemd) = &self.systemd else { return };
         let kind = &self.cluster[rsc].agent.kind;
         let ask = async {
-            Ok((systemd.settings(kind).await?, systemd.command(kind).await.ok().flatten()))
+            Ok((
+                systemd.settings(kind).await?,
+                systemd.definition(kind).await.ok().and_then(|unit| unit.service),
+            ))
         };
         match self.runtime.block_on(async { tokio::time::timeout(SYSTEMD_TIMEOUT, ask).await }) {
             Ok(Ok((Some(settings), _))) if settings.refuses_jobs => {
@@ -258,7 +261,11 @@ impl<'a> Survey<'a> {
         }
     }
 
-    fn command(&mut self, rsc: RscIx, UnitCommand { program, arguments, user }: &UnitCommand) {
+    fn command(
+        &mut self,
+        rsc: RscIx,
+        ServiceDefinition { program, arguments, user, .. }: &ServiceDefinition,
+    ) {
         let option = |flag: &str| {
             arguments
                 .iter()

@@ -1,0 +1,174 @@
+//! What systemd has made of the files of a unit.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use zbus::OwnedVariant;
+
+use super::bus::{Bus, Reply, SystemdError};
+use super::files::{mount_point, unit_type};
+
+/// The settings that make systemd create a directory when the unit starts, and where it does that.
+const CREATED: [(&str, &str); 5] = [
+    ("RuntimeDirectory", "/run"),
+    ("StateDirectory", "/var/lib"),
+    ("CacheDirectory", "/var/cache"),
+    ("LogsDirectory", "/var/log"),
+    ("ConfigurationDirectory", "/etc"),
+];
+
+/// A unit's definition, as far as a start depends on it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnitDefinition {
+    /// Its primary name, which its aliases share.
+    pub id: String,
+    /// Whether systemd would accept a start.
+    pub load: Load,
+    /// The unit file and its drop-ins.
+    pub files: Vec<PathBuf>,
+    /// The mount points of the mount units that it starts.
+    pub mounts: Vec<PathBuf>,
+    /// What it runs; none for a unit that is no service.
+    pub service: Option<ServiceDefinition>,
+}
+
+/// The result of loading a unit.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Load {
+    /// It can be started and stopped.
+    Usable,
+    /// It has no file.
+    NotFound,
+    /// It is masked, or has `RefuseManualStart=yes` or `RefuseManualStop=yes`.
+    RefusesJobs,
+    /// systemd rejects its file, for this reason.
+    Invalid(String),
+}
+
+/// What a service unit runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceDefinition {
+    /// The executable of `ExecStart=`.
+    pub program: String,
+    /// Its arguments, without the name of the program. Variables are not expanded.
+    pub arguments: Vec<String>,
+    /// The executables of `ExecStartPre=` whose failure ends the start.
+    pub preparations: Vec<String>,
+    /// `User=`.
+    pub user: Option<String>,
+    /// `Group=`.
+    pub group: Option<String>,
+    /// systemd allocates the user and the group at each start.
+    pub has_dynamic_user: bool,
+    /// `WorkingDirectory=`, if it must exist before the start.
+    pub working_directory: Option<PathBuf>,
+    /// `Environment=`, as `NAME=value`.
+    pub environment: Vec<String>,
+    /// Each `EnvironmentFile=`, and whether it is optional.
+    pub environment_files: Vec<(String, bool)>,
+    /// It has a root directory or mounts of its own, so its paths need not be those of the host.
+    pub has_own_files: bool,
+}
+
+/// A command of a service: its executable, its arguments, whether its failure is ignored, and its last run.
+type Exec = (String, Vec<String>, bool, u64, u64, u64, u64, u32, i32, i32);
+/// An entry of `BindPaths=`: source, destination, whether it is optional, and flags.
+type Bind = (String, String, bool, u64);
+
+struct Properties(HashMap<String, OwnedVariant>);
+
+impl Properties {
+    fn take<T>(&mut self, name: &str) -> Reply<T>
+    where
+        T: TryFrom<OwnedVariant, Error: Into<zbus::Error>>,
+    {
+        let missing = || SystemdError::Refused(format!("the unit has no property {name}"));
+        let value = self.0.remove(name).ok_or_else(missing)?;
+        T::try_from(value).map_err(|error| error.into().into())
+    }
+
+    fn text(&mut self, name: &str) -> Reply<Option<String>> {
+        let text: String = self.take(name)?;
+        Ok((!text.is_empty()).then_some(text))
+    }
+}
+
+pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<UnitDefinition> {
+    let status = bus.status(unit).await?;
+    let mut properties = Properties(bus.properties(&status.path).await?);
+
+    let load = load(&mut properties)?;
+    let mut files: Vec<String> = properties.take("DropInPaths")?;
+    files.extend(properties.text("FragmentPath")?);
+
+    let mut mounts = Vec::new();
+    for relation in ["Requires", "BindsTo", "Wants"] {
+        let units: Vec<String> = properties.take(relation)?;
+        mounts.extend(units.iter().filter_map(|unit| mount_point(unit)));
+    }
+
+    let is_service = load == Load::Usable && unit_type(unit) == "service";
+    let service = if is_service { service(&mut properties)? } else { None };
+
+    let files = files.into_iter().map(PathBuf::from).collect();
+    Ok(UnitDefinition { id: status.id, load, files, mounts, service })
+}
+
+fn load(properties: &mut Properties) -> Reply<Load> {
+    let refuses_start: bool = properties.take("RefuseManualStart")?;
+    let refuses_stop: bool = properties.take("RefuseManualStop")?;
+
+    Ok(match properties.take::<String>("LoadState")?.as_str() {
+        "not-found" => Load::NotFound,
+        "masked" => Load::RefusesJobs,
+        "loaded" if refuses_start || refuses_stop => Load::RefusesJobs,
+        "loaded" => Load::Usable,
+        _ => Load::Invalid(properties.take::<(String, String)>("LoadError")?.1),
+    })
+}
+
+fn service(properties: &mut Properties) -> Reply<Option<ServiceDefinition>> {
+    let commands: Vec<Exec> = properties.take("ExecStart")?;
+    let Some((program, arguments, ..)) = commands.into_iter().next() else { return Ok(None) };
+
+    let mut preparations: Vec<Exec> = properties.take("ExecStartPre")?;
+    preparations.retain(|(_, _, may_fail, ..)| !may_fail);
+
+    let mut has_own_files = false;
+    for name in ["RootDirectory", "RootImage"] {
+        has_own_files |= properties.text(name)?.is_some();
+    }
+    for name in ["BindPaths", "BindReadOnlyPaths"] {
+        has_own_files |= !properties.take::<Vec<Bind>>(name)?.is_empty();
+    }
+
+    Ok(Some(ServiceDefinition {
+        program,
+        arguments: arguments.into_iter().skip(1).collect(),
+        preparations: preparations.into_iter().map(|(program, ..)| program).collect(),
+        user: properties.text("User")?,
+        group: properties.text("Group")?,
+        has_dynamic_user: properties.take("DynamicUser")?,
+        working_directory: working_directory(properties)?,
+        environment: properties.take("Environment")?,
+        environment_files: properties.take("EnvironmentFiles")?,
+        has_own_files,
+    }))
+}
+
+fn working_directory(properties: &mut Properties) -> Reply<Option<PathBuf>> {
+    // systemd marks an optional directory with `!`, and the user's home with `~`.
+    let directory = PathBuf::from(properties.take::<String>("WorkingDirectory")?);
+    if !directory.is_absolute() {
+        return Ok(None);
+    }
+
+    for (setting, parent) in CREATED {
+        let names: Vec<String> = properties.take(setting)?;
+        if names.iter().any(|name| PathBuf::from(parent).join(name).starts_with(&directory)) {
+            return Ok(None);
+        }
+    }
+    Ok(Some(directory))
+}

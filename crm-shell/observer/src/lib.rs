@@ -48,9 +48,11 @@ fn run(duty: Duty, agents: Vec<BuiltIn>) -> Result<()> {
     }
     let access = &mut LiveAccess::new(socket_path());
     let output = match duty {
-        Duty::Readiness => {
-            Output { checks: Some(readiness::check(access, &order, agents)?), ..Output::default() }
-        }
+        Duty::Readiness => Output {
+            checked_at: Some(jiff::Timestamp::now().as_second()),
+            checks: Some(readiness::check(access, &order, agents)?),
+            ..Output::default()
+        },
         Duty::Watch => watch::run(access)?,
         Duty::Archive => archive::run(access, order.is_urgent).map(|()| Output::default())?,
         Duty::Test => Output { deliveries: notify::test(access)?, ..Output::default() },

@@ -20,8 +20,14 @@ pub const INDEX: &str = "index";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeReport {
-    /// The last readiness checks.
+    /// The last readiness checks that have a result.
     pub checks: Vec<Check>,
+    /// Those that have none. This is no [`Outcome`], because release 0.4 rejects a report with an unknown one.
+    pub unchecked: Vec<Unchecked>,
+    /// When these checks began, in seconds of the epoch. Release 0.4 does not report it.
+    pub checked_at: Option<i64>,
+    /// Why the checks are not current. The member decides that with its monotonic clock.
+    pub outdated: Option<String>,
     /// What the last tests of the fence devices have found.
     pub fence_defects: Vec<FenceDefect>,
     /// Why this member gets no vote from the quorum device.
@@ -58,6 +64,14 @@ pub enum Need {
     DataFiles,
     /// The program of an alert. The resources of such a check are recipients.
     Alert,
+    /// The files that match a pattern. The digest consists of their names, separated by slashes.
+    Directory,
+    /// A systemd unit that must not run unless the cluster has started it.
+    Inactive,
+    /// A server's own test of its configuration, or the check command of a resource.
+    Test,
+    /// The subject is a resource, or a part of its checks in words.
+    Resource,
     /// Something that only a newer release knows.
     #[serde(other)]
     Other,
@@ -78,7 +92,7 @@ pub enum Outcome {
     Failed(String),
 }
 
-/// One readiness check. Those that cannot be made on a node are not listed.
+/// A readiness check that has a result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
     /// What kind of thing was checked.
@@ -92,6 +106,21 @@ pub struct Check {
     /// For an expensive check: the digest of its inputs. It is repeated when they change.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub inputs: String,
+}
+
+/// A readiness check that could not tell.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unchecked {
+    /// What kind of thing was to be checked.
+    pub need: Need,
+    /// Its name or path.
+    pub subject: String,
+    /// The primitives that need it.
+    pub resources: Vec<String>,
+    /// Why there is no result.
+    pub reason: String,
+    /// It follows from the setup, such as a file on a shared volume, and not from a fault.
+    pub is_expected: bool,
 }
 
 /// A fence device that has not worked from this member.
@@ -143,6 +172,8 @@ pub struct Order {
     pub is_urgent: bool,
     /// The previous readiness checks.
     pub checks: Vec<Check>,
+    /// [`Output::cache`] of the previous run.
+    pub cache: String,
 }
 
 /// The observer's standard output.
@@ -151,6 +182,12 @@ pub struct Order {
 pub struct Output {
     /// The new readiness checks.
     pub checks: Option<Vec<Check>>,
+    /// Those that could not tell.
+    pub unchecked: Vec<Unchecked>,
+    /// When the checks began, in seconds of the epoch.
+    pub checked_at: Option<i64>,
+    /// What the next run of this duty can reuse. It stays in the daemon's memory.
+    pub cache: String,
     /// The coordinator's ledger, if it has changed, with its serial number.
     pub ledger: Option<(u64, String)>,
     /// For the history of all members.

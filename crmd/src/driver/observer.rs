@@ -26,6 +26,8 @@ const DUTY_TIMEOUT: Duration = Duration::from_secs(180);
 const DEVICE_TIMEOUT: Duration = Duration::from_secs(60);
 /// A duty that has failed is repeated after this time. Only a repeated failure is a problem.
 const RETRY: Duration = Duration::from_secs(15);
+/// The last readiness checks no longer count once the next run has taken this long.
+const CHECKS_OVERDUE: Duration = Duration::from_secs(30);
 /// A daemon that starts has this time to find its peers, before it reports the services as down.
 const JOIN_TIME: Duration = Duration::from_secs(60);
 /// Queries that may wait for one duty.
@@ -38,6 +40,8 @@ struct Task {
     waiting: Vec<Finding>,
     has_failed: bool,
     error: Option<String>,
+    /// What the last run has left for the next one.
+    cache: String,
 }
 
 impl Task {
@@ -45,7 +49,23 @@ impl Task {
         let seconds = if duty == Duty::Archive { [660, 900, 86_400] } else { [2, 10, 30] };
         let [quiet, max_delay, period] = seconds.map(Duration::from_secs);
         let schedule = Schedule::new(Pace { quiet, max_delay, period }, quiet);
-        Task { schedule, answers: Vec::new(), waiting: Vec::new(), has_failed: false, error: None }
+        Task {
+            schedule,
+            answers: Vec::new(),
+            waiting: Vec::new(),
+            has_failed: false,
+            error: None,
+            cache: String::new(),
+        }
+    }
+
+    /// Why the results of the last successful run are not current.
+    fn outdated(&self, now: Duration) -> Option<&'static str> {
+        let hangs = self.schedule.running_since().is_some_and(|since| now > since + CHECKS_OVERDUE);
+        if hangs {
+            return Some("its checks hang");
+        }
+        self.has_failed.then_some("its last checks could not be run")
     }
 
     fn problem(&self, duty: Duty, now: Duration) -> Option<String> {
@@ -155,9 +175,12 @@ impl Observer {
         if let Some(ledger) = self.stored_ledger.take() {
             return Some(share_ledger(ledger));
         }
-        if self.reports != *controller.observations().reports() {
-            self.reports.clone_from(controller.observations().reports());
-            self.task(Duty::Watch).schedule.note_change(now);
+        let reports = controller.observations().reports();
+        if self.reports != *reports {
+            if has_news(&self.reports, reports) {
+                self.task(Duty::Watch).schedule.note_change(now);
+            }
+            self.reports.clone_from(reports);
         }
         if !controller.is_coordinator() {
             self.task(Duty::Watch).error = None;
@@ -190,8 +213,9 @@ impl Observer {
         }
         task.schedule.begin(now);
         task.answers = std::mem::take(&mut task.waiting);
+        let cache = std::mem::take(&mut task.cache);
         let checks = if duty == Duty::Readiness { self.report.checks.clone() } else { Vec::new() };
-        let order = Order { node: controller.local_name(), is_urgent, checks };
+        let order = Order { node: controller.local_name(), is_urgent, checks, cache };
         self.background.observe(async move { Observed::Duty(duty, observe(duty, order).await) });
     }
 
@@ -234,10 +258,22 @@ impl Observer {
             task.answers.drain(..).map(|reply| answered(reply, answer.clone())).collect();
         task.error = answer.err().filter(|_| task.has_failed);
         task.has_failed = result.is_err();
-        let Ok(Output { checks, ledger, events, again_in_ms, cpu_ms, .. }) = result else {
+        let Ok(output) = result else {
             task.schedule.end(now, Duration::ZERO, Some(RETRY));
             return replies;
         };
+        let Output {
+            checks,
+            unchecked,
+            checked_at,
+            cache,
+            ledger,
+            events,
+            again_in_ms,
+            cpu_ms,
+            ..
+        } = output;
+        task.cache = cache;
         task.schedule.end(
             now,
             Duration::from_millis(cpu_ms),
@@ -245,6 +281,8 @@ impl Observer {
         );
         if let Some(checks) = checks {
             self.report.checks = checks;
+            self.report.unchecked = unchecked;
+            self.report.checked_at = checked_at;
         }
         let events = events.into_iter().map(|event| Input::Share(Box::new(event)));
         events
@@ -259,6 +297,10 @@ impl Observer {
         self.report.fence_defects = self.devices.defects(&controller.sightings());
         self.report.errors =
             self.tasks.iter().filter_map(|(duty, task)| task.problem(*duty, now)).collect();
+        let not_yet = self.report.checked_at.is_none().then_some("its first checks have not ended");
+        let outdated = self.task(Duty::Readiness).outdated(now).or(not_yet);
+        self.report.outdated = outdated.map(String::from);
+
         if self.report == self.published {
             return None;
         }
@@ -271,6 +313,17 @@ impl Observer {
     }
 }
 
+/// Whether the reports differ in more than the times of their checks, which every run renews.
+fn has_news(old: &BTreeMap<NodeId, Bytes>, new: &BTreeMap<NodeId, Bytes>) -> bool {
+    let timeless = |json: &Bytes| {
+        let report = serde_json::from_slice(json).ok()?;
+        Some(NodeReport { checked_at: None, ..report })
+    };
+    let mut pairs = old.values().zip(new.values());
+    !old.keys().eq(new.keys())
+        || pairs.any(|(old, new)| old != new && timeless(old) != timeless(new))
+}
+
 async fn observe(duty: Duty, order: Order) -> Result<Output, String> {
     let order = serde_json::to_vec(&order).map_err(|error| error.to_string())?;
     let output = child::run(&["observe", duty.name()], &order, DUTY_TIMEOUT).await?;
@@ -279,4 +332,31 @@ async fn observe(duty: Duty, order: Order) -> Result<Output, String> {
 
 fn share_ledger((ledger_serial, ledger): (u64, Bytes)) -> Input {
     Input::Observed(Box::new(Observation { ledger, ledger_serial, ..Observation::default() }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_checks_are_outdated_while_the_next_run_hangs_or_after_it_has_failed() {
+        let mut task = Task::new(Duty::Readiness);
+        task.schedule.begin(Duration::ZERO);
+        assert_eq!(task.outdated(CHECKS_OVERDUE), None);
+        assert_eq!(task.outdated(CHECKS_OVERDUE * 2), Some("its checks hang"));
+
+        task.schedule.end(DUTY_TIMEOUT, Duration::ZERO, None);
+        task.has_failed = true;
+        assert_eq!(task.outdated(DUTY_TIMEOUT), Some("its last checks could not be run"));
+    }
+
+    #[test]
+    fn a_new_time_alone_is_no_news() {
+        let reports = |json: &'static str| BTreeMap::from([(NodeId(1), Bytes::from(json))]);
+        let old = reports(r#"{"checked_at":1}"#);
+
+        assert!(!has_news(&old, &reports(r#"{"checked_at":31}"#)));
+        assert!(has_news(&old, &reports(r#"{"checked_at":1,"outdated":"its checks hang"}"#)));
+        assert!(has_news(&old, &BTreeMap::new()));
+    }
 }

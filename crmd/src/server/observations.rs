@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crm_api::observation::{Check, Need, NodeReport, Outcome};
+use crm_api::observation::{Check, Need, NodeReport, Outcome, Unchecked};
 use crm_api::proto::ObservationReply;
 use crm_core::cib::Element;
 
 const HIDDEN: &str = "a check has failed, whose details are hidden from you";
+const HIDDEN_CAUSE: &str = "the details are hidden from you";
 
 /// Such a user learns which of the visible resources are affected, but nothing that may come from a parameter.
 pub(super) fn restricted(all: ObservationReply, visible: &Element) -> ObservationReply {
@@ -34,6 +35,14 @@ pub(super) fn restricted(all: ObservationReply, visible: &Element) -> Observatio
             replace(subject);
             !resources.is_empty()
         });
+        report.unchecked.retain_mut(|Unchecked { need, subject, resources, reason, .. }| {
+            resources.retain(|id| ids.contains(id.as_str()));
+            *reason = HIDDEN_CAUSE.into();
+            if *need != Need::Agent {
+                replace(subject);
+            }
+            !resources.is_empty()
+        });
         report.fence_defects.retain(|it| ids.contains(it.device.as_str()));
         report.fence_defects.iter_mut().for_each(|it| it.reason = HIDDEN.into());
         report.alerts.retain(|id, _| ids.contains(id.as_str()));
@@ -55,9 +64,16 @@ mod tests {
             outcome: Outcome::Absent("/etc/private is missing".into()),
             inputs: String::new(),
         };
+        let unchecked = Unchecked {
+            need: Need::Test,
+            subject: "/opt/private".into(),
+            resources: check.resources.clone(),
+            reason: "/opt/private hangs".into(),
+            is_expected: false,
+        };
         let report =
-            serde_json::to_vec(&NodeReport { checks: vec![check], ..NodeReport::default() })
-                .unwrap();
+            NodeReport { checks: vec![check], unchecked: vec![unchecked], ..NodeReport::default() };
+        let report = serde_json::to_vec(&report).unwrap();
         let all = ObservationReply {
             reports: [("n1".into(), report.into())].into(),
             ledger: "private".into(),

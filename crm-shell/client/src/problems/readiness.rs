@@ -16,7 +16,7 @@ use crate::service::readiness::{Defect, Difference, Readiness};
 
 pub(super) fn check(it: &Assessment, observed: &Observed, all: &mut Vec<Problem>) {
     of_members(observed, all);
-    let Readiness { defects, differences } = Readiness::new(&it.cib, observed);
+    let Readiness { defects, differences, .. } = Readiness::new(&it.cib, observed);
     let (alerts, defects): (Vec<_>, Vec<_>) =
         defects.into_iter().partition(|it| it.check.need == Need::Alert);
     of_alerts(it, observed, &alerts, all);

@@ -5,7 +5,7 @@
 //! [`Assessment`](crate::problems::Assessment) derives it.
 
 mod observed;
-pub(crate) mod readiness;
+pub mod readiness;
 pub(crate) mod since;
 
 use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};

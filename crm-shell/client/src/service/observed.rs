@@ -32,7 +32,7 @@ pub struct Bulletin {
 /// See the module's description.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    /// By member. One that has nothing to report may be missing.
+    /// By member. One that has just joined, or runs release 0.3 or older, is missing.
     pub reports: BTreeMap<String, NodeReport>,
     /// Empty for a user who may not read the whole CIB.
     pub bulletin: Bulletin,
@@ -47,6 +47,7 @@ impl From<&ObservationReply> for Observed {
         let reports = reply.reports.iter().map(|(node, data)| {
             let unreadable = |error| NodeReport {
                 errors: vec![format!("its report cannot be read: {error}")],
+                outdated: Some("its report cannot be read".into()),
                 ..NodeReport::default()
             };
             (node.clone(), serde_json::from_slice(data).unwrap_or_else(unreadable))

@@ -1,12 +1,58 @@
 //! Compares the readiness checks of the members.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crm_api::observation::{Check, Need, Outcome};
+use crm_api::observation::{Check, Need, NodeReport, Outcome};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, history::base};
+use schemars::JsonSchema;
+use serde::Serialize;
 
 use super::Observed;
+
+/// The result of a readiness check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum CheckResult {
+    /// The node has what was checked.
+    Passed,
+    /// A start on the node would fail.
+    Failed,
+    /// The check was not made, has not ended, was not understood, or is too old.
+    CouldNotTell,
+}
+
+/// One readiness check on one node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+pub struct CheckEvidence {
+    /// The node that was checked.
+    pub node: String,
+    /// What was checked, in words.
+    pub subject: String,
+    /// What was found.
+    pub result: CheckResult,
+    /// Why it has not passed.
+    pub reason: Option<String>,
+    /// It could not tell because of the setup, such as a file on a shared volume, and not because of a fault.
+    pub is_expected: bool,
+    /// When it was made, in seconds of the epoch; none if that is not known.
+    pub checked_at: Option<i64>,
+}
+
+impl CheckEvidence {
+    /// A check that could not tell, because of a fault.
+    fn unknown(node: &str, subject: String, reason: &str, checked_at: Option<i64>) -> Self {
+        CheckEvidence {
+            node: node.into(),
+            subject,
+            result: CheckResult::CouldNotTell,
+            reason: Some(reason.into()),
+            is_expected: false,
+            checked_at,
+        }
+    }
+}
 
 /// Something that a node lacks.
 #[derive(Debug)]
@@ -24,21 +70,33 @@ pub(crate) struct Difference<'a> {
     pub variants: Vec<(&'a str, &'a str)>,
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct Readiness<'a> {
-    pub defects: Vec<Defect<'a>>,
-    pub differences: Vec<Difference<'a>>,
+/// What follows from the checks of all members.
+#[derive(Debug)]
+pub struct Readiness<'a> {
+    pub(crate) defects: Vec<Defect<'a>>,
+    pub(crate) differences: Vec<Difference<'a>>,
+    cib: &'a Element,
+    observed: &'a Observed,
+    /// The evidence of each primitive, which is only built on demand.
+    evidence: OnceCell<BTreeMap<&'a str, Vec<CheckEvidence>>>,
 }
 
 impl<'a> Readiness<'a> {
-    pub(crate) fn new(cib: &Element, observed: &'a Observed) -> Readiness<'a> {
+    /// Compares the reports.
+    pub fn new(cib: &'a Element, observed: &'a Observed) -> Readiness<'a> {
         let mut by_subject: BTreeMap<(Need, &str), Vec<(&str, &Check)>> = BTreeMap::new();
         for (node, report) in &observed.reports {
             for check in &report.checks {
                 by_subject.entry((check.need, &check.subject)).or_default().push((node, check));
             }
         }
-        let mut all = Readiness::default();
+        let mut all = Readiness {
+            defects: Vec::new(),
+            differences: Vec::new(),
+            cib,
+            observed,
+            evidence: OnceCell::new(),
+        };
         by_subject.values().for_each(|checks| all.compare(cib, checks));
         all
     }
@@ -101,6 +159,147 @@ impl<'a> Readiness<'a> {
     }
 }
 
+impl<'a> Readiness<'a> {
+    /// The checks of these resources on these nodes, sorted by node. IDs of groups and clones are ignored.
+    ///
+    /// A node without a current report has one entry that could not tell, and only the failures of its last report.
+    pub fn evidence(&self, nodes: &[&str], resources: &[String]) -> Vec<CheckEvidence> {
+        let by_primitive = self.evidence.get_or_init(|| self.evidence_by_primitive());
+        let primitives = resources.iter().filter_map(|id| by_primitive.get_key_value(id.as_str()));
+
+        let mut all = BTreeSet::new();
+        for &node in nodes {
+            let report = self.observed.reports.get(node);
+            let gap = self.gap(node, report);
+
+            for (id, checks) in primitives.clone() {
+                let mut own = checks.iter().filter(|check| check.node == node).peekable();
+                if own.peek().is_none() && gap.is_none() {
+                    let subject = describe(Need::Resource, id);
+                    all.insert(CheckEvidence::unknown(
+                        node,
+                        subject,
+                        "it has not been checked yet",
+                        None,
+                    ));
+                }
+                all.extend(own.cloned());
+            }
+            all.extend(gap);
+        }
+        all.into_iter().collect()
+    }
+
+    /// Why the report of a node does not tell what it has checked, and when.
+    fn gap(&self, node: &str, report: Option<&NodeReport>) -> Option<CheckEvidence> {
+        let checked_at = report.and_then(|report| report.checked_at);
+        let unknown = |reason| CheckEvidence::unknown(node, "the node".into(), reason, checked_at);
+        let expected = |reason| CheckEvidence { is_expected: true, ..unknown(reason) };
+
+        match report {
+            None if status::node_named(self.cib, node)
+                .and_then(|state| state.remote())
+                .is_some() =>
+            {
+                Some(expected("remote nodes are not checked"))
+            }
+            None => Some(unknown("it has not reported any checks")),
+            Some(NodeReport { outdated: Some(reason), .. }) => Some(unknown(reason)),
+            Some(NodeReport { checked_at: None, errors, .. }) => Some(match errors.first() {
+                Some(error) => unknown(error),
+                None => expected("its release does not report which checks it has skipped"),
+            }),
+            Some(_) => None,
+        }
+    }
+
+    fn evidence_by_primitive(&self) -> BTreeMap<&'a str, Vec<CheckEvidence>> {
+        let resources = self.cib.at(&["configuration", "resources"]).into_iter();
+        let primitives = resources
+            .flat_map(Element::descendants)
+            .filter(|element| element.name() == "primitive");
+        let mut all: BTreeMap<&str, Vec<CheckEvidence>> =
+            primitives.filter_map(Element::id).map(|id| (id, Vec::new())).collect();
+        let mut add = |ids: &[String], evidence: CheckEvidence| {
+            for id in ids {
+                if let Some(list) = all.get_mut(id.as_str()) {
+                    list.push(evidence.clone());
+                }
+            }
+        };
+
+        let defects: BTreeMap<_, _> = self
+            .defects
+            .iter()
+            .map(|defect| {
+                ((defect.node, defect.check.need, defect.check.subject.as_str()), &defect.reason)
+            })
+            .collect();
+        for (node, report) in &self.observed.reports {
+            let is_current = report.outdated.is_none();
+
+            for check in &report.checks {
+                let defect = defects.get(&(node.as_str(), check.need, check.subject.as_str()));
+                let (result, reason) = match (defect, &check.outcome) {
+                    (Some(&reason), _) | (None, Outcome::Failed(reason)) => {
+                        (CheckResult::Failed, Some(reason))
+                    }
+                    _ if !is_current => continue,
+                    (None, Outcome::Present(_)) => (CheckResult::Passed, None),
+                    (None, Outcome::Absent(reason) | Outcome::Missing(reason)) => {
+                        (CheckResult::CouldNotTell, Some(reason))
+                    }
+                };
+                let evidence = CheckEvidence {
+                    node: node.clone(),
+                    subject: describe(check.need, &check.subject),
+                    result,
+                    reason: reason.cloned(),
+                    is_expected: result == CheckResult::CouldNotTell && self.may_be_absent(check),
+                    checked_at: report.checked_at,
+                };
+                add(&check.resources, evidence);
+            }
+
+            for check in report.unchecked.iter().filter(|_| is_current) {
+                let subject = describe(check.need, &check.subject);
+                let unknown =
+                    CheckEvidence::unknown(node, subject, &check.reason, report.checked_at);
+                add(&check.resources, CheckEvidence { is_expected: check.is_expected, ..unknown });
+            }
+        }
+        all
+    }
+
+    /// Whether something that no node has found is optional, or is on storage that the active node does not check.
+    fn may_be_absent(&self, check: &Check) -> bool {
+        if matches!(check.outcome, Outcome::Absent(_)) {
+            return check.need != Need::Test;
+        }
+        let mut skipped = self.observed.reports.values().flat_map(|report| &report.unchecked);
+        skipped.any(|other| {
+            other.is_expected && other.need == check.need && other.subject == check.subject
+        })
+    }
+}
+
+/// What a check is about, in words.
+fn describe(need: Need, subject: &str) -> String {
+    match need {
+        Need::Agent => format!("the agent {subject}"),
+        Need::Secret => format!("the secrets of {subject}"),
+        Need::Program => format!("the program {subject}"),
+        Need::User => format!("the user {subject}"),
+        Need::Owner => format!("the IDs of the user {subject}"),
+        Need::Interface => format!("the interface for {subject}"),
+        Need::Disk => format!("the device {subject}"),
+        Need::Test => format!("the test '{subject}'"),
+        Need::Directory => format!("the list of the files {subject}"),
+        Need::Inactive => format!("that only the cluster starts {subject}"),
+        Need::File | Need::DataFiles | Need::Alert | Need::Resource | Need::Other => subject.into(),
+    }
+}
+
 fn runs_any(cib: &Element, node: &str, resources: &[String]) -> bool {
     let mut histories =
         status::node_named(cib, node).into_iter().flat_map(|state| state.resources());
@@ -124,7 +323,9 @@ impl Defect<'_> {
             }
             Need::DataFiles => "stop the database, move these files to the volume, and set the same paths on all nodes".into(),
             Need::Secret => "set the secret again".into(),
-            Need::Disk | Need::Other => format!("repair that on {node}"),
+            Need::Test => format!("run '{}' on {node}, and correct what it reports", self.check.subject),
+            Need::Inactive => format!("run 'systemctl stop {}' on {node}", self.check.subject),
+            Need::Disk | Need::Directory | Need::Resource | Need::Other => format!("repair that on {node}"),
         }
     }
 }

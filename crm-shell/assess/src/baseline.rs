@@ -53,7 +53,7 @@ pub struct Baseline {
 }
 
 /// The interval of the most frequent monitor for the current role of a primitive.
-pub(crate) fn monitor_interval(resource: &Resource) -> Option<u32> {
+pub fn monitor_interval(resource: &Resource) -> Option<u32> {
     let fits = |role| match role {
         Some(Role::Promoted) => resource.role == Role::Promoted,
         Some(Role::Stopped) => false,
@@ -115,13 +115,7 @@ impl Baseline {
                 assumptions.push(format!("Every node has full connectivity: {values}."));
             }
         }
-        let obstacles = obstacles::apply(
-            &mut cib,
-            &cluster,
-            &settings.obstacles,
-            &settings.stale_copies,
-            &settings.lossy_instances,
-        );
+        let obstacles = obstacles::apply(&mut cib, &cluster, settings);
         let rules = Rules::new(&cib, &cluster, settings)?;
         if settings.conf.is_none() {
             let votes = if rules.voting.is_two_node() { "two_node" } else { "one vote per node" };

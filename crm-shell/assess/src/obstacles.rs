@@ -5,8 +5,12 @@
 use crm_core::Score;
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, Node, Role, RscIx, View as _};
+use crm_core::scheduler::{self, Constraints, Input};
 use crm_drbd::Currency;
 use crm_drbd::score::{self, Scores};
+
+use crate::rules::Settings;
+use crate::services::primitives;
 
 /// A copy of a DRBD resource that lacks data, according to the members' reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +45,19 @@ pub struct LossyInstance {
     pub is_chosen: bool,
 }
 
+/// A node, or one standby instance on it, that can take nothing over, as with a failed disk. What it serves is not affected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unfit {
+    /// The node.
+    pub node: String,
+    /// The primitive, if only its instance is unfit.
+    pub resource: Option<String>,
+    /// A clause that names the node.
+    pub reason: String,
+    /// What to do.
+    pub remedy: String,
+}
+
 /// A fence device that has failed a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedTest {
@@ -54,35 +71,105 @@ pub struct FailedTest {
     pub reason: String,
 }
 
-/// Adds a ban for each obstacle that applies, and returns those. An instance that already runs is not affected.
-pub fn apply(
-    cib: &mut Element,
-    cluster: &Cluster,
-    reported: &[Obstacle],
-    stale: &[StaleCopy],
-    lossy: &[LossyInstance],
-) -> Vec<Obstacle> {
-    let applies = |it: &&Obstacle| {
-        let Some(node) = cluster.node_named(&it.node) else { return false };
-        cluster[node].running.iter().all(|&rsc| *cluster[rsc].xml_id != *it.resource)
-    };
+/// Adds a ban for each obstacle in the settings that applies to a document in a current schema, and returns those.
+pub fn ban_unready_nodes(cib: &mut Element, settings: &Settings) -> Vec<Obstacle> {
+    let cluster = scheduler::status(&Input::new(cib, settings.now));
+
+    apply(cib, &cluster, settings)
+}
+
+/// As [`ban_unready_nodes`], for the state that `cib` records. An instance that already runs is not affected.
+pub fn apply(cib: &mut Element, cluster: &Cluster, settings: &Settings) -> Vec<Obstacle> {
     let mut all: Vec<(Obstacle, Element)> = Vec::new();
-    for obstacle in reported.iter().filter(applies) {
-        let Some(rsc) =
-            cluster.all_resources().find(|&rsc| *cluster[rsc].xml_id == *obstacle.resource)
-        else {
-            continue;
-        };
-        let top = &cluster[cluster.top_of(rsc)];
-        // A constraint cannot name what is inside a clone.
-        let subject = if top.variant.is_many() { &*top.xml_id } else { &obstacle.resource };
-        all.push((obstacle.clone(), ban(subject, &obstacle.node)));
+    all.extend(settings.unfit.iter().flat_map(|unfit| unfit_takeovers(cluster, unfit)));
+    all.extend(settings.obstacles.iter().filter_map(|obstacle| failed_start(cluster, obstacle)));
+
+    // Where the configuration forbids a node anyway, that is the reason, and a repair would not help.
+    if !all.is_empty() {
+        let constraints = scheduler::check(&Input::new(cib, settings.now));
+        all.retain(|(obstacle, _)| !is_forbidden(&constraints, obstacle));
     }
 
+    let stale = &settings.stale_copies;
     all.extend(cluster.top.iter().flat_map(|&top| stale_copies(cluster, top, stale)));
-    all.extend(lossy.iter().flat_map(|instance| lossy_takeovers(cluster, &instance.obstacle)));
+
+    let lossy = settings.lossy_instances.iter();
+    all.extend(lossy.flat_map(|instance| lossy_takeovers(cluster, &instance.obstacle)));
 
     add_bans(cib, all)
+}
+
+fn failed_start(cluster: &Cluster, obstacle: &Obstacle) -> Option<(Obstacle, Element)> {
+    let node = cluster.node_named(&obstacle.node)?;
+    let is_meant = |rsc: &RscIx| *cluster[*rsc].xml_id == *obstacle.resource;
+    if cluster[node].running.iter().any(is_meant) {
+        return None;
+    }
+
+    let top = &cluster[cluster.top_of(cluster.all_resources().find(is_meant)?)];
+    // A constraint cannot name what is inside a clone.
+    let subject = if top.variant.is_many() { &*top.xml_id } else { &obstacle.resource };
+    Some((obstacle.clone(), ban(subject, &obstacle.node)))
+}
+
+/// The starts and promotions that an [`Unfit`] rules out.
+fn unfit_takeovers(cluster: &Cluster, unfit: &Unfit) -> Vec<(Obstacle, Element)> {
+    let Some(node) = cluster.node_named(&unfit.node) else { return Vec::new() };
+
+    let takeover = |&top: &RscIx| {
+        let mut leaves = primitives(cluster, top).concat();
+        leaves
+            .retain(|&leaf| unfit.resource.as_ref().is_none_or(|id| **id == *cluster[leaf].xml_id));
+        let resource = cluster[*leaves.first()?].xml_id.to_string();
+
+        leaves.retain(|&leaf| cluster[leaf].active_on.contains(&node));
+        let start = ban(&cluster[top].xml_id, &unfit.node);
+        let constraint = match leaves.first() {
+            None if unfit.resource.is_none() && cluster[top].bundle_data().is_none() => start,
+            Some(&leaf) if cluster[top].promotable && cluster[leaf].role != Role::Promoted => {
+                start.with("role", "Master")
+            }
+            _ => return None,
+        };
+
+        let Unfit { node, reason, remedy, .. } = unfit.clone();
+        Some((Obstacle { resource, node, reason, remedy }, constraint))
+    };
+    cluster.top.iter().filter(|&&top| !cluster[top].orphan).filter_map(takeover).collect()
+}
+
+/// Whether location constraints keep the service of an obstacle, or one that it must run with, away from the node.
+fn is_forbidden(constraints: &Constraints, obstacle: &Obstacle) -> bool {
+    let is_meant = |rsc: &RscIx| *constraints[*rsc].xml_id == *obstacle.resource;
+    let Some(rsc) = constraints.all_resources().find(is_meant) else { return false };
+    let Some(node) = constraints.node_named(&obstacle.node) else { return false };
+
+    let mut tops = vec![constraints.top_of(rsc)];
+    let mut next = 0;
+    while let Some(&top) = tops.get(next) {
+        next += 1;
+        for colocation in &constraints.colocations {
+            let primary = constraints.top_of(colocation.primary);
+            let is_binding = colocation.score >= Score::INFINITY
+                && colocation.node_attribute.is_none()
+                && colocation.dependent_role.is_none()
+                && constraints.top_of(colocation.dependent) == top;
+            if is_binding && !tops.contains(&primary) {
+                tops.push(primary);
+            }
+        }
+    }
+
+    tops.into_iter().any(|top| {
+        let own = constraints.locations.iter().filter(|location| {
+            !location.health && location.role.is_none() && constraints.top_of(location.rsc) == top
+        });
+        let entries = own.flat_map(|location| &location.nodes).filter(|(at, _)| *at == node);
+        let scores: Vec<Score> = entries.map(|(_, score)| *score).collect();
+
+        scores.iter().any(|score| score.is_forbidden())
+            || scores.is_empty() && !constraints.options.symmetric
+    })
 }
 
 /// Adds only the bans that these instances cause.

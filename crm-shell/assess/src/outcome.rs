@@ -174,9 +174,12 @@ impl Baseline {
                 .filter(|_| nodes.contains(it.node.as_str()));
             owner.is_some_and(|owner| owner == service || self.dependents(owner).contains(service))
         };
-        let found = self.obstacles.iter().filter(concerns).take(LISTED);
+        let mut found: Vec<&Obstacle> = self.obstacles.iter().filter(concerns).collect();
+        found.dedup_by_key(|obstacle| obstacle.reason.clone());
+
+        let listed = found.into_iter().take(LISTED);
         let (reasons, mut remedies): (Vec<_>, Vec<_>) =
-            found.map(|it| (it.reason.clone(), it.remedy.clone())).unzip();
+            listed.map(|it| (it.reason.clone(), it.remedy.clone())).unzip();
         remedies.dedup();
         (!reasons.is_empty()).then_some(Cause { reasons, remedies })
     }

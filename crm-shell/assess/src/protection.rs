@@ -2,18 +2,17 @@
 //!
 //! A risk is *chosen* if the same configuration would have it in a cluster in which nothing has failed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
-use crm_core::model::attributes::{AttributeChange, set_attribute};
-use crm_core::model::status::{self, StatusMut};
 use crm_core::scheduler::model::{Cluster, View as _};
 use serde::{Deserialize, Serialize};
 
 use crate::Error;
 use crate::baseline::Baseline;
+use crate::intact::without_failures;
 use crate::obstacles;
-use crate::report::Finding;
+use crate::report::{Finding, Impact, Scenario, Verdict};
 use crate::rules::Settings;
 use crate::survey::findings;
 
@@ -41,6 +40,8 @@ pub struct Protection {
     pub exposures: Vec<Exposure>,
     /// The nodes that cannot be fenced, if a device has failed a test, each with the reason.
     pub unfenceable: Vec<(String, String)>,
+    /// The nodes on which each service would be started or promoted. One that needs neither is not listed.
+    pub takeovers: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// Simulates the loss of each node, on the calling thread. None if `may_continue` has ended that.
@@ -53,8 +54,11 @@ pub fn protection(
     may_continue: &dyn Fn() -> bool,
 ) -> Result<Option<Protection>, Error> {
     let actual = Baseline::new(cib, settings)?;
-    let Some(found) = casualties(&actual, may_continue)? else { return Ok(None) };
-    let mut protection = Protection::default();
+    let Some(scenarios) = node_losses(&actual, may_continue)? else { return Ok(None) };
+    let found = findings(&scenarios);
+
+    let mut protection =
+        Protection { takeovers: takeovers(&actual, &scenarios), ..Protection::default() };
     if settings.failed_tests.iter().any(|it| actual.members.contains(it.from.as_str())) {
         let reason = |node: &crate::Name| {
             Some((node.to_string(), actual.why_unfenceable(node, &[])?.reasons.join("; ")))
@@ -64,7 +68,7 @@ pub fn protection(
     if found.is_empty() {
         return Ok(Some(protection));
     }
-    let Some(intended) = intended_survivors(cib, &actual.cluster, settings, may_continue)? else {
+    let Some(intended) = Intended::simulate(cib, &actual.cluster, settings, may_continue)? else {
         return Ok(None);
     };
     let is_held = |name: &str| {
@@ -72,9 +76,15 @@ pub fn protection(
             actual.cluster.resource(name).into_iter().flat_map(|top| actual.cluster.leaves(top));
         leaves.any(|leaf| !actual.cluster[leaf].managed && !actual.cluster[leaf].blocked)
     };
+    // The intact cluster starts from nothing, so it runs neither a held service nor what depends on one.
+    let has_holds = actual.services.running.iter().any(|service| is_held(&service.name));
+    let is_lost = |name: &String| {
+        let is_explained = has_holds && !intended.running.contains(name);
+        !intended.exposed.contains(name) && !is_held(name) && !is_explained
+    };
+
     for Finding { services, failures, cause, .. } in found {
-        let (lost, chosen): (Vec<_>, Vec<_>) =
-            services.into_iter().partition(|it| intended.contains(it) && !is_held(it));
+        let (lost, chosen): (Vec<_>, Vec<_>) = services.into_iter().partition(is_lost);
         for (services, is_chosen) in
             [(lost, false), (chosen, true)].into_iter().filter(|it| !it.0.is_empty())
         {
@@ -92,81 +102,68 @@ pub fn protection(
     Ok(Some(protection))
 }
 
-fn casualties(
+/// Each scenario has only the services that move, or do not survive.
+fn node_losses(
     baseline: &Baseline,
     may_continue: &dyn Fn() -> bool,
-) -> Result<Option<Vec<Finding>>, Error> {
+) -> Result<Option<Vec<Scenario>>, Error> {
+    let is_relevant =
+        |impact: &Impact| impact.verdict == Verdict::Moved || !impact.verdict.survives();
+
     let mut scenarios = Vec::new();
     for fault in baseline.node_faults() {
         if !may_continue() {
             return Ok(None);
         }
-        scenarios.push(baseline.simulate_for(&[fault], &|impact| !impact.verdict.survives())?);
+        scenarios.push(baseline.simulate_for(&[fault], &is_relevant)?);
     }
-    Ok(Some(findings(&scenarios)))
+    Ok(Some(scenarios))
 }
 
-/// The services that would be protected if nothing had failed.
-fn intended_survivors(
-    cib: &Element,
-    actual: &Cluster,
-    settings: &Settings,
-    may_continue: &dyn Fn() -> bool,
-) -> Result<Option<BTreeSet<String>>, Error> {
-    let mut chosen_losses = settings.lossy_instances.clone();
-    chosen_losses.retain(|instance| instance.is_chosen);
-
-    let settings =
-        Settings { now: settings.now, conf: settings.conf.clone(), ..Settings::default() };
-    let mut intended = without_failures(cib, &settings);
-    obstacles::apply_lossy(&mut intended, actual, &chosen_losses);
-
-    let intact = Baseline::new(&intended, &settings)?;
-    Ok(casualties(&intact, may_continue)?.map(|found| {
-        let exposed: BTreeSet<&String> = found.iter().flat_map(|it| &it.services).collect();
-        intact
-            .services
-            .running
-            .iter()
-            .map(|it| it.name.to_string())
-            .filter(|it| !exposed.contains(it))
-            .collect()
-    }))
-}
-
-/// Keeps the configuration, the tickets and the holds on nodes.
-fn without_failures(cib: &Element, settings: &Settings) -> Element {
-    let mut intact = cib.clone();
-    for state in status::node_states(cib) {
-        let Some((id, node)) = state.id().zip(state.name()) else { continue };
-        for name in
-            ["standby", "maintenance"].into_iter().filter(|name| state.attribute(name).is_some())
-        {
-            let change = AttributeChange {
-                node,
-                name,
-                value: state.attribute(name),
-                delta: None,
-                transient: false,
-                set: "",
-            };
-            set_attribute(&mut intact, &change);
+fn takeovers(baseline: &Baseline, scenarios: &[Scenario]) -> BTreeMap<String, BTreeSet<String>> {
+    let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for impact in scenarios.iter().flat_map(|scenario| &scenario.impacts) {
+        if impact.verdict == Verdict::Moved {
+            all.entry(impact.service.clone()).or_default().extend(impact.nodes.iter().cloned());
         }
-        StatusMut::new(&mut intact).forget_node(id);
     }
-    if let Some(constraints) = intact.at_mut(&["configuration", "constraints"]) {
-        constraints.retain(|it| {
-            !it.id().is_some_and(|id| id.starts_with(crm_core::model::ownership::DRBD_CONSTRAINT))
-        });
+
+    for service in &baseline.services.running {
+        if let Some(nodes) = all.get_mut(&*service.name) {
+            let current = service.nodes();
+            nodes.retain(|node| !current.contains(node));
+        }
     }
-    if let Some((nodes, conf)) =
-        intact.at_mut(&["configuration", "nodes"]).zip(settings.conf.as_ref())
-    {
-        let is_listed =
-            |name: &str| conf.nodes.iter().any(|node| node.name.eq_ignore_ascii_case(name));
-        nodes.retain(|node| {
-            node.attr("type") == Some("remote") || node.attr("uname").is_some_and(is_listed)
-        });
+    all
+}
+
+/// The services if nothing had failed.
+struct Intended {
+    running: BTreeSet<String>,
+    /// Those that would run, and not survive the loss of a node.
+    exposed: BTreeSet<String>,
+}
+
+impl Intended {
+    fn simulate(
+        cib: &Element,
+        actual: &Cluster,
+        settings: &Settings,
+        may_continue: &dyn Fn() -> bool,
+    ) -> Result<Option<Intended>, Error> {
+        let mut chosen_losses = settings.lossy_instances.clone();
+        chosen_losses.retain(|instance| instance.is_chosen);
+
+        let settings =
+            Settings { now: settings.now, conf: settings.conf.clone(), ..Settings::default() };
+        let mut intended = without_failures(cib, actual, &settings);
+        obstacles::apply_lossy(&mut intended, actual, &chosen_losses);
+
+        let intact = Baseline::new(&intended, &settings)?;
+        let Some(scenarios) = node_losses(&intact, may_continue)? else { return Ok(None) };
+
+        let running = intact.services.running.iter().map(|service| service.name.to_string());
+        let exposed = findings(&scenarios).into_iter().flat_map(|finding| finding.services);
+        Ok(Some(Intended { running: running.collect(), exposed: exposed.collect() }))
     }
-    intact
 }

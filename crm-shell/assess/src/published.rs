@@ -8,8 +8,8 @@ use crm_core::scalar::parse_bool;
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx};
 use crm_core::scheduler::{self, Input};
 
-use crate::Name;
 use crate::services::key;
+use crate::{Name, intact};
 
 /// The score of `ocf:crm:vrrp` for each point of priority.
 const POINT: i64 = 1000;
@@ -121,4 +121,14 @@ pub(crate) fn by_resource(cluster: &Cluster, only_enabled: bool) -> BTreeMap<Nam
 /// What the connectivity agents, checks and VRRP routers of a CIB publish on its nodes while every test passes.
 pub fn healthy_attributes(cib: &Element, now: Moment) -> Vec<Attribute> {
     by_resource(&scheduler::status(&Input::new(cib, now)), false).into_values().collect()
+}
+
+/// The resources whose location rules read the attribute that a primitive publishes.
+pub fn followers<'a>(cib: &'a Element, cluster: &Cluster, publisher: &str) -> Vec<&'a str> {
+    let Some(attribute) = by_resource(cluster, false).remove(publisher) else { return Vec::new() };
+
+    let reads_it = |constraint: &&Element| {
+        intact::attributes_read(constraint).any(|name| name == attribute.name)
+    };
+    intact::locations(cib).filter(reads_it).flat_map(intact::subjects).collect()
 }

@@ -17,7 +17,7 @@ use crmd_core::controller::rules::{self as daemon, Situation};
 use crate::agents::Agents;
 use crate::durations::Durations;
 use crate::fencing::Fencing;
-use crate::obstacles::{FailedTest, LossyInstance, Obstacle, StaleCopy};
+use crate::obstacles::{FailedTest, LossyInstance, Obstacle, StaleCopy, Unfit};
 use crate::quorum::Voting;
 use crate::{Error, Ms, Nodes, ms};
 
@@ -34,6 +34,8 @@ pub struct Settings {
     pub without_witness: Vec<String>,
     /// What the members' readiness checks have found.
     pub obstacles: Vec<Obstacle>,
+    /// The nodes and standby instances that must not be counted on for a takeover.
+    pub unfit: Vec<Unfit>,
     /// The DRBD copies that cannot take over without a loss.
     pub stale_copies: Vec<StaleCopy>,
     /// The instances that could take over only with a loss.

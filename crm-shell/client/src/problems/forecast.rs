@@ -50,6 +50,7 @@ fn digest(it: &Assessment, settings: &Settings) -> u64 {
         is_witness_down,
         without_witness,
         obstacles,
+        unfit,
         stale_copies,
         lossy_instances,
         failed_tests,
@@ -58,7 +59,7 @@ fn digest(it: &Assessment, settings: &Settings) -> u64 {
         ..
     } = settings;
     let votes = conf.as_ref().map(|it| (&it.quorum, &it.quorum_options, it.nodes.len()));
-    format!("{votes:?} {obstacles:?} {failed_tests:?}").hash(state);
+    format!("{votes:?} {obstacles:?} {unfit:?} {failed_tests:?}").hash(state);
     stale_copies.iter().for_each(|copy| format!("{copy:?}").hash(state));
     lossy_instances.iter().for_each(|instance| format!("{instance:?}").hash(state));
     (version.admin_epoch, version.epoch, it.quorate, is_witness_down, without_witness, is_outdated)

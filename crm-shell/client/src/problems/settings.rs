@@ -5,7 +5,7 @@ use std::time::Duration;
 use crm_api::observation::{FenceDefect, Need};
 use crm_api::proto::StateReply;
 use crm_api::trouble::Trouble;
-use crm_assess::{FailedTest, LossyInstance, Obstacle, Settings, StaleCopy};
+use crm_assess::{FailedTest, LossyInstance, Obstacle, Settings, StaleCopy, Unfit};
 use crm_core::cib::Element;
 use crm_core::model::status::history::base;
 use crm_core::rules::Moment;
@@ -31,6 +31,35 @@ fn obstacles(cib: &Element, observed: &Observed) -> Vec<Obstacle> {
         }));
     }
     all
+}
+
+/// The condition with which the MySQL agent reports that its data directory has no space.
+const DISK_FULL: &str = "disk-full";
+
+/// The node or standby instance that a trouble makes unfit for a takeover.
+fn unfit(trouble: Trouble) -> Option<Unfit> {
+    match trouble {
+        Trouble::OwnDisk { node, .. }
+        | Trouble::Disk { node, .. }
+        | Trouble::SilentDisk { node } => {
+            let reason = format!("the disk of {node} cannot be written");
+            let remedy = format!("repair the disk of {node}");
+            Some(Unfit { node, resource: None, reason, remedy })
+        }
+        Trouble::DiskFull { node } => {
+            let reason = format!("the disk of {node} is full");
+            let remedy = format!("free space on {node}");
+            Some(Unfit { node, resource: None, reason, remedy })
+        }
+        Trouble::Condition { resource, node, code, severity, text, advice, .. }
+            if code == DISK_FULL || severity == Severity::Critical =>
+        {
+            let resource = base(&resource).to_string();
+            let reason = format!("{resource} on {node}: {text}");
+            Some(Unfit { node, resource: Some(resource), reason, remedy: advice })
+        }
+        _ => None,
+    }
 }
 
 fn stale_copies(observed: &Observed) -> Vec<StaleCopy> {
@@ -112,6 +141,7 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
         },
         without_witness,
         obstacles: daemon.map(|it| obstacles(cib, &it.observed)).unwrap_or_default(),
+        unfit: daemon.into_iter().flat_map(Daemon::troubles).filter_map(unfit).collect(),
         stale_copies: daemon.map(|daemon| stale_copies(&daemon.observed)).unwrap_or_default(),
         lossy_instances: daemon
             .into_iter()

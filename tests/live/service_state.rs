@@ -26,6 +26,7 @@ const CONFIGURATION: &str = "rsc_defaults resource-stickiness=100
 
 const SCENES: &[Scene] = &[
     scene("holds_and_an_unready_standby_end_the_all_clear", all_clear),
+    scene("a_short_run_proves_a_failover_until_the_definition_changes", tested_failover),
     scene("a_slow_stop_is_an_outage", slow_stop),
     scene("an_undelivered_notification_survives_its_coordinator", notifications),
     scene("a_service_that_serves_nobody_is_an_incident_that_outlives_its_events", archive),
@@ -109,6 +110,33 @@ fn all_clear(s: &Stage) -> Result<(), Failed> {
         "n2",
         "crm status | grep 'alerts cannot be sent from n1: /bin/false: it exited with status 1'",
     )
+}
+
+fn tested_failover(s: &Stage) -> Result<(), Failed> {
+    up(s)?;
+    until(s, "n2", "crm status | grep -x 'Services up, failover untested: app'")?;
+    s.sh("n2", "crm status | grep ': crm -w resource move app n2$'")?;
+    expect(s, "")?;
+
+    s.sh("n1", "crm -w node standby n1 && crm node online n1 && crm -w resource move app n1")?;
+    until(
+        s,
+        "n2",
+        "crm why app | head -n 1 | grep '^app is up, protected: n2 would take it over'",
+    )?;
+
+    s.sh("n1", "crm resource refresh app")?;
+    s.sh("n2", "crm cluster stop")?;
+    s.sh("n1", "crm cluster stop")?;
+    for host in PAIR {
+        s.lab.power_off(host)?;
+    }
+    s.up(&PAIR)?;
+    until(s, "n2", "crm metrics | grep -x 'crm_service_failover_tested{service=\"app\"} 1'")?;
+
+    s.sh("n1", "crm resource param app set fake other")?;
+    until(s, "n2", "crm why app | grep 'last run: .*its definition has changed since'")?;
+    until(s, "n2", "crm status | grep -x 'Services up, failover untested: app'")
 }
 
 fn slow_stop(s: &Stage) -> Result<(), Failed> {

@@ -86,6 +86,7 @@ impl Filter {
     pub fn service(&self, mut service: Service) -> Option<Service> {
         service.reason.take_if(|text| !self.shows_text(text));
         service.risk.take_if(|_| !self.shows_reasons());
+        service.evidence.retain_texts(|text| self.shows_reasons() && self.shows_text(text));
         self.shows(&service.name).then_some(service)
     }
 

@@ -11,7 +11,7 @@ use super::prometheus::Page;
 pub fn text(services: &[Service], cib: &Element) -> String {
     let mut page = Page(String::new());
     type Pick = fn(&Service) -> Option<i64>;
-    let all: [(&str, &str, Pick); 3] = [
+    let all: [(&str, &str, Pick); 4] = [
         (
             "crm_service_up",
             "Whether a service that should run serves its clients; absent while that is unknown.",
@@ -21,6 +21,11 @@ pub fn text(services: &[Service], cib: &Element) -> String {
             "crm_service_protected",
             "Whether a service would survive the loss of any one node.",
             |it| it.protected.map(Into::into),
+        ),
+        (
+            "crm_service_failover_tested",
+            "Whether a protected service has run, as it is defined now, on the nodes that would take it over.",
+            |it| it.evidence.failover_tested.map(Into::into),
         ),
         (
             "crm_service_since_timestamp_seconds",

@@ -138,7 +138,7 @@ fn troubles(overview: &Overview, look: Look, out: &mut String) {
 /// One line for each state, the worst first.
 fn services(overview: &Overview, out: &mut String) {
     let mut by_state: BTreeMap<_, Vec<&Service>> = BTreeMap::new();
-    for it in overview.services.iter().filter(|it| it.wanted) {
+    for it in overview.services.iter().filter(|it| it.wanted || it.is_stopped_indirectly) {
         by_state.entry((it.serving, it.summary())).or_default().push(it);
     }
     if !by_state.is_empty() && !overview.troubles.is_empty() {
@@ -153,6 +153,15 @@ fn services(overview: &Overview, out: &mut String) {
             "Services {state}{time}: {}\n",
             node_list(all.iter().map(|it| it.name.as_str()), " ")
         ));
+
+        let commands = all.iter().filter_map(|service| service.evidence.test_command.as_ref());
+        for (number, command) in commands.enumerate() {
+            if number == ALIKE {
+                out.push_str("  'crm why SERVICE' has the commands for the others\n");
+                break;
+            }
+            out.push_str(&format!("  to test it, with a short interruption: {command}\n"));
+        }
     }
 }
 

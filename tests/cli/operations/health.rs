@@ -288,6 +288,7 @@ fn every_code_has_exactly_one_alert_rule() {
     // A site that waits for its ticket is in its normal state, and the metrics do not ask the nodes for their units and agents.
     let silent = [
         Code::ResourceAwaitsTicket,
+        Code::ResourceStoppedOnPurpose,
         Code::UnitEnabled,
         Code::UnitConflict,
         Code::UnitTimeout,

@@ -252,7 +252,13 @@ impl<'a> Parts<'_, 'a> {
             Some(Code::FencingNeeded | Code::LeaseExpired) => true,
             _ => false,
         });
-        let is_degraded = self.log.facts[self.threads.get(self.thread).root].is_degraded();
+        let root = &self.log.facts[self.threads.get(self.thread).root];
+        let is_degraded = root.is_degraded();
+        // No event marks the moment at which a rule about the time begins to hold.
+        let follows_time_rule = self.catalog.has_time_rules
+            && root.is(Code::TransitionBegun)
+            && root.causes.is_empty()
+            && !self.threads.is_failure(self.thread);
         match cause {
             Cause::Silence { .. }
             | Cause::DaemonCrash { .. }
@@ -271,6 +277,7 @@ impl<'a> Parts<'_, 'a> {
             {
                 Class::Minor
             }
+            Cause::Unknown if follows_time_rule => Class::Planned,
             Cause::Condition { .. } | Cause::Unknown => Class::Failure,
             _ if self.threads.is_failure(self.thread) => Class::Failure,
             _ => Class::Planned,

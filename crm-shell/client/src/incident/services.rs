@@ -50,6 +50,8 @@ pub struct Catalog {
     pub services: Vec<Service>,
     pub parts: Vec<Part>,
     pub running: Vec<Running>,
+    /// The configuration has rules about the time.
+    pub has_time_rules: bool,
     by_name: HashMap<String, usize>,
     /// The remote and guest nodes.
     remote_nodes: HashSet<String>,
@@ -92,6 +94,9 @@ impl Catalog {
         if let Some(cib) = cib {
             catalog.read_configuration(cib);
             catalog.read_status(cib);
+
+            let mut objects = cib.child("configuration").into_iter().flat_map(Element::descendants);
+            catalog.has_time_rules = objects.any(|element| element.name() == "date_expression");
         }
         for fact in &log.facts {
             let is_result = fact.is(Code::Result);

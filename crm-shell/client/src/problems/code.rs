@@ -193,7 +193,7 @@ codes! {
     ServiceUnprotected "service-unprotected" Notice Resource
         "Because of the configuration or a hold, such as a ban or standby, the service would not survive the loss of a node.";
     ProtectionUnknown "protection-unknown" Notice Cluster
-        "The loss of each node has not been simulated since the latest change.";
+        "It is not known whether a service would survive the loss of a node: a check has no result, a monitor is missing, or the latest change has not been simulated yet.";
     ServiceFilesDiffer "service-files-differ" Notice Resource
         "A configuration file or the version of the resource's program differs between the nodes.";
     AllResourcesStopped "all-resources-stopped" Notice Cluster
@@ -210,6 +210,8 @@ codes! {
         "The resource's systemd unit may take longer to stop than the operation's timeout allows.";
     ResourceAwaitsTicket "resource-awaits-ticket" Notice Resource
         "The resource is stopped because this site does not hold its ticket.";
+    ResourceStoppedOnPurpose "resource-stopped-on-purpose" Notice Resource
+        "The resource is stopped or not promoted because of a rule about the time, or because it depends on a resource that is disabled.";
 }
 
 impl Code {

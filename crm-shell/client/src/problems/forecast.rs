@@ -15,6 +15,8 @@ use crate::service::Forecast;
 /// Up to this product of nodes and resources, a prediction takes milliseconds, and every client makes its own if the
 /// coordinator's is out of date.
 const SMALL_CLUSTER: usize = 400;
+/// Changes with the contents of a prediction, so that one from an older release is not reused.
+const FORMAT: u32 = 2;
 /// How long a prediction holds if the configuration has rules about the time.
 const RULE_PERIOD_S: i64 = 900;
 
@@ -58,6 +60,7 @@ fn digest(it: &Assessment, settings: &Settings) -> u64 {
         now,
         ..
     } = settings;
+    FORMAT.hash(state);
     let votes = conf.as_ref().map(|it| (&it.quorum, &it.quorum_options, it.nodes.len()));
     format!("{votes:?} {obstacles:?} {unfit:?} {failed_tests:?}").hash(state);
     stale_copies.iter().for_each(|copy| format!("{copy:?}").hash(state));

@@ -218,7 +218,7 @@ impl Assessment {
             it.replicated =
                 replicas::all(&it.cluster, &it.schedule.plan, &daemon.observed, &daemon.troubles());
         }
-        it.services = serving::all(&it, daemon, &all);
+        it.services = serving::all(&it, daemon, &mut all);
         // A file may have been recorded at any time.
         if let Some(daemon) = daemon {
             all.extend(outdated::check(&it));

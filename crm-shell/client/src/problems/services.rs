@@ -1,11 +1,15 @@
 //! The problems that follow from the state of the services, whether or not another check knows their reason.
 
+mod doubts;
+mod proof;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_assess::{Exposure, Protection};
 use crm_core::model::status::history::base;
 
+use self::doubts::{Doubt, Term};
 use super::forecast::forecast;
 use super::nodes::MEMBERSHIP;
 use super::{Assessment, Cause, Code, Daemon, Problem, Scope, Severity};
@@ -48,34 +52,73 @@ impl Assessment {
     /// of date, and a new one takes longer than `budget`.
     #[must_use]
     pub fn with_protection(mut self, daemon: Option<&Daemon>, budget: Duration) -> Assessment {
-        let runs_any = self.services.iter().any(|it| it.serving != Serving::Down);
-        let Some(daemon) = daemon.filter(|it| runs_any && it.state().is_some()) else {
+        let Some(daemon) = daemon.filter(|daemon| daemon.state().is_some()) else { return self };
+        if self.services.iter().all(|service| service.serving == Serving::Down) {
+            proof::collect(&mut self, &daemon.observed, None);
             return self;
-        };
-        let forecast = forecast(&self, daemon, budget);
-        let unknown = |reason: &str| {
-            let text = format!(
-                "it is not known whether the services would survive the loss of a node: {reason}"
-            );
-            Problem::new(Code::ProtectionUnknown, "", text, "'crm assess' simulates all failures")
-        };
-        match forecast.as_ref().map(|it| &it.result) {
-            Some(Ok(protection)) => self.apply(protection),
-            Some(Err(error)) => self.problems.push(unknown(error)),
-            None => {
-                self.problems.push(unknown("the coordinator has yet to simulate the latest change"))
-            }
         }
+
+        let forecast = forecast(&self, daemon, budget);
+        let protection = match &forecast {
+            Some(forecast) => forecast.result.as_ref().map_err(String::as_str),
+            None => Err("the coordinator has yet to simulate the latest change"),
+        };
+        proof::collect(&mut self, &daemon.observed, protection.ok());
+
+        match protection {
+            Ok(protection) => {
+                self.apply(protection);
+                self.conclude();
+            }
+            Err(reason) => self.lack_prediction(reason),
+        }
+
         self.problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         Assessment { forecast, ..self }
     }
 
+    fn lack_prediction(&mut self, reason: &str) {
+        for service in self.services.iter_mut().filter(|service| service.serving == Serving::Up) {
+            service.evidence.doubt = Some(reason.into());
+        }
+
+        let help = "'crm assess' simulates all failures";
+        self.problems.push(protection_unknown("the services", reason, help));
+    }
+
+    /// Decides about the services that the prediction has left without a risk. Only one without a doubt is protected.
+    fn conclude(&mut self) {
+        let mut doubts = doubts::all(self, self.cluster.now.epoch);
+        let mut doubted: BTreeMap<Doubt, Vec<&str>> = BTreeMap::new();
+
+        for service in self.services.iter_mut().filter(|service| service.risk.is_none()) {
+            if service.serving == Serving::Down {
+                continue;
+            }
+
+            if !service.is_running() {
+                // The hold, the probe or the restart has a problem of its own.
+                service.protected = Some(false);
+            } else if let Some(doubt) = doubts.remove(&service.name) {
+                service.evidence.doubt = Some(doubt.text.clone());
+                service.evidence.is_doubt_permanent = doubt.term == Term::Permanent;
+                doubted.entry(doubt).or_default().push(&service.name);
+            } else {
+                service.protected = Some(true);
+                proof::judge_test(service);
+            }
+        }
+
+        for (doubt, names) in doubted.into_iter().filter(|(doubt, _)| doubt.term != Term::Passing) {
+            let names = node_list(names, ", ");
+            self.problems.push(protection_unknown(&names, &doubt.text, &doubt.help));
+        }
+    }
+
+    /// Adds the risks.
     fn apply(&mut self, protection: &Protection) {
         let running = self.services.iter_mut().filter(|it| it.serving != Serving::Down);
         let mut running: BTreeMap<String, _> = running.map(|it| (it.name.clone(), it)).collect();
-        running
-            .values_mut()
-            .for_each(|service| service.protected = Some(service.serving == Serving::Up));
         let absence = self
             .problems
             .iter()
@@ -89,7 +132,7 @@ impl Assessment {
                 let Some(service) = running.remove(name) else { continue };
                 (service.protected, service.risk) = (Some(false), Some(risk.clone()));
                 // The hold that has ended its monitoring has a notice of its own.
-                names.extend((service.serving == Serving::Up).then_some(name.as_str()));
+                names.extend(service.is_running().then_some(name.as_str()));
             }
             let Some(&first) = names.first() else { continue };
             let code = if risk.chosen { Code::ServiceUnprotected } else { Code::ProtectionLost };
@@ -108,6 +151,12 @@ impl Assessment {
             }
         }
     }
+}
+
+fn protection_unknown(services: &str, reason: &str, help: &str) -> Problem {
+    let text =
+        format!("it is not known whether {services} would survive the loss of a node: {reason}");
+    Problem::new(Code::ProtectionUnknown, "", text, help)
 }
 
 fn risk(exposure: &Exposure) -> Risk {

@@ -1,5 +1,7 @@
 //! Whether each service serves its clients, whatever the cluster is doing about it.
 
+mod intent;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::observation::{Need, Outcome};
@@ -8,10 +10,12 @@ use crm_core::model::status::{self, NodeState, history::base};
 use crm_core::scalar::condition::Severity;
 use crm_core::scheduler::model::{History, NodeIx, Role, RscIx, Task, View as _};
 
+use self::intent::Intent;
 use super::resources::is_enabled;
 use super::{Assessment, Code, Daemon, Problem};
 use crate::replicas::Replicated;
-use crate::service::{Service, Serving, is_monitored, since};
+use crate::service::runs::is_promotable;
+use crate::service::{Evidence, Service, Serving, is_monitored, since};
 
 type Impairments = BTreeMap<(String, String), String>;
 
@@ -20,11 +24,13 @@ struct State {
     serving: Serving,
     since: Option<i64>,
     reason: Option<String>,
+    /// It has been started, and nothing checks whether it still works.
+    lacks_monitor: bool,
 }
 
 impl State {
     fn new(serving: Serving, reason: String) -> State {
-        State { serving, since: None, reason: Some(reason) }
+        State { serving, since: None, reason: Some(reason), lacks_monitor: false }
     }
 }
 
@@ -74,6 +80,7 @@ fn with_users(mut all: Impairments, replicated: &[Replicated]) -> Impairments {
 struct Judge<'a> {
     it: &'a Assessment,
     impairments: Impairments,
+    intent: Intent,
     /// Those of the active instances.
     histories: BTreeMap<(RscIx, NodeIx), &'a History>,
     /// The nodes whose daemon is restarting.
@@ -81,8 +88,15 @@ struct Judge<'a> {
     subjects: BTreeSet<(Code, &'a str)>,
 }
 
-/// `problems` are those of the resources.
-pub(super) fn all(it: &Assessment, daemon: Option<&Daemon>, problems: &[Problem]) -> Vec<Service> {
+/// `problems` are those of the resources. For one that is down on purpose, a notice replaces the critical problem.
+pub(super) fn all(
+    it: &Assessment,
+    daemon: Option<&Daemon>,
+    problems: &mut [Problem],
+) -> Vec<Service> {
+    let intent = Intent::read(it, problems);
+    intent.excuse(&it.schedule.plan, problems);
+
     let cluster = &*it.cluster;
     let histories = cluster
         .histories
@@ -90,6 +104,7 @@ pub(super) fn all(it: &Assessment, daemon: Option<&Daemon>, problems: &[Problem]
         .filter_map(|history| Some(((history.rsc?, history.node), history)));
     let judge = Judge {
         it,
+        intent,
         impairments: with_users(
             daemon.map(Daemon::impairments).unwrap_or_default(),
             &it.replicated,
@@ -105,7 +120,7 @@ pub(super) fn all(it: &Assessment, daemon: Option<&Daemon>, problems: &[Problem]
     };
     let mut all: Vec<Service> = cluster.top.iter().filter_map(|&top| judge.service(top)).collect();
     let Some(bulletin) = daemon.map(|it| &it.observed.bulletin) else { return all };
-    for service in all.iter_mut().filter(|it| it.wanted && it.serving != Serving::Up) {
+    for service in all.iter_mut().filter(|it| it.wanted && !it.is_running()) {
         let times =
             if service.has_outage() { &bulletin.down_since } else { &bulletin.unknown_since };
         service.since = times.get(&service.name).copied().or(service.since);
@@ -130,23 +145,46 @@ impl Judge<'_> {
         let wanted = primitives
             .iter()
             .take_while(|leaves| leaves.iter().any(|&leaf| is_enabled(self.it, leaf)));
-        let states: Vec<State> = wanted.map(|leaves| self.part(leaves)).collect();
+        let mut states: Vec<State> = Vec::new();
+        let mut purpose = None;
+        for leaves in wanted {
+            let state = self.part(leaves);
+            purpose = self.purpose(leaves).filter(|_| state.serving == Serving::Down);
+            if purpose.is_some() {
+                break;
+            }
+            states.push(state);
+        }
+
         let serving = states.iter().map(|it| it.serving).min().unwrap_or(Serving::Down);
         let deciding = || states.iter().filter(|it| it.serving == serving);
         let times = deciding().filter_map(|it| it.since);
         let lacks_ticket =
             parts.iter().any(|id| self.subjects.contains(&(Code::ResourceAwaitsTicket, id)));
+        let purpose = purpose.filter(|_| states.is_empty() && !lacks_ticket);
+        let lacks_monitor = serving == Serving::Unknown && deciding().all(|it| it.lacks_monitor);
+        // An operation that is under way says more than the parts that wait for it.
+        let decisive = deciding().min_by_key(|it| (it.lacks_monitor, it.since.is_none()));
+
         Some(Service {
             name: cluster[top].xml_id.to_string(),
             serving,
             since: if serving == Serving::Up { times.max() } else { times.min() },
-            // An operation that is under way says more than the parts that wait for it.
-            reason: deciding().min_by_key(|it| it.since.is_none()).and_then(|it| it.reason.clone()),
+            reason: decisive.and_then(|it| it.reason.as_ref()).or(purpose).cloned(),
             wanted: !states.is_empty() && !lacks_ticket,
             protected: None,
             risk: None,
+            evidence: Evidence::default(),
+            lacks_monitor,
+            is_stopped_indirectly: purpose.is_some(),
             parts,
         })
+    }
+
+    /// Why a primitive is meant to be down, if it is.
+    fn purpose(&self, leaves: &[RscIx]) -> Option<&String> {
+        let &leaf = leaves.first()?;
+        self.intent.cause(&self.it.cluster[leaf].xml_id, self.needs_promotion(leaf))
     }
 
     /// The best instance decides.
@@ -215,20 +253,20 @@ impl Judge<'_> {
         } else if let Some(reason) = self.impairments.get(&(id.to_string(), host.to_string())) {
             down(format!("{id} on {host}: {reason}"), None)
         } else {
-            State {
-                serving: Serving::Up,
-                since: history.and_then(|it| since::of(it)).map(|it| it.at_s),
-                reason: None,
+            let since = history.and_then(|it| since::of(it)).map(|it| it.at_s);
+            if crm_assess::monitor_interval(resource).is_some() {
+                State { serving: Serving::Up, since, reason: None, lacks_monitor: false }
+            } else {
+                let role =
+                    if resource.role == Role::Promoted { " for the promoted role" } else { "" };
+                let reason = format!("{id} has no monitor{role}, so its failure is not detected");
+                State { since, lacks_monitor: true, ..State::new(Serving::Unknown, reason) }
             }
         })
     }
 
     fn needs_promotion(&self, leaf: RscIx) -> bool {
-        let cluster = &*self.it.cluster;
-        let top = &cluster[cluster.top_of(leaf)];
-        let limit = top.clone_data().filter(|it| it.promotable).map(|it| it.promoted_max);
-        limit.or(top.bundle_data().map(|it| it.promoted_max)) > Some(0)
-            && cluster[leaf].goal.is_none()
+        is_promotable(&self.it.cluster, leaf) && self.it.cluster[leaf].goal.is_none()
     }
 }
 

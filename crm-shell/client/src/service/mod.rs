@@ -4,15 +4,20 @@
 //! of the CIB and of what the members have [`Observed`], so it is the same on every node. An
 //! [`Assessment`](crate::problems::Assessment) derives it.
 
+pub(crate) mod dependencies;
+mod evidence;
 mod observed;
 pub mod readiness;
+pub(crate) mod runs;
 pub(crate) mod since;
 
 use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+pub use evidence::{Evidence, NodeRun};
 pub use observed::{Bulletin, Forecast, Observed};
+pub use runs::Runs;
 
 /// After this many seconds an outage is critical, whatever the cluster is doing about it.
 pub const LASTING_S: i64 = 60;
@@ -23,7 +28,7 @@ pub const LASTING_S: i64 = 60;
 pub enum Serving {
     /// A member of a group does not work, a clone has no working instance, or a promotable clone has no promoted one.
     Down,
-    /// It is not monitored, or is still being probed.
+    /// It is not monitored, has no monitor, or is still being probed.
     Unknown,
     /// All of its parts work.
     Up,
@@ -66,10 +71,18 @@ pub struct Service {
     pub reason: Option<String>,
     /// False if it is stopped on purpose, or waits for a ticket.
     pub wanted: bool,
-    /// Whether it survives the loss of any one node. None if it is down, or if that has not been computed.
+    /// Whether it survives the loss of any one node. None if it is down, or if that is not known.
     pub protected: Option<bool>,
     /// Why it is not protected.
     pub risk: Option<Risk>,
+    /// What that verdict rests on.
+    pub evidence: Evidence,
+    /// It is unknown only because a part that has been started has no monitor.
+    #[serde(skip)]
+    pub lacks_monitor: bool,
+    /// It is not disabled itself, but depends on a disabled resource, or a rule about the time stops it.
+    #[serde(skip)]
+    pub is_stopped_indirectly: bool,
     /// The IDs of the service and of everything in it.
     #[serde(skip)]
     pub parts: Vec<String>,
@@ -81,6 +94,11 @@ impl Service {
         self.wanted && self.serving == Serving::Down
     }
 
+    /// Whether it runs as far as the cluster knows, with or without monitors.
+    pub fn is_running(&self) -> bool {
+        self.serving == Serving::Up || self.lacks_monitor
+    }
+
     /// Whether a resource, or an instance of one, belongs to it.
     pub fn has_part(&self, resource: &str) -> bool {
         self.parts.iter().any(|id| id == crm_core::model::status::history::base(resource))
@@ -89,7 +107,12 @@ impl Service {
     /// Both halves of the state in a few words, such as `up, not protected`.
     pub fn summary(&self) -> &'static str {
         match (self.serving, self.protected) {
+            _ if self.is_stopped_indirectly => "stopped on purpose",
             _ if !self.wanted => "disabled",
+            (Serving::Up, Some(true)) if self.evidence.failover_tested == Some(false) => {
+                "up, failover untested"
+            }
+            (Serving::Up, None) if self.evidence.doubt.is_some() => "up, protection unknown",
             (Serving::Up, Some(true)) => "up, protected",
             (Serving::Up, Some(false)) => "up, not protected",
             (other, _) => other.as_str(),

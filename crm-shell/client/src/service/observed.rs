@@ -7,6 +7,8 @@ use crm_api::proto::ObservationReply;
 use crm_assess::Protection;
 use serde::{Deserialize, Serialize};
 
+use super::runs::Runs;
+
 /// A prediction with the digest of its inputs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forecast {
@@ -25,6 +27,8 @@ pub struct Bulletin {
     pub down_since: BTreeMap<String, i64>,
     /// The same for the services that are not monitored.
     pub unknown_since: BTreeMap<String, i64>,
+    /// When each primitive has last run on each node.
+    pub runs: Runs,
     /// Why notifications are waiting, by the ID of their recipient.
     pub undelivered: BTreeMap<String, String>,
 }

@@ -1,4 +1,4 @@
-//! The coordinator's duty: it renews the prediction, records lasting states in the history, and sends notifications.
+//! The coordinator's duty: it renews the prediction and the record of runs, records lasting states in the history, and sends notifications.
 //!
 //! What it has to remember is in the [`Ledger`], of which every member has a copy.
 
@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::observation::Output;
-use crm_api::proto::{EventQuery, StateReply};
+use crm_api::proto::{Event, EventQuery, StateReply};
 use crm_client::access::Access;
 use crm_client::incident::{self, Analysis, Incident};
 use crm_client::notifications::{self, MAX_RECIPIENTS};
 use crm_client::problems::{Assessment, Daemon, Scope, Severity};
-use crm_client::service::Bulletin;
+use crm_client::service::{Bulletin, Runs};
 use crm_core::alerts::Recipient;
 use crm_core::cib::upgrade;
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,10 @@ use crate::{Result, history};
 const BUDGET: Duration = Duration::from_secs(120);
 /// A partition with quorum raises the serial number by this much, so that its ledger replaces that of a minority.
 const QUORATE_STEP: u64 = 1 << 20;
+/// The events of this many seconds are searched for short runs. That covers a watch that was delayed or killed.
+const RECENT_S: i64 = 600;
+/// The most events that are searched.
+const RECENT_EVENTS: u32 = 10_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -43,6 +47,7 @@ struct Ledger {
 pub fn run(access: &mut dyn Access) -> Result<Output> {
     let stored = access.observations()?;
     let previous: Ledger = serde_json::from_slice(&stored.ledger).unwrap_or_default();
+    let operations = recent_operations(access)?;
     let cib = upgrade(&access.cib()?)?;
     let daemon = Daemon::ask(access).ok_or("there is no daemon")?;
     let (state, now) = (daemon.reply.clone()?, crm_client::predict::now());
@@ -58,6 +63,9 @@ pub fn run(access: &mut dyn Access) -> Result<Output> {
         if needs_history { incident::read(&mut history, access)? } else { Analysis::default() };
 
     let mut ledger = previous.clone();
+    let now_ms = now.unsigned_abs().saturating_mul(1000);
+    ledger.bulletin.runs.update(&it.cluster, &operations, state.idle, now_ms);
+
     let situation = Situation {
         services: &it.services,
         problems: &it.problems,
@@ -95,6 +103,18 @@ pub fn run(access: &mut dyn Access) -> Result<Output> {
         events: changes.events,
         ..Output::default()
     })
+}
+
+fn recent_operations(access: &mut dyn Access) -> Result<Vec<Event>> {
+    let since = crm_client::predict::now().saturating_sub(RECENT_S);
+    let query = EventQuery {
+        kinds: Runs::EVENT_KINDS.map(String::from).into(),
+        since_ms: since.unsigned_abs().saturating_mul(1000),
+        limit: RECENT_EVENTS,
+        recent_only: true,
+        ..EventQuery::default()
+    };
+    Ok(access.events(&query)?)
 }
 
 fn has_recorded_states(access: &mut dyn Access) -> Result<bool> {

@@ -117,7 +117,9 @@ impl States {
             &mut self.down,
             down.map(|service| (&service.name, service.since.unwrap_or(it.now).min(it.now))),
         );
-        let unknown = it.services.iter().filter(|it| it.serving == Serving::Unknown);
+        // The lack of a monitor is permanent, so it is no state with a beginning and an end.
+        let unknown =
+            it.services.iter().filter(|it| it.serving == Serving::Unknown && !it.lacks_monitor);
         follow(&mut self.unknown, unknown.map(|service| (&service.name, it.now)));
         // A minority does not know what the other nodes run.
         if it.is_quorate {
@@ -255,7 +257,11 @@ impl States {
         }
         // Neither an outage nor a hold restores the protection.
         let is_over = |name: &String| {
-            it.named(name).is_none_or(|it| !it.wanted || it.protected == Some(true))
+            it.named(name).is_none_or(|service| {
+                !service.wanted
+                    || service.protected == Some(true)
+                    || service.evidence.is_doubt_permanent
+            })
         };
         changes.messages.extend(resolution(
             Kind::Protection,
@@ -337,6 +343,9 @@ mod tests {
             wanted: true,
             protected,
             risk,
+            evidence: Default::default(),
+            lacks_monitor: false,
+            is_stopped_indirectly: false,
             parts: Vec::new(),
         }
     }

@@ -3,7 +3,6 @@
 use crm_api::task::drbd::DrbdTask;
 use crm_client::describe::ctime;
 use crm_client::replicas::{Presence, Replica, Replicated};
-use crm_client::service::Serving;
 use crm_client::sys::{Hangups, Interrupts};
 use crm_core::cib::Element;
 use crm_drbd::{Currency, Status};
@@ -74,7 +73,7 @@ fn accept(session: &mut Session, call: &Call<'_>) -> Outcome {
         let down = it
             .services
             .iter()
-            .find(|it| data.users.contains(&it.name) && it.wanted && it.serving != Serving::Up)?;
+            .find(|it| data.users.contains(&it.name) && it.wanted && !it.is_running())?;
         let text =
             format!("{} is not up: {}", down.name, down.reason.as_deref().unwrap_or_default());
         Some(Message::error(text).help(format!("'crm why {}' shows the reason", down.name)))

@@ -554,3 +554,18 @@ fn a_fencing_that_a_merge_has_overtaken_belongs_to_the_loss() {
     story.add(64_090, Code::Joined, "n2", &[]);
     assert_eq!(how(&story.only()), ("n1".into(), Loss::Paused));
 }
+
+#[test]
+fn a_stop_without_an_event_is_planned_if_the_configuration_has_a_time_rule() {
+    let mut story = Story::new();
+    let plan = story.plan(100_000, &[]);
+    story.op(100_200, "stop", "mail", "n2", plan);
+    assert_eq!(story.only().class, Class::Failure);
+
+    let mut timed = cib();
+    let rule = "<rsc_location id='night'><rule><date_expression/></rule></rsc_location>";
+    timed.at_mut(&["configuration", "constraints"]).unwrap().push(parse(rule).unwrap());
+
+    let analysis = Analysis::new(&story.merged(), Some(&timed), T0 + 200_000);
+    assert_eq!(analysis.incidents.last().unwrap().class, Class::Planned);
+}

@@ -4,10 +4,12 @@ mod fenced;
 mod held;
 #[cfg(test)]
 mod tests;
+mod verdict;
 mod waits;
 mod work;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crm_api::proto::{Event, EventQuery, StateReply};
 use crm_api::trouble::Trouble;
@@ -78,7 +80,11 @@ pub fn why(
             past.recent = access.events(&query).unwrap_or_default();
         }
     }
-    predictor.explain(name, on, of_node, &past)
+    let mut explanation = predictor.explain(name, on, of_node, &past)?;
+    if !of_node && on.is_none() {
+        predictor.lead_with_verdict(name, &mut explanation)?;
+    }
+    Ok(explanation)
 }
 
 impl Predictor<'_> {
@@ -164,6 +170,27 @@ impl Predictor<'_> {
         }
         explanation.note(self.filter.note());
         Ok(explanation)
+    }
+
+    /// Puts the state of the service that a resource belongs to first. If it does not run, the reason for that is the answer.
+    fn lead_with_verdict(&self, name: &str, explanation: &mut Explanation) -> Result<(), Error> {
+        let daemon = self.daemon.as_ref();
+        let is_node = status::node_named(self.base(), name).is_some();
+        if daemon.is_none() || is_node || matches!(self.filter, Filter::Blind) {
+            return Ok(());
+        }
+
+        let now = self.settings.now.epoch;
+        let assessment = Assessment::new(&upgraded(self.base())?, daemon, now)
+            .with_protection(daemon, Duration::ZERO);
+        let service = assessment.services.into_iter().find(|service| service.has_part(name));
+        let Some(service) = service.and_then(|own| self.filter.service(own)) else { return Ok(()) };
+
+        if service.is_running() {
+            explanation.text = format!("{}\n\n{}", verdict::text(&service, now), explanation.text);
+        }
+        explanation.json["service"] = json!(service);
+        Ok(())
     }
 
     /// The state of the DRBD copies that a resource needs, unless all are up to date.

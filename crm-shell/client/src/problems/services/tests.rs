@@ -1,5 +1,7 @@
 //! A pair with fencing: `disk` is a promotable DRBD clone, and the group `web` of `ip` and `db` runs with its primary on n1.
 
+mod evidence;
+
 use crm_api::observation::{Check, FenceDefect, Need, NodeReport, Outcome};
 use crm_api::proto::{Member, StateReply};
 use crm_api::trouble::Trouble;
@@ -27,10 +29,15 @@ impl Pair {
     fn with_quorum(quorum: &str) -> Pair {
         let [disk, ip, db] =
             [("disk", "drbd"), ("ip", "IPaddr2"), ("db", "mysql")].map(|(id, kind)| {
-                format!("<primitive id='{id}' class='ocf' provider='crm' type='{kind}'/>")
+                let promoted = format!("<op id='{id}-9' name='monitor' interval='9s' role='Promoted'/>");
+                let promoted = if id == "disk" { &promoted } else { "" };
+                format!(
+                    "<primitive id='{id}' class='ocf' provider='crm' type='{kind}'><operations>\
+                     <op id='{id}-10' name='monitor' interval='10s'/>{promoted}</operations></primitive>"
+                )
             });
         let name = "<instance_attributes id='a'><nvpair id='r' name='drbd_resource' value='r0'/></instance_attributes>";
-        let disk = disk.replace("/>", &format!(">{name}</primitive>"));
+        let disk = disk.replace("</primitive>", &format!("{name}</primitive>"));
         let text = format!(
             "<cib validate-with='pacemaker-3.9' have-quorum='1' dc-uuid='1'><configuration><crm_config/>\
              <nodes><node id='1' uname='n1'/><node id='2' uname='n2'/></nodes><resources>\
@@ -57,7 +64,15 @@ impl Pair {
         let conf = format!(
             "totem {{\ncluster_name: t\n}}\nquorum {{\n{quorum}\n}}\nnodelist {{\n{nodes}}}\n"
         );
-        Pair { cib, daemon: Daemon { reply: Ok(state), conf, observed: Observed::default() } }
+        let reports = ["n1", "n2"].map(|node| (node.to_string(), NodeReport::default())).into();
+        let observed = Observed { reports, ..Observed::default() };
+        Pair { cib, daemon: Daemon { reply: Ok(state), conf, observed } }
+    }
+
+    fn constrain(mut self, constraint: &str) -> Pair {
+        let constraints = self.cib.at_mut(&["configuration", "constraints"]).unwrap();
+        constraints.push(parse(constraint).unwrap());
+        self
     }
 
     fn attribute(mut self, node: &str, name: &str, value: &str) -> Pair {
@@ -97,6 +112,7 @@ impl Pair {
     }
 }
 
+const UNTESTED: &str = "up, failover untested";
 const EXPOSED: &str = "up, not protected";
 
 fn present(digest: &str) -> Outcome {
@@ -105,7 +121,7 @@ fn present(digest: &str) -> Outcome {
 
 #[test]
 fn a_hold_is_a_notice_and_a_failure_is_a_warning() {
-    Pair::new().expect("up, protected", "");
+    Pair::new().expect(UNTESTED, "");
     let held = Pair::new().attribute("n2", "standby", "on").expect(EXPOSED, "service-unprotected");
     assert!(held[0].help.contains("'crm node online n2'"), "{held:?}");
     Pair::new().attribute("n1", "maintenance", "on").expect("unknown", "node-maintenance");
@@ -135,7 +151,7 @@ fn a_copy_that_is_not_current_is_no_protection_whatever_its_score() {
 
     let primary = crm_drbd::example("Primary Connected Secondary UpToDate UpToDate");
     let secondary = crm_drbd::example("Secondary Connected Primary UpToDate UpToDate");
-    pair(&primary, &secondary).expect("up, protected", "");
+    pair(&primary, &secondary).expect(UNTESTED, "");
 
     let differing = secondary.replace("out-of-sync:0", "out-of-sync:64");
     let problems = pair(&primary, &differing).expect(EXPOSED, "protection-lost");
@@ -173,14 +189,14 @@ fn an_instance_that_would_take_over_with_a_loss_is_no_protection() {
     reporting("db", "n1", PEER_UNREACHABLE, Warning)
         .expect(EXPOSED, "condition-warning protection-lost");
     // With DRBD, the state of each copy decides.
-    reporting("disk", "n1", PEER_UNREACHABLE, Warning).expect("up, protected", "condition-warning");
+    reporting("disk", "n1", PEER_UNREACHABLE, Warning).expect(UNTESTED, "condition-warning");
 }
 
 #[test]
 fn something_absent_counts_only_if_another_node_has_it_and_the_service_may_move() {
     let absent =
         || Pair::new().check("n2", "db", Need::File, Outcome::Absent("x does not exist".into()));
-    absent().expect("up, protected", "");
+    absent().expect(UNTESTED, "");
     let mut pair = absent().check("n1", "db", Need::File, present(""));
     assert_eq!(
         pair.expect(EXPOSED, "node-not-ready protection-lost")[0].text,
@@ -206,13 +222,13 @@ fn another_uid_is_fatal_and_another_file_is_a_notice() {
         problems[0].text,
         "n2 is not ready for db: the user x has uid 2 there, but uid 1 on n1"
     );
-    differing(Need::File).expect("up, protected", "service-files-differ");
+    differing(Need::File).expect(UNTESTED, "service-files-differ");
 }
 
 #[test]
 fn a_node_without_the_witness_is_named() {
     let pair = Pair::with_quorum("device {\nmodel: net\nvotes: 1\nnet {\nhost: 127.0.0.9\n}\n}");
-    pair.expect("up, protected", "");
+    pair.expect(UNTESTED, "");
     let problems = pair
         .report("n2", |it| it.witness = Some("is unreachable".into()))
         .expect(EXPOSED, "quorum-device protection-lost");
@@ -232,7 +248,7 @@ fn a_failed_fence_test_concerns_the_other_node() {
         .expect(EXPOSED, "protection-lost node-not-fenceable");
     let problems = Pair::new()
         .report("n1", |it| it.fence_defects = defect())
-        .expect("up, protected", "node-not-fenceable");
+        .expect(UNTESTED, "node-not-fenceable");
     assert_eq!(
         problems[0].text,
         "n2 cannot be fenced: power has failed its last test on n1: no login"
@@ -255,15 +271,15 @@ fn the_coordinators_prediction_holds_until_one_of_its_inputs_changes() {
     forecast.result = Err("planted".into());
     pair.daemon.observed.bulletin.forecast = Some(forecast);
     let pair = pair.attribute("n2", "db-position", "17");
-    pair.expect("up", "protection-unknown");
-    pair.attribute("n2", "master-disk", "9000").expect("up, protected", "");
+    pair.expect("up, protection unknown", "protection-unknown");
+    pair.attribute("n2", "master-disk", "9000").expect(UNTESTED, "");
 }
 
 #[test]
 fn the_same_mistake_on_both_nodes_counts_but_shared_storage_does_not() {
     let missing = || Outcome::Missing("x does not exist".into());
     let pair = Pair::new().check("n2", "db", Need::File, missing());
-    pair.expect("up, protected", "");
+    pair.expect(UNTESTED, "");
     pair.check("n1", "db", Need::File, missing()).expect(EXPOSED, "node-not-ready protection-lost");
 }
 

@@ -1,0 +1,169 @@
+//! Why it is not known whether a service is protected, although the cluster would move it.
+
+use std::collections::BTreeMap;
+
+use crm_core::model::status::history::base;
+use crm_core::scalar::Implementation;
+use crm_core::scheduler::model::{RscIx, View as _};
+
+use crate::describe::node_list;
+use crate::problems::Assessment;
+use crate::problems::agents::Implementations;
+use crate::service::readiness::{CheckEvidence, CheckResult};
+use crate::service::{Service, dependencies};
+
+/// A member checks a resource within this time after it has joined, or after the resource was added.
+const FIRST_CHECK_S: i64 = 20;
+/// The condition with which a VRRP router reports that a check with a weight fails.
+const CHECK_FAILED: &str = "check-failed";
+
+/// How long a doubt will last.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Term {
+    /// As long as the configuration stays as it is.
+    Permanent,
+    UntilRepaired,
+    /// The first checks are about to end it, so it is no problem yet.
+    Passing,
+}
+
+/// One such reason.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Doubt {
+    pub term: Term,
+    pub text: String,
+    pub help: String,
+}
+
+/// The doubt about each service that has one, by its name. The services have their evidence.
+pub(super) fn all(assessment: &Assessment, now: i64) -> BTreeMap<String, Doubt> {
+    let implementations = Implementations::of(&assessment.cib);
+
+    let mut doubts = BTreeMap::new();
+    for service in assessment.services.iter().filter(|service| service.is_running()) {
+        let doubt = failing_router_check(assessment, service)
+            .or_else(|| unreported_replication(assessment, service, &implementations))
+            .or_else(|| inconclusive_check(assessment, service, now));
+        doubts.extend(doubt.map(|doubt| (service.name.clone(), doubt)));
+    }
+
+    if !doubts.is_empty() {
+        pass_to_dependents(assessment, &mut doubts);
+    }
+
+    // A missing monitor does not keep the service, or its dependents, from moving.
+    for service in assessment.services.iter().filter(|service| service.lacks_monitor) {
+        let text = service.reason.clone().unwrap_or_default();
+        let help = "add a monitor with 'crm configure monitor RESOURCE 10s'; for the promoted role, write RESOURCE:Promoted and another interval";
+        doubts
+            .insert(service.name.clone(), Doubt { term: Term::Permanent, text, help: help.into() });
+    }
+    doubts
+}
+
+/// A service cannot move without those that it depends on.
+fn pass_to_dependents(assessment: &Assessment, doubts: &mut BTreeMap<String, Doubt>) {
+    let plan = &assessment.schedule.plan;
+    let dependencies = dependencies::all(&plan.constraints);
+    let service_of = |rsc: RscIx| &*plan[plan.top_of(rsc)].xml_id;
+
+    loop {
+        let before = doubts.len();
+        for dependency in &dependencies {
+            if let Some(doubt) = doubts.get(service_of(dependency.primary.resource)).cloned() {
+                doubts.entry(service_of(dependency.dependent.resource).into()).or_insert(doubt);
+            }
+        }
+        if doubts.len() == before {
+            return;
+        }
+    }
+}
+
+fn inconclusive_check(assessment: &Assessment, service: &Service, now: i64) -> Option<Doubt> {
+    let evidence = &service.evidence;
+    let counts = |check: &&CheckEvidence| {
+        check.result == CheckResult::CouldNotTell
+            && !check.is_expected
+            && evidence.takeover_nodes.contains(&check.node)
+    };
+    let doubt = |check: &CheckEvidence| Doubt {
+        term: if precedes_first_check(assessment, service, check, now) {
+            Term::Passing
+        } else {
+            Term::UntilRepaired
+        },
+        text: format!(
+            "{} on {} is not checked: {}",
+            check.subject,
+            check.node,
+            check.reason.as_deref().unwrap_or_default()
+        ),
+        help: "'crm cluster health' checks again, and 'crm why SERVICE' lists the checks".into(),
+    };
+    evidence.checks.iter().filter(counts).map(doubt).min()
+}
+
+/// A node probes a resource when it joins, and when the resource is added.
+fn precedes_first_check(
+    assessment: &Assessment,
+    service: &Service,
+    check: &CheckEvidence,
+    now: i64,
+) -> bool {
+    let cluster = &*assessment.cluster;
+    let histories = cluster.histories.iter().filter(|history| {
+        *cluster[history.node].name == *check.node && service.has_part(&history.id)
+    });
+    let probes = histories.flat_map(|history| &history.ops).filter(|op| op.is_probe());
+
+    probes.filter_map(|probe| probe.last_change).any(|probed| {
+        (0..FIRST_CHECK_S).contains(&now.saturating_sub(probed))
+            && check.checked_at.is_none_or(|checked| checked < probed)
+    })
+}
+
+/// The cluster cannot tell whether clients depend on what such a check tests.
+fn failing_router_check(assessment: &Assessment, service: &Service) -> Option<Doubt> {
+    assessment.problems.iter().find_map(|problem| {
+        let condition = problem.condition.as_ref().filter(|own| own.code == CHECK_FAILED)?;
+        let router = base(problem.subject.as_deref()?);
+
+        let followers = crm_assess::followers(&assessment.cib, &assessment.cluster, router);
+        let is_affected = service.evidence.takeover_nodes.contains(&condition.node)
+            && followers.iter().any(|id| service.has_part(id));
+        is_affected.then(|| Doubt {
+            term: Term::UntilRepaired,
+            text: format!("{router} on {}: {}", condition.node, condition.text),
+            help: problem.help.clone(),
+        })
+    })
+}
+
+/// An installed MySQL agent keeps the promotion score of a replica that has stopped replicating, and reports no condition.
+fn unreported_replication(
+    assessment: &Assessment,
+    service: &Service,
+    implementations: &Implementations<'_>,
+) -> Option<Doubt> {
+    let cluster = &*assessment.cluster;
+    let mut replicated = assessment.replicated.iter();
+    let database = replicated.find(|data| data.drbd.is_none() && data.clone == service.name)?;
+
+    let leaves = cluster.leaves(cluster.resource(&database.clone)?);
+    let mut nodes = implementations.nodes(cluster, &leaves, Implementation::Installed);
+    nodes.retain(|node| service.evidence.takeover_nodes.iter().any(|own| own == node));
+    if nodes.is_empty() {
+        return None;
+    }
+
+    let nodes = node_list(nodes, ", ");
+    Some(Doubt {
+        term: Term::Permanent,
+        text: format!(
+            "the installed agent of {} does not report whether the replica on {nodes} has all data",
+            database.id
+        ),
+        help: format!("check the replication on {nodes} yourself, or use the agent ocf:crm:mysql"),
+    })
+}

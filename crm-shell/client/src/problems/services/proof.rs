@@ -1,0 +1,64 @@
+//! Collects the evidence about each service.
+
+use crm_assess::Protection;
+use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};
+
+use crate::problems::Assessment;
+use crate::service::readiness::Readiness;
+use crate::service::{Evidence, NodeRun, Observed, Service};
+
+/// Adds the runs and the checks. Without a prediction, it is not known which nodes would take over.
+pub(super) fn collect(
+    assessment: &mut Assessment,
+    observed: &Observed,
+    protection: Option<&Protection>,
+) {
+    let is_small = assessment.is_small();
+    let cluster = &*assessment.cluster;
+    let readiness = Readiness::new(&assessment.cib, observed);
+
+    for service in &mut assessment.services {
+        let Some(top) = cluster.resource(&service.name) else { continue };
+        let parts = needed_parts(cluster, top, service);
+
+        let run = |&node: &NodeIx| NodeRun::of(cluster, &parts, node, &observed.bulletin.runs);
+        let runs: Vec<NodeRun> = cluster.node_order.iter().filter_map(run).collect();
+
+        let takeovers = protection.and_then(|protection| protection.takeovers.get(&service.name));
+        let takeover_nodes: Vec<String> = takeovers.into_iter().flatten().cloned().collect();
+
+        let mut checked: Vec<&str> = takeover_nodes.iter().map(String::as_str).collect();
+        if checked.is_empty() && is_small {
+            let online = cluster.nodes.iter().filter(|node| node.online && !node.is_remote());
+            checked.extend(online.map(|node| &*node.name));
+            checked.retain(|name| !runs.iter().any(|run| run.running && run.node == *name));
+        }
+        let checks = readiness.evidence(&checked, &service.parts);
+
+        service.evidence = Evidence { takeover_nodes, runs, checks, ..Evidence::default() };
+    }
+}
+
+/// The primitives that a takeover would start. The disabled members of a running group are not among them.
+fn needed_parts(cluster: &Cluster, top: RscIx, service: &Service) -> Vec<Vec<RscIx>> {
+    let is_active =
+        |leaves: &Vec<RscIx>| leaves.iter().any(|&leaf| !cluster[leaf].active_on.is_empty());
+
+    let mut parts = crm_assess::primitives(cluster, top);
+    if service.is_running() {
+        parts.retain(is_active);
+    }
+    parts
+}
+
+/// Decides whether the failover of a protected service has been tested.
+pub(super) fn judge_test(service: &mut Service) {
+    let evidence = &mut service.evidence;
+    let has_run =
+        |node: &&String| evidence.runs.iter().any(|run| run.node == **node && run.is_proof());
+    let untested = evidence.takeover_nodes.iter().find(|node| !has_run(node));
+
+    evidence.failover_tested = Some(untested.is_none());
+    evidence.test_command =
+        untested.map(|node| format!("crm -w resource move {} {node}", service.name));
+}

@@ -1,0 +1,209 @@
+//! When each primitive has last run on each node. The CIB forgets that with a cleanup or a restart, so the coordinator
+//! keeps it in its ledger.
+//!
+//! A promotable primitive has run on a node only if it was promoted there.
+
+use std::collections::BTreeMap;
+
+use crm_api::event::Code;
+use crm_api::proto::Event;
+use crm_core::model::status::history::base;
+use crm_core::scheduler::digest::{digest, recorded};
+use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx};
+use serde::{Deserialize, Serialize};
+
+use crate::describe::agent_name;
+
+/// The most records, which keeps the ledger below its size limit.
+const MAX_RUNS: usize = 4000;
+/// The exit codes of a monitor whose resource works, but is degraded.
+const DEGRADED: [i32; 2] = [190, 191];
+
+/// What is known of one primitive on one node. Times are milliseconds of the epoch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Run {
+    /// The [`definition`] with which it ran.
+    pub definition: String,
+    /// When it was last known to run. This is not renewed while it keeps running, so that an idle cluster writes nothing.
+    pub ran_ms: Option<u64>,
+    /// When a later attempt to run it has failed.
+    pub failed_ms: Option<u64>,
+}
+
+/// The records, by primitive and node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Runs(BTreeMap<String, BTreeMap<String, Run>>);
+
+/// What an event means for a run.
+enum Step {
+    Began,
+    Ended,
+    Failed,
+}
+
+impl Runs {
+    /// The kinds of the events that [`update`](Runs::update) reads.
+    pub const EVENT_KINDS: [&str; 2] = ["operation", "membership"];
+
+    pub(crate) fn get(&self, primitive: &str, node: &str) -> Option<&Run> {
+        self.0.get(primitive)?.get(node)
+    }
+
+    /// Adds the runs that `events` show, however short they were, and those that are going on. An event may be passed
+    /// repeatedly. `cluster` must have been read after the events.
+    pub fn update(&mut self, cluster: &Cluster, events: &[Event], is_idle: bool, now_ms: u64) {
+        let tops = cluster.top.iter().filter(|&&top| !cluster[top].orphan);
+        let leaves: Vec<RscIx> =
+            tops.flat_map(|&top| crm_assess::primitives(cluster, top).concat()).collect();
+        let by_id: BTreeMap<&str, RscIx> =
+            leaves.iter().map(|&leaf| (&*cluster[leaf].xml_id, leaf)).collect();
+
+        self.0.retain(|id, nodes| {
+            nodes.retain(|node, _| cluster.node_named(node).is_some());
+            by_id.contains_key(id.as_str()) && !nodes.is_empty()
+        });
+        let room = MAX_RUNS.saturating_sub(self.0.values().map(BTreeMap::len).sum());
+        let mut recorder = Recorder { runs: self, cluster, room };
+
+        for event in events {
+            recorder.add_event(event, &by_id);
+        }
+
+        // Otherwise a restart with a new definition may be outstanding.
+        if is_idle {
+            for &leaf in leaves.iter().filter(|&&leaf| cluster[leaf].managed) {
+                recorder.add_current(leaf, now_ms);
+            }
+        }
+    }
+}
+
+struct Recorder<'a> {
+    runs: &'a mut Runs,
+    cluster: &'a Cluster,
+    /// How many records may still be added.
+    room: usize,
+}
+
+impl Recorder<'_> {
+    fn add_event(&mut self, event: &Event, by_id: &BTreeMap<&str, RscIx>) {
+        let Some(node) = self.cluster.node_named(&event.node) else { return };
+
+        if event.code() == Some(Code::Lost) {
+            for id in &event.active {
+                let Some(&leaf) = by_id.get(base(id)) else { continue };
+                if !is_promotable(self.cluster, leaf) || event.promoted.contains(id) {
+                    self.add_step(leaf, node, &Step::Ended, event.time_ms);
+                }
+            }
+        } else if event.code() == Some(Code::Result)
+            && let Some(&leaf) = by_id.get(base(&event.resource))
+            && let Some(step) = step_of(event, is_promotable(self.cluster, leaf))
+        {
+            self.add_step(leaf, node, &step, event.time_ms);
+        }
+    }
+
+    fn add_step(&mut self, leaf: RscIx, node: NodeIx, step: &Step, time_ms: u64) {
+        let known = self.known(leaf, node);
+        if known.ran_ms.max(known.failed_ms) >= Some(time_ms) {
+            return;
+        }
+
+        let run = match step {
+            Step::Began if has_used_current_parameters(self.cluster, leaf, node) => {
+                let definition = definition(self.cluster, leaf, node);
+                Run { definition, ran_ms: Some(time_ms), failed_ms: None }
+            }
+            Step::Ended if known.ran_ms.is_some() && known.failed_ms.is_none() => {
+                Run { ran_ms: Some(time_ms), ..known }
+            }
+            Step::Failed => Run { failed_ms: Some(time_ms), ..known },
+            Step::Began | Step::Ended => return,
+        };
+        self.store(leaf, node, run);
+    }
+
+    fn add_current(&mut self, leaf: RscIx, now_ms: u64) {
+        let cluster = self.cluster;
+        for &node in cluster[leaf].active_on.iter().filter(|&&node| runs_on(cluster, leaf, node)) {
+            let known = self.known(leaf, node);
+            let definition = definition(cluster, leaf, node);
+
+            if known.definition != definition || known.failed_ms.is_some() {
+                self.store(leaf, node, Run { definition, ran_ms: Some(now_ms), failed_ms: None });
+            }
+        }
+    }
+
+    fn known(&self, leaf: RscIx, node: NodeIx) -> Run {
+        let run = self.runs.get(&self.cluster[leaf].xml_id, &self.cluster[node].name);
+        run.cloned().unwrap_or_default()
+    }
+
+    fn store(&mut self, leaf: RscIx, node: NodeIx, run: Run) {
+        let id = &*self.cluster[leaf].xml_id;
+        let node = &*self.cluster[node].name;
+
+        if self.runs.get(id, node).is_none() {
+            let Some(room) = self.room.checked_sub(1) else { return };
+            self.room = room;
+        }
+        self.runs.0.entry(id.into()).or_default().insert(node.into(), run);
+    }
+}
+
+fn step_of(result: &Event, is_promotable: bool) -> Option<Step> {
+    // Only the first run of a recurring monitor has a cause. If it fails, the start has merely seemed to succeed.
+    let is_first_monitor = result.interval_ms > 0 && !result.causes.is_empty();
+    let is_degraded = result.exit_code.is_some_and(|code| DEGRADED.contains(&code));
+
+    match (result.action.as_str(), result.failed, is_promotable) {
+        ("start" | "promote", true, _) => Some(Step::Failed),
+        ("monitor", true, _) if is_first_monitor && !is_degraded => Some(Step::Failed),
+        ("start" | "migrate_from", false, false) | ("promote", false, true) => Some(Step::Began),
+        ("stop" | "migrate_to", false, false) | ("demote", false, true) => Some(Step::Ended),
+        _ => None,
+    }
+}
+
+/// An event does not contain the parameters of its operation, but the history of its node has their digest.
+fn has_used_current_parameters(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
+    let resource = &cluster[leaf];
+    let current = recorded(&cluster.params(leaf, Some(node)), 0, None, &[]).digest;
+
+    let histories = cluster.histories.iter().filter(|history| {
+        history.node == node
+            && base(&history.id) == &*resource.xml_id
+            && history.kind.as_deref() == Some(&*resource.agent.kind)
+    });
+    let operations = histories.flat_map(|history| &history.ops).filter(|op| op.interval == 0);
+    let last = operations.max_by_key(|op| op.call);
+    last.is_some_and(|op| op.digest.as_deref() == Some(current.as_str()))
+}
+
+/// A digest of what decides whether a primitive starts on a node: its agent, its parameters, and whether it is promotable.
+pub(crate) fn definition(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> String {
+    let mut all = cluster.params(leaf, Some(node));
+    all.set("#agent", agent_name(&cluster[leaf].agent));
+    all.set("#promotable", is_promotable(cluster, leaf).to_string());
+    digest(&all)
+}
+
+/// Whether an instance works on a node now, in the role that counts.
+pub(crate) fn runs_on(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
+    let resource = &cluster[leaf];
+    let has_role = resource.role == Role::Promoted || !is_promotable(cluster, leaf);
+    let works = !resource.failed && !resource.start_pending;
+    let is_reachable = cluster[node].online && !cluster[node].unclean;
+
+    resource.active_on.contains(&node) && has_role && works && is_reachable
+}
+
+/// Whether a primitive belongs to a clone or bundle that has promoted instances.
+pub(crate) fn is_promotable(cluster: &Cluster, leaf: RscIx) -> bool {
+    let top = &cluster[cluster.top_of(leaf)];
+    let limit = top.clone_data().filter(|clone| clone.promotable).map(|clone| clone.promoted_max);
+    limit.or(top.bundle_data().map(|bundle| bundle.promoted_max)) > Some(0)
+}

@@ -120,6 +120,13 @@ impl Access for Running {
         Ok(proto::RevisionReply { revisions: vec![revision], ..Default::default() })
     }
 
+    /// Every member has reported, and has nothing to object.
+    fn observations(&mut self) -> Result<proto::ObservationReply> {
+        let members = self.state.iter().flat_map(|state| &state.members);
+        let reports = members.map(|member| (member.name.clone(), "{}".into())).collect();
+        Ok(proto::ObservationReply { reports, ..Default::default() })
+    }
+
     fn inputs(&mut self) -> Result<proto::InputList> {
         Ok(proto::InputList::default())
     }
@@ -203,9 +210,20 @@ fn agent(id: &str) -> &'static str {
     }
 }
 
-/// A primitive; `power` is a fence device.
+/// A primitive with a monitor; `power` is a fence device.
 pub fn primitive(id: &str, inside: &str) -> String {
-    format!("<primitive id='{id}' {}>{inside}</primitive>", agent(id))
+    let monitor = format!("<op id='{id}-monitor' name='monitor' interval='10s'/>");
+    format!(
+        "<primitive id='{id}' {}>{inside}<operations>{monitor}</operations></primitive>",
+        agent(id)
+    )
+}
+
+/// Adds a monitor for the promoted role to a [`primitive`] in some XML.
+pub fn with_promoted_monitor(xml: &str, id: &str) -> String {
+    let plain = format!("<op id='{id}-monitor'");
+    let promoted = format!("<op id='{id}-promoted' name='monitor' interval='9s' role='Promoted'/>");
+    xml.replace(&plain, &format!("{promoted}{plain}"))
 }
 
 /// The digest of an operation without parameters. A failure with another one would be cleared as outdated.

@@ -6,7 +6,7 @@ use crm_client::problems::{Code, Severity};
 use crm_tools::compat::console::Collected;
 
 use super::cluster::Found::{MonitorFailed, NotProbed, Promoted, StartFailed, Started, Stopped};
-use super::cluster::{Layout, Node, Running, pairs, primitive};
+use super::cluster::{Layout, Node, Running, pairs, primitive, with_promoted_monitor};
 use super::verdicts::agreed;
 
 /// `CODE SUBJECT` of each problem, on which all commands agree.
@@ -41,7 +41,10 @@ fn a_service_that_failed_everywhere_is_an_outage_with_a_short_reason() {
     assert!(problems[1]["help"].as_str().unwrap().contains("'crm incident nginx'"));
     let why = cluster.run("why web").text;
     assert!(why.starts_with("web: nginx does not run; the rest runs on n1\n"), "{why}");
-    assert!(Layout::web().cluster().run("why web").text.starts_with("web: it runs on n1\n"));
+
+    let why = Layout::web().cluster().run("why web").text;
+    assert!(why.starts_with("web is up, failover untested: n"), "{why}");
+    assert!(why.contains("\n\nweb: it runs on n1\n"), "{why}");
 }
 
 #[test]
@@ -99,7 +102,11 @@ fn a_failed_monitor_is_a_warning_while_the_cluster_recovers() {
 fn the_health_check_waits_for_probes_and_reports_those_that_do_not_finish() {
     let mut cluster = web_with(|web| web.set("nginx", &[NotProbed; 3]));
     assert_eq!(codes(&cluster), ["resource-probing nginx"]);
-    cluster.when_idle = Some(Layout::web().cluster().cib);
+    // A monitor that recovers nothing gives 'assess' a finding.
+    let blocking = "id='nginx-monitor' on-fail='block'";
+    let idle =
+        web_with(|web| web.resources = web.resources.replace("id='nginx-monitor'", blocking));
+    cluster.when_idle = Some(idle.cib);
     let health = cluster.run("cluster health");
     assert_eq!((health.status, health.text.lines().next()), (0, Some("no problems found")));
     for source in ["[configure verify]", "[lint]", "[assess]"] {
@@ -122,7 +129,8 @@ fn a_database_needs_a_promoted_instance_and_all_its_replicas() {
     let with = |states: &[_]| {
         codes(&web_with(|web| {
             let meta = pairs("meta_attributes", "db", &[("promotable", "true")]);
-            web.resources += &format!("<clone id='db'>{meta}{}</clone>", primitive("drbd", ""));
+            let drbd = with_promoted_monitor(&primitive("drbd", ""), "drbd");
+            web.resources += &format!("<clone id='db'>{meta}{drbd}</clone>");
             web.set("drbd", states);
         }))
     };

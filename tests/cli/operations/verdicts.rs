@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crm_api::trouble::Trouble;
 use serde_json::Value;
 
-use super::cluster::{Found, Layout, Node, Running, pairs, primitive};
+use super::cluster::{Found, Layout, Node, Running, pairs, primitive, with_promoted_monitor};
 
 /// The problems of a cluster, after checking that every command reports the same ones.
 pub fn agreed(cluster: &Running) -> Vec<Value> {
@@ -128,6 +128,9 @@ fn random(dice: &mut Dice) -> (Layout, Vec<String>) {
                 "<clone id='{top}'>{}{xml}</clone>",
                 pairs("meta_attributes", &top, &promotable)
             );
+        }
+        if shape == "promotable" {
+            xml = ids.iter().fold(xml, |xml, id| with_promoted_monitor(&xml, id));
         }
         layout.resources += &xml;
         let home = dice.below(count);

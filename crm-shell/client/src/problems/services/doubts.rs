@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crm_core::model::status::history::base;
 use crm_core::scalar::Implementation;
-use crm_core::scheduler::model::{RscIx, View as _};
+use crm_core::scheduler::model::{Cluster, Role, RscIx, View as _};
 
 use crate::describe::node_list;
 use crate::problems::Assessment;
@@ -54,11 +54,26 @@ pub(super) fn all(assessment: &Assessment, now: i64) -> BTreeMap<String, Doubt> 
     // A missing monitor does not keep the service, or its dependents, from moving.
     for service in assessment.services.iter().filter(|service| service.lacks_monitor) {
         let text = service.reason.clone().unwrap_or_default();
-        let help = "add a monitor with 'crm configure monitor RESOURCE 10s'; for the promoted role, write RESOURCE:Promoted and another interval";
-        doubts
-            .insert(service.name.clone(), Doubt { term: Term::Permanent, text, help: help.into() });
+        let help = format!("add one with '{}'", monitor_command(&assessment.cluster, service));
+        doubts.insert(service.name.clone(), Doubt { term: Term::Permanent, text, help });
     }
     doubts
+}
+
+/// The command that adds the first monitor that a service lacks.
+fn monitor_command(cluster: &Cluster, service: &Service) -> String {
+    let leaves = cluster.resource(&service.name).into_iter().flat_map(|top| cluster.leaves(top));
+    let active = leaves.map(|leaf| &cluster[leaf]).filter(|leaf| !leaf.active_on.is_empty());
+    let lacking = active.filter(|leaf| crm_assess::monitor_interval(leaf).is_none());
+
+    match lacking.min_by_key(|leaf| leaf.role != Role::Promoted) {
+        // The monitors of two roles need different intervals.
+        Some(leaf) if leaf.role == Role::Promoted => {
+            format!("crm configure monitor {}:Promoted 9s", leaf.xml_id)
+        }
+        Some(leaf) => format!("crm configure monitor {} 10s", leaf.xml_id),
+        None => format!("crm configure edit {}", service.name),
+    }
 }
 
 /// A service cannot move without those that it depends on.
@@ -99,7 +114,7 @@ fn inconclusive_check(assessment: &Assessment, service: &Service, now: i64) -> O
             check.node,
             check.reason.as_deref().unwrap_or_default()
         ),
-        help: "'crm cluster health' checks again, and 'crm why SERVICE' lists the checks".into(),
+        help: "'crm cluster health' checks again".into(),
     };
     evidence.checks.iter().filter(counts).map(doubt).min()
 }

@@ -279,7 +279,7 @@ fn the_coordinators_prediction_holds_until_one_of_its_inputs_changes() {
 fn the_same_mistake_on_both_nodes_counts_but_shared_storage_does_not() {
     let missing = || Outcome::Missing("x does not exist".into());
     let pair = Pair::new().check("n2", "db", Need::File, missing());
-    pair.expect(UNTESTED, "");
+    assert!(pair.assess().services.iter().all(|service| service.risk.is_none()));
     pair.check("n1", "db", Need::File, missing()).expect(EXPOSED, "node-not-ready protection-lost");
 }
 

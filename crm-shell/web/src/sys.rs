@@ -10,6 +10,7 @@ use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::ptr::null_mut;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, OFlag, fcntl};
@@ -227,19 +228,53 @@ pub fn receive_descriptor(stream: &UnixStream) -> io::Result<OwnedFd> {
 }
 
 /// Opens a loopback port that a re-execution of this program inherits; there, the same call returns that listener.
-/// It must be called once, before any thread is started.
+/// It fails if it has been called before, or if the process has started a thread.
 pub fn inheritable_listener(port: u16) -> io::Result<TcpListener> {
     const VARIABLE: &str = "CRM_DEMO_LISTENER";
-    let inherited = std::env::var(VARIABLE).ok().and_then(|fd| fd.parse::<c_int>().ok());
-    if let Some(fd) = inherited.filter(|fd| *fd > 2) {
-        // SAFETY: the parent left this descriptor open for us, and nothing else in this process owns it.
-        let listener = unsafe { TcpListener::from_raw_fd(fd) };
-        fcntl(&listener, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
-        return Ok(listener);
+    static WAS_CALLED: AtomicBool = AtomicBool::new(false);
+    if WAS_CALLED.swap(true, Ordering::Relaxed) {
+        return Err(io::Error::other("the listener has been opened already"));
+    }
+
+    if let Some(fd) = std::env::var(VARIABLE).ok().and_then(|fd| fd.parse::<c_int>().ok()) {
+        return inherited_listener(fd);
+    }
+
+    if std::fs::read_dir("/proc/self/task")?.count() != 1 {
+        return Err(io::Error::other("the listener must be opened before a thread is started"));
     }
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     fcntl(&listener, FcntlArg::F_SETFD(FdFlag::empty()))?;
-    // SAFETY: the process has only one thread.
+    // SAFETY: this is the only thread, and it has started no other since it counted them.
     unsafe { std::env::set_var(VARIABLE, listener.as_raw_fd().to_string()) };
     Ok(listener)
+}
+
+/// Takes over a descriptor that the parent has left open. Those that this process opens itself are closed on `exec`.
+fn inherited_listener(fd: c_int) -> io::Result<TcpListener> {
+    // SAFETY: the call only reads the flags, and fails for a number that is no open descriptor.
+    let flags = Errno::result(unsafe { libc::fcntl(fd, libc::F_GETFD) })?;
+    if fd <= libc::STDERR_FILENO || flags & libc::FD_CLOEXEC != 0 {
+        return Err(io::Error::other(format!("descriptor {fd} is not an inherited listener")));
+    }
+
+    // SAFETY: the descriptor is open, is no standard stream, and was inherited, so nothing in this process owns it.
+    let listener = unsafe { TcpListener::from_raw_fd(fd) };
+    fcntl(&listener, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
+    Ok(listener)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_descriptor_that_this_process_owns_is_not_taken_over() {
+        let own = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+
+        for fd in [own.as_raw_fd(), libc::STDOUT_FILENO, -1] {
+            assert!(inherited_listener(fd).is_err(), "{fd}");
+        }
+        assert!(own.local_addr().is_ok());
+    }
 }

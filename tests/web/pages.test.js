@@ -98,6 +98,9 @@ test("the overview and the list of clusters count alike, and a ban is explained 
 
 test("the consequences of a lost node are listed under it", async () => {
   const page = await show("lost", siteCib(true));
+  const services = page.getByRole("region", { name: "Services", exact: true });
+  assert.match(await services.getByRole("listitem").first().innerText(), /\bdown\b/);
+  assert.equal(await page.locator("main section").first().getAttribute("aria-label"), "Services");
   const incidents = page.getByRole("region", { name: "Problems" }).locator(".notice");
   assert.match(await incidents.first().innerText(), /^critical\s*controller-0 is UNCLEAN/i);
   await incidents.first().locator("summary").click();

@@ -1,4 +1,4 @@
-// The overview: problems first, then the nodes and what runs on them.
+// The overview: the services first, then the problems, the nodes and what runs on them.
 
 import { actionButton } from "./actions.js";
 import { session } from "./api.js";
@@ -10,6 +10,7 @@ import { matrix } from "./matrix.js";
 import { problemGroups, problemList } from "./problems.js";
 import { attachmentText, isFolded, remoteCard } from "./remote.js";
 import { may, maySeeHistory } from "./rights.js";
+import { allClear, serviceList } from "./services.js";
 import {
   badge,
   button,
@@ -256,9 +257,7 @@ export function overviewPage(root, signal) {
         "Overview",
         causes
           ? `${count(causes, "problem")} to look at${consequences ? `, with ${count(consequences, "consequence")}` : ""}.`
-          : overview.services.some((service) => service.protected)
-            ? "Every service that should run is up, and would survive the loss of a node."
-            : "All nodes are online, and everything that should run is running.",
+          : allClear(overview.services),
         all.length > 0 &&
           h(
             "div",
@@ -269,6 +268,7 @@ export function overviewPage(root, signal) {
         !inMaintenance && actionButton("maintenance-on"),
         may("add") && go("Add resource", "configuration", "new", "primitive"),
       ),
+      div("", serviceList(overview.services)),
       problemList(overview.troubles),
       tiles(overview),
       div("", clientStrip()),

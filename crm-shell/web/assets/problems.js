@@ -80,6 +80,7 @@ function nextStep({ code, scope, subject }) {
       : go("Explain", `${scope}s`, name);
   const { nodes = [], troubles = [] } = live.overview ?? {};
   switch (code) {
+    case "all-nodes-standby":
     case "resource-stopped": {
       const resting = !nodes.some((node) => node.available) && nodes.find((node) => node.state.includes("standby"));
       return [details, resting && actionButton("online", resting.name)];

@@ -24,7 +24,7 @@ const ASSETS: &[(&str, &str)] = assets![
     "fields.js" "forms.js" "constraints.js" "wizards.js" "revisions.js" "what-if.js" "timeline.js" "stacks.js"
     "clusters.js" "tokens.js" "assessment.js"
     "rights.js" "instances.js" "problems.js" "matrix.js" "fence.js" "output.js" "relations.js" "statements.js" "periods.js"
-    "bundles.js" "events.js" "incident.js" "incidents.js" "outages.js" "report.js"
+    "bundles.js" "events.js" "incident.js" "incidents.js" "outages.js" "report.js" "services.js"
 ];
 
 /// Changes whenever an asset does.

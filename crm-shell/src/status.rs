@@ -104,7 +104,7 @@ fn troubles(session: &mut Session) {
         return;
     }
     session.printer.print("Problems:\n");
-    for problem in &all {
+    for problem in problems::cause_first(&all) {
         session.printer.print(&format!("  * {}\n", problem.text));
     }
     session.printer.print("\n");

@@ -253,7 +253,7 @@ pub fn preview(session: &mut Session) -> Outcome {
 pub fn lint(session: &mut Session, _call: &Call<'_>) -> Outcome {
     open(session)?;
     let Session { editor: Some(editor), agents, .. } = session else { return Ok(()) };
-    let mut findings = crm_language::lint::check(&editor.now, agents.as_mut());
+    let mut findings = crm_client::problems::advice::lint(&editor.now, agents.as_mut());
     let configuration = editor.now.clone();
     if session.access.is_live() && on_corosync::is_selected() {
         on_corosync::adjust_lint(&configuration, &mut findings);
@@ -261,13 +261,14 @@ pub fn lint(session: &mut Session, _call: &Call<'_>) -> Outcome {
     if session.printer.json {
         let all: Vec<serde_json::Value> = findings
             .iter()
-            .map(|f| serde_json::json!({ "rule": f.rule, "object": f.object, "message": f.text, "help": f.help }))
+            .map(|f| serde_json::json!({ "rule": f.code, "object": f.subject, "message": f.text, "help": f.help }))
             .collect();
         return session.printer.print_json(&all);
     }
     let mut out = String::new();
     for finding in &findings {
-        out.push_str(&format!("{}: {} [{}]\n", finding.object, finding.text, finding.rule));
+        let object = finding.subject.as_deref().unwrap_or_default();
+        out.push_str(&format!("{object}: {} [{}]\n", finding.text, finding.code));
         if !finding.help.is_empty() {
             out.push_str(&format!("  help: {}\n", finding.help));
         }

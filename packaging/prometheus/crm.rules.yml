@@ -71,7 +71,7 @@ groups:
           description: "Run 'crm status' to see what the cluster is waiting for."
 
       - alert: CrmResourceDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"operation-failed|clone-degraded|resource-unsupported|vrrp-mismatch|vrrp-unavailable"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"operation-failed|clone-degraded|unit-enabled|resource-unsupported|vrrp-mismatch|vrrp-unavailable"})
         for: 1m
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"
@@ -98,7 +98,7 @@ groups:
           description: "Run 'crm cluster health' for a suggested timeout."
 
       - alert: CrmChosenRisk
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|node-maintenance|service-unprotected|service-files-differ|protection-unknown|all-resources-stopped|commit-unconfirmed|command-unfinished|resource-unmanaged|condition-notice"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"fencing-disabled|maintenance|node-maintenance|service-unprotected|service-files-differ|protection-unknown|all-resources-stopped|all-nodes-standby|commit-unconfirmed|command-unfinished|resource-unmanaged|condition-notice"})
         for: 4h
         annotations:
           summary: "{{ $labels.job }} has reported {{ $labels.code }} for 4 hours"

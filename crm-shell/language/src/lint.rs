@@ -4,6 +4,7 @@ mod cycles;
 mod dependencies;
 mod lease;
 mod relations;
+mod rule;
 mod stickiness;
 
 use std::collections::BTreeSet;
@@ -19,11 +20,13 @@ use crate::units::Unit;
 use crate::vocabulary::boolean;
 use crate::{Kind, legacy};
 
+pub use rule::Rule;
+
 /// A trap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The rule, for people who want to look it up.
-    pub rule: &'static str,
+    pub rule: Rule,
     /// The object it is about.
     pub object: String,
     /// What is wrong.
@@ -32,12 +35,7 @@ pub struct Finding {
     pub help: String,
 }
 
-fn finding(
-    rule: &'static str,
-    object: &str,
-    text: impl Into<String>,
-    help: impl Into<String>,
-) -> Finding {
+fn finding(rule: Rule, object: &str, text: impl Into<String>, help: impl Into<String>) -> Finding {
     Finding { rule, object: object.to_string(), text: text.into(), help: help.into() }
 }
 
@@ -62,7 +60,7 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
             }
             Kind::Clone | Kind::Master => promotable(configuration, &object, &mut out),
             Kind::Location if object.id.starts_with("cli-") => out.push(finding(
-                "leftover-ban",
+                Rule::LeftoverBan,
                 object.id,
                 "a constraint left by 'resource move' or 'ban' is still in force",
                 "'resource clear' removes it",
@@ -98,14 +96,14 @@ fn misspellings(object: &Object<'_>, out: &mut Vec<Finding>) {
     for found in checks.iter().flat_map(|check| check(object)) {
         let text = found.text.strip_prefix(&format!("{}: ", object.id)).unwrap_or(&found.text);
         let help = found.help.unwrap_or_else(|| "correct it with 'configure edit'".into());
-        out.push(finding("misspelled", object.id, text, help));
+        out.push(finding(Rule::Misspelled, object.id, text, help));
     }
 }
 
 fn obsolete_properties(set: &Object<'_>, out: &mut Vec<Finding>) {
     for (name, today) in legacy::replaced_properties(set.element) {
         let text = format!("{name} has no effect: {today}");
-        out.push(finding("obsolete-property", set.id, text, "replace it with 'configure edit'"));
+        out.push(finding(Rule::ObsoleteProperty, set.id, text, "replace it with 'configure edit'"));
     }
 }
 
@@ -128,7 +126,7 @@ fn unknown_nodes(configuration: &Configuration, object: &Object<'_>, out: &mut V
     for name in named.filter(is_unknown).collect::<BTreeSet<_>>() {
         let text = format!("it names the node {name}, which is not in the cluster");
         let help = "correct the name with 'configure edit', or remove it with 'configure delete'";
-        out.push(finding("unknown-node", object.id, text, help));
+        out.push(finding(Rule::UnknownNode, object.id, text, help));
     }
 }
 
@@ -147,7 +145,7 @@ fn connections<'a>(
 ) {
     for name in configuration.remote_connections(names) {
         let text = format!("{name} {REMOTE_DEPENDS}");
-        out.push(finding("remote-connection", object.id, text, REMOTE_HELP));
+        out.push(finding(Rule::RemoteConnection, object.id, text, REMOTE_HELP));
     }
 }
 
@@ -159,14 +157,14 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
     };
     if !properties.is_fencing_enabled() {
         out.push(finding(
-            "no-fencing",
+            Rule::NoFencing,
             "property stonith-enabled",
             "fencing is disabled: a node that hangs may keep writing while its resources start elsewhere",
             "define a fencing device and set stonith-enabled=true",
         ));
     } else if !objects.iter().any(|o| o.kind == Kind::Primitive && device(o)) {
         out.push(finding(
-            "no-fencing",
+            Rule::NoFencing,
             "property stonith-enabled",
             "fencing is enabled, and there is no device",
             "define one: primitive NAME stonith:...",
@@ -174,7 +172,7 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
     }
     if properties.ignores_quorum() {
         out.push(finding(
-            "quorum-ignored",
+            Rule::QuorumIgnored,
             "property no-quorum-policy",
             "a partition without quorum keeps running; in a split brain both sides may run every resource",
             "use 'stop', and two_node in cluster.conf for a cluster of two",
@@ -182,7 +180,7 @@ fn cluster(configuration: &Configuration, out: &mut Vec<Finding>) {
     }
     if properties.is_in_maintenance() {
         out.push(finding(
-            "maintenance",
+            Rule::Maintenance,
             "property maintenance-mode",
             "the whole cluster is in maintenance",
             "'maintenance off' ends it",
@@ -201,7 +199,7 @@ fn monitors(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fi
     let watching = |o: &&&Element| milliseconds(o.attr("interval").unwrap_or("0")) != Some(0);
     if !all.iter().any(|o| watching(&o)) {
         out.push(finding(
-            "no-monitor",
+            Rule::NoMonitor,
             object.id,
             "it has no monitor, so a failure is not noticed",
             "add: op monitor interval=10s timeout=20s",
@@ -211,7 +209,7 @@ fn monitors(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fi
         let interval = |o: &Element| milliseconds(o.attr("interval").unwrap_or("0"));
         if all[..at].iter().any(|o| interval(o) == interval(op)) {
             out.push(finding(
-                "same-interval",
+                Rule::SameInterval,
                 object.id,
                 format!("two monitors have the interval {}", op.attr("interval").unwrap_or("0")),
                 "operations are identified by their interval, regardless of role; use different intervals",
@@ -242,10 +240,10 @@ fn timeouts(
     let mut pairs = sets.flat_map(|o| o.element.children());
     let default = pairs.find(|p| p.attr("name") == Some("timeout")).and_then(|p| p.attr("value"));
     let default = default.unwrap_or(DEFAULT_TIMEOUT);
-    let mut checked = vec![("stop", "short-stop", "a stop that times out fences the node")];
+    let mut checked = vec![("stop", Rule::ShortStop, "a stop that times out fences the node")];
     // Only the advice for a unit comes from a limit that the service really has.
     if Unit::of(class, kind).is_some_and(|unit| !unit.is_script) {
-        checked.push(("start", "short-start", "a slow start counts as a failure"));
+        checked.push(("start", Rule::ShortStart, "a slow start counts as a failure"));
     }
     for (name, rule, consequence) in checked {
         let Some(advised) = metadata.operation(name, None, None).and_then(|a| a.timeout.as_deref())
@@ -287,7 +285,7 @@ fn enabled_unit(
         "{unit} is enabled on this node: systemd starts it at boot, although the cluster manages it"
     );
     let help = format!("run 'systemctl disable {unit}'; 'crm cluster health' checks every node");
-    Some(finding("unit-enabled", object.id, text, help))
+    Some(finding(Rule::UnitEnabled, object.id, text, help))
 }
 
 /// A device that may need longer than it is given is cut off, and the fencing has failed.
@@ -321,7 +319,7 @@ fn fencing(
     let needed = advised.and_then(|a| milliseconds(&a)).unwrap_or(0).max(own);
     if milliseconds(&given).is_some_and(|g| g < needed) {
         out.push(finding(
-            "slow-fencing",
+            Rule::SlowFencing,
             object.id,
             format!(
                 "the device may need {} s to {action} a node, and {from} gives it {given}: the fencing times out, and the node stays unclean",
@@ -371,7 +369,7 @@ fn director(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fi
         .find(beside);
     if let Some(director) = director {
         out.push(finding(
-            "lvs-arp",
+            Rule::LvsArp,
             object.id,
             format!(
                 "the address of the director {} has no lvs_support: with direct routing a node that \
@@ -388,13 +386,13 @@ fn leftovers(object: &Object<'_>, out: &mut Vec<Finding>) {
     for pair in sets.flat_map(Element::children) {
         match (pair.attr("name"), pair.attr("value").and_then(boolean)) {
             (Some("is-managed"), Some(false)) => out.push(finding(
-                "unmanaged",
+                Rule::Unmanaged,
                 object.id,
                 "the cluster leaves it alone (is-managed=false)",
                 "'resource manage' resumes management",
             )),
             (Some("maintenance"), Some(true)) => out.push(finding(
-                "unmanaged",
+                Rule::Unmanaged,
                 object.id,
                 "it is in maintenance",
                 "'resource maintenance RSC off' ends that",
@@ -419,7 +417,7 @@ fn promotable(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<
         });
         if !watched {
             out.push(finding(
-                "no-promoted-monitor",
+                Rule::NoPromotedMonitor,
                 member.id().unwrap_or_default(),
                 "the promoted instance is not monitored: a monitor without a role watches only the others",
                 "add: op monitor role=Promoted interval=9s",
@@ -427,7 +425,7 @@ fn promotable(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<
         }
         if resolved.attr("type") == Some("drbd") && meta("notify").and_then(boolean) != Some(true) {
             out.push(finding(
-                "drbd-notify",
+                Rule::DrbdNotify,
                 object.id,
                 "DRBD needs notify=true",
                 "add: meta notify=true",
@@ -441,7 +439,7 @@ fn grouped(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fin
         let parent = configuration.find_resource(id).and_then(|o| o.parent);
         if let Some(parent) = parent {
             out.push(finding(
-                "member-constrained",
+                Rule::MemberConstrained,
                 object.id,
                 format!(
                     "{id} is inside {}; the constraint affects all of that",
@@ -473,7 +471,7 @@ mod tests {
 
     fn rules(text: &str) -> Vec<&'static str> {
         let all = check(&configuration(text), &mut Installed::new(&[]));
-        all.into_iter().map(|f| f.rule).collect()
+        all.into_iter().map(|f| f.rule.as_str()).collect()
     }
 
     #[test]
@@ -565,7 +563,7 @@ mod tests {
             <action name='stop' timeout='60s'/></actions></resource-agent>";
         let with = |text: &str| -> Vec<&'static str> {
             let all = check(&configuration(text), &mut Described(agent));
-            all.into_iter().map(|f| f.rule).collect()
+            all.into_iter().map(|f| f.rule.as_str()).collect()
         };
         let device = "primitive f stonith:x op monitor interval=9s";
         assert!(with(device).contains(&"slow-fencing"));
@@ -617,7 +615,7 @@ mod tests {
             <action name='stop' timeout='910'/></actions></resource-agent>";
         let with = |text: &str| -> Vec<&'static str> {
             let all = check(&configuration(text), &mut Described(agent));
-            all.into_iter().filter(|f| f.object == "db").map(|f| f.rule).collect()
+            all.into_iter().filter(|f| f.object == "db").map(|f| f.rule.as_str()).collect()
         };
         let db = "primitive db systemd:db op monitor interval=9s";
         assert_eq!(with(db), ["short-stop", "short-start"]);

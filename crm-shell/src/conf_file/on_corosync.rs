@@ -1,7 +1,8 @@
 //! What differs in the shell when Corosync is the engine: Corosync owns the addresses, links, timeouts and quorum device.
 
+use crm_client::problems::{Code, Problem};
 use crm_language::configuration::Configuration;
-use crm_language::lint::Finding;
+use crm_language::lint::Rule;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, EngineKind, with_nodes};
 use crm_messaging::config::{entries, without};
@@ -110,12 +111,13 @@ pub fn note_other_file(session: &mut Session) {
 }
 
 /// Corrects the findings that assume leases, which this engine does not have.
-pub fn adjust_lint(configuration: &Configuration, findings: &mut Vec<Finding>) {
+pub fn adjust_lint(configuration: &Configuration, findings: &mut Vec<Problem>) {
     if configuration.properties().is_fencing_enabled() {
         return;
     }
-    findings.retain(|finding| finding.rule != "short-lease");
-    for finding in findings.iter_mut().filter(|finding| finding.rule == "no-fencing") {
+    findings.retain(|finding| finding.code != Code::Lint(Rule::ShortLease));
+    for finding in findings.iter_mut().filter(|finding| finding.code == Code::Lint(Rule::NoFencing))
+    {
         finding.text = "fencing is disabled: on the Corosync engine no resource is managed".into();
     }
 }

@@ -9,7 +9,7 @@ use crm_client::describe::{FEW, node_list};
 use crm_client::describe::{ago, ctime};
 use crm_client::overview::{Happening, NodeRow, Overview, Place, ResourceRow, UNCLEAN};
 use crm_client::plan::StepState;
-use crm_client::problems::{Code, Problem, Severity};
+use crm_client::problems::{Code, Problem, Severity, cause_first};
 use crm_client::service::{Service, Serving};
 
 use super::remote;
@@ -113,7 +113,7 @@ fn troubles(overview: &Overview, look: Look, out: &mut String) {
     out.push_str(&format!("\n{}\n", paint("Problems:", "1;31", look)));
     let is_crowded = remote::is_crowded(overview);
     let mut subjects: BTreeMap<Code, Vec<&str>> = BTreeMap::new();
-    for Problem { code, severity, text, help, subject, .. } in &overview.troubles {
+    for Problem { code, severity, text, help, subject, .. } in cause_first(&overview.troubles) {
         let alike = subjects.entry(*code).or_default();
         alike.push(subject.as_deref().unwrap_or_default());
         if is_crowded && alike.len() > ALIKE {

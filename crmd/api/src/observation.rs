@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::proto::Event;
+use crate::unit_query::Strays;
 
 /// The most bytes of a report or a ledger.
 pub const MAX_BYTES: usize = 1 << 20;
@@ -28,6 +29,8 @@ pub struct NodeReport {
     pub checked_at: Option<i64>,
     /// Why the checks are not current. The member decides that with its monotonic clock.
     pub outdated: Option<String>,
+    /// The units that something else has started.
+    pub strays: Strays,
     /// What the last tests of the fence devices have found.
     pub fence_defects: Vec<FenceDefect>,
     /// Why this member gets no vote from the quorum device.
@@ -66,8 +69,6 @@ pub enum Need {
     Alert,
     /// The files that match a pattern. The digest consists of their names, separated by slashes.
     Directory,
-    /// A systemd unit that must not run unless the cluster has started it.
-    Inactive,
     /// A server's own test of its configuration, or the check command of a resource.
     Test,
     /// The subject is a resource, or a part of its checks in words.
@@ -186,6 +187,9 @@ pub struct Output {
     pub unchecked: Vec<Unchecked>,
     /// When the checks began, in seconds of the epoch.
     pub checked_at: Option<i64>,
+    /// What the daemon itself has found while the checks ran.
+    #[serde(skip)]
+    pub strays: Strays,
     /// What the next run of this duty can reuse. It stays in the daemon's memory.
     pub cache: String,
     /// The coordinator's ledger, if it has changed, with its serial number.

@@ -29,13 +29,13 @@ pub struct Unit {
 /// The units that are installed on a node, by name.
 pub type Units = BTreeMap<String, Unit>;
 
-/// The units of a member's resources, as its last readiness checks have found them.
+/// The units that are active on a member although its history has their resources as stopped.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Report {
-    /// By the ID of the resource.
-    pub units: BTreeMap<String, Unit>,
-    /// The highest call ID in the member's history before the units were read. After a further operation, the report no
-    /// longer shows which units are active.
+pub struct Strays {
+    /// The name of each unit, by the ID of its resource.
+    pub units: BTreeMap<String, String>,
+    /// The highest call ID in that history before systemd was asked. A further operation may have started or stopped
+    /// a unit, so the list then no longer counts.
     pub last_call: Option<u64>,
 }

@@ -2,6 +2,7 @@
 
 mod devices;
 mod schedule;
+mod strays;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -18,6 +19,7 @@ use crmd_core::controller::{Controller, Input};
 
 use self::devices::Devices;
 use self::schedule::{Pace, Schedule};
+use self::strays::StoppedUnits;
 use super::background::{Background, Observed};
 use super::node_queries::answered;
 use crate::child;
@@ -216,7 +218,16 @@ impl Observer {
         let cache = std::mem::take(&mut task.cache);
         let checks = if duty == Duty::Readiness { self.report.checks.clone() } else { Vec::new() };
         let order = Order { node: controller.local_name(), is_urgent, checks, cache };
-        self.background.observe(async move { Observed::Duty(duty, observe(duty, order).await) });
+        let stopped = match duty {
+            Duty::Readiness => {
+                StoppedUnits::of(controller.replica().cib(), &order.node, self.lrm.catalog())
+            }
+            _ => StoppedUnits::default(),
+        };
+        self.background.observe(async move {
+            let (output, strays) = tokio::join!(observe(duty, order), stopped.find_active());
+            Observed::Duty(duty, output.map(|output| Output { strays, ..output }))
+        });
     }
 
     /// A reply follows the report, so that the client that has waited for it finds the new state.
@@ -266,6 +277,7 @@ impl Observer {
             checks,
             unchecked,
             checked_at,
+            strays,
             cache,
             ledger,
             events,
@@ -283,6 +295,7 @@ impl Observer {
             self.report.checks = checks;
             self.report.unchecked = unchecked;
             self.report.checked_at = checked_at;
+            self.report.strays = strays;
         }
         let events = events.into_iter().map(|event| Input::Share(Box::new(event)));
         events

@@ -43,6 +43,7 @@ pub(super) fn restricted(all: ObservationReply, visible: &Element) -> Observatio
             }
             !resources.is_empty()
         });
+        report.strays.units.retain(|id, _| ids.contains(id.as_str()));
         report.fence_defects.retain(|it| ids.contains(it.device.as_str()));
         report.fence_defects.iter_mut().for_each(|it| it.reason = HIDDEN.into());
         report.alerts.retain(|id, _| ids.contains(id.as_str()));

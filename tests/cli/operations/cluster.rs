@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crm_api::proto::{self, StateReply};
 use crm_api::topic::Topic;
-use crm_client::access::{Access, AccessError, Result};
+use crm_client::access::{Access, AccessError, Denial, Result};
 use crm_core::cib::{Element, parse};
 use crm_language::agents::Installed;
 use crm_language::message::Source;
@@ -19,6 +19,10 @@ pub struct Running {
     pub state: Option<StateReply>,
     /// The replies to a node query.
     pub replies: Vec<proto::FileCopy>,
+    /// The members that answer no node query.
+    pub silent: Vec<String>,
+    /// The user may not query the nodes.
+    pub denies_queries: bool,
     /// The CIB after a wait for the cluster, if that differs.
     pub when_idle: Option<Element>,
 }
@@ -40,6 +44,8 @@ impl Running {
             cib: parse(cib).unwrap(),
             state: Some(state),
             replies: Vec::new(),
+            silent: Vec::new(),
+            denies_queries: false,
             when_idle: None,
         }
     }
@@ -132,11 +138,18 @@ impl Access for Running {
     }
 
     fn query_nodes(&mut self, topic: &Topic, nodes: &[String]) -> Result<Vec<proto::FileCopy>> {
+        if self.denies_queries {
+            return Err(AccessError::Denied(Denial::ByDaemon("you may not do that".into())));
+        }
         if matches!(topic, Topic::Agents(_) | Topic::Readiness) {
-            let reply = |node: &String| proto::FileCopy {
-                node: node.clone(),
-                content: "{}".into(),
-                ..Default::default()
+            let reply = |node: &String| {
+                let empty = proto::FileCopy { node: node.clone(), ..Default::default() };
+                match self.silent.contains(node) {
+                    true => {
+                        proto::FileCopy { trouble: "it has not answered in time".into(), ..empty }
+                    }
+                    false => proto::FileCopy { content: "{}".into(), ..empty },
+                }
             };
             return Ok(nodes.iter().map(reply).collect());
         }

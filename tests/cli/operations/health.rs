@@ -71,7 +71,12 @@ fn nothing_running_because_all_nodes_are_in_standby_is_an_outage() {
         web.nodes = vec![Node::Standby; 3];
         ["power", "vip", "nginx"].iter().for_each(|id| web.set(id, &[Stopped; 3]));
     });
-    let wanted = ["resource-stopped vip", "resource-stopped nginx", "fence-device-stopped power"];
+    let wanted = [
+        "resource-stopped vip",
+        "resource-stopped nginx",
+        "fence-device-stopped power",
+        "all-nodes-standby",
+    ];
     assert_eq!(codes(&cluster), wanted);
 }
 
@@ -297,10 +302,11 @@ fn every_code_has_exactly_one_alert_rule() {
     let silent = [
         Code::ResourceAwaitsTicket,
         Code::ResourceStoppedOnPurpose,
-        Code::UnitEnabled,
         Code::UnitConflict,
         Code::UnitTimeout,
         Code::AgentDiffers,
+        Code::NodeNotChecked,
+        Code::ChecksNotPermitted,
         // CrmServiceDown covers these, by the state of their service.
         Code::ResourceStopped,
         Code::ResourceUnclean,

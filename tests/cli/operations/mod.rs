@@ -4,6 +4,7 @@ mod advice;
 mod assess;
 mod cluster;
 mod corosync;
+mod findings;
 mod health;
 mod notation;
 mod surface;

@@ -102,7 +102,7 @@ pub(super) fn failed_probes(it: &Assessment, all: &mut Vec<Problem>) {
 }
 
 /// Asks every online member for the agents of the resources.
-pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
+pub(super) fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     let cluster = &*it.cluster;
     let mut users: BTreeMap<String, Vec<RscIx>> = BTreeMap::new();
     for leaf in primitives(cluster).into_values().map(|leaves| leaves[0]) {
@@ -125,7 +125,7 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
         survey.problems.retain(|new| {
             it.problems.iter().all(|old| (old.code, &old.subject) != (new.code, &new.subject))
         });
-        survey.note_unchecked("the resource agents", silent);
+        survey.silent = silent;
     }
     survey
 }

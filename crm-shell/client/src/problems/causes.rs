@@ -34,7 +34,13 @@ impl Cause {
 pub(super) fn link(it: &Assessment, all: &mut [Problem]) {
     let is_root = |problem: &Problem| {
         MEMBERSHIP.contains(&problem.code)
-            || matches!(problem.code, Code::NoQuorum | Code::NoFenceDevice | Code::OperationFailed)
+            || matches!(
+                problem.code,
+                Code::NoQuorum
+                    | Code::NoFenceDevice
+                    | Code::OperationFailed
+                    | Code::AllNodesStandby
+            )
     };
     if !all.iter().any(is_root) {
         return;
@@ -174,7 +180,12 @@ impl<'a> Search<'a> {
             };
             cluster.node_order.iter().copied().filter(is_usable).find_map(|node| self.of_node(node))
         };
-        self.banning_failure(leaf).or_else(explained).or_else(primary).or_else(missed)
+        let standby = || self.find(&[Code::AllNodesStandby], None);
+        self.banning_failure(leaf)
+            .or_else(explained)
+            .or_else(primary)
+            .or_else(missed)
+            .or_else(standby)
     }
 
     fn at_origin(&self, origin: &Origin) -> Option<usize> {

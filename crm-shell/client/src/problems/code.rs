@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crm_language::lint::Rule;
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
 
@@ -42,6 +43,9 @@ pub enum Scope {
     Node,
     /// A resource.
     Resource,
+    /// Any object of the configuration. Only advice has this scope.
+    #[schemars(skip)]
+    Object,
 }
 
 macro_rules! codes {
@@ -50,15 +54,24 @@ macro_rules! codes {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Code {
             $(#[doc = $meaning] $code,)*
+            /// Advice: `crm configure verify` rejects the object.
+            Invalid,
+            /// Advice: the object breaks a rule of `crm lint`.
+            Lint(Rule),
+            /// Advice: `crm assess` finds a failure that the service would not survive.
+            WeakPoint,
         }
 
         impl Code {
-            /// Every code.
+            /// Every code, except those of [advice](super::advice).
             pub const ALL: &[Code] = &[$(Code::$code,)*];
 
             fn row(self) -> (&'static str, Severity, Scope, &'static str) {
                 match self {
                     $(Code::$code => ($name, Severity::$severity, Scope::$scope, $meaning),)*
+                    Code::Invalid => ("invalid", Severity::Notice, Scope::Object, "A commit would reject the object."),
+                    Code::Lint(rule) => (rule.as_str(), Severity::Notice, Scope::Object, "The object is probably not what was intended."),
+                    Code::WeakPoint => ("weak-point", Severity::Notice, Scope::Resource, "The service would not survive a certain failure."),
                 }
             }
         }
@@ -148,6 +161,8 @@ codes! {
         "The node is joining or restarting its daemon, and takes no resources yet.";
     NodeUnresponsive "node-unresponsive" Warning Node
         "The node is a member, but its daemon does not respond.";
+    NodeNotChecked "node-not-checked" Warning Node
+        "The node has not answered the health check, or could not run it, so its problems may be missing from the list.";
     NodeNotListed "node-not-listed" Warning Node
         "The node is in the CIB, but not in cluster.conf.";
     LinkDown "link-down" Warning Node
@@ -198,6 +213,10 @@ codes! {
         "A configuration file or the version of the resource's program differs between the nodes.";
     AllResourcesStopped "all-resources-stopped" Notice Cluster
         "The property stop-all-resources is set.";
+    AllNodesStandby "all-nodes-standby" Notice Cluster
+        "Every online node is in standby, so no resource can run.";
+    ChecksNotPermitted "checks-not-permitted" Notice Cluster
+        "The user may not run a part of the health check, so problems may be missing from the list.";
     CommitUnconfirmed "commit-unconfirmed" Notice Cluster
         "A commit will be rolled back unless it is confirmed.";
     NodeNearTimeout "node-near-timeout" Notice Node

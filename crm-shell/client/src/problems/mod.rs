@@ -1,19 +1,22 @@
 //! The single list of a cluster's problems.
 //!
-//! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms and the metrics all present this list.
-//! [`Assessment::new`] is pure; [`ask`] fetches its inputs. Only the health check adds the surveys of [`units`] and [`agents`], because those wait
-//! for a reply from every member.
+//! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms, the console and the metrics all present this list.
+//! [`Assessment::new`] is pure; [`ask`] fetches its inputs. The health check adds an [`Examination`], which waits for a reply
+//! from every member, and [`advice`], which is also what `crm lint` prints.
 
+pub mod advice;
 pub mod agents;
 mod causes;
 mod code;
 mod conditions;
 mod conflicts;
 mod daemon;
+mod examination;
 mod failover;
 mod fencing;
 mod forecast;
 mod nodes;
+mod order;
 mod outdated;
 mod readiness;
 mod remote;
@@ -54,8 +57,10 @@ pub use causes::Cause;
 pub use code::{Code, Scope, Severity};
 pub use conditions::Condition;
 pub use daemon::{Daemon, manages_nothing, realtime_advice};
+pub use examination::Examination;
 pub use failover::failover_advice;
 pub(crate) use fencing::newly_unfenceable;
+pub use order::cause_first;
 pub use remote::Attachment;
 pub use reported::runs_only_corosync;
 pub use survey::{Survey, renew_readiness};
@@ -109,6 +114,12 @@ impl Problem {
             }
         }
         all
+    }
+
+    /// The problem that [`cause`](Problem::cause) names.
+    pub fn cause_among<'a>(&self, problems: &'a [Problem]) -> Option<&'a Problem> {
+        let cause = self.cause.as_ref()?;
+        problems.iter().find(|problem| Cause::of(problem) == *cause)
     }
 
     /// Whether a user may read its text.
@@ -219,14 +230,16 @@ impl Assessment {
                 replicas::all(&it.cluster, &it.schedule.plan, &daemon.observed, &daemon.troubles());
         }
         it.services = serving::all(&it, daemon, &mut all);
+        vrrp::doubt_services(&mut it, daemon, &all);
         // A file may have been recorded at any time.
         if let Some(daemon) = daemon {
             all.extend(outdated::check(&it));
             all.extend(tickets::check(&it.cib, now));
+            all.extend(units::reported_strays(&it, &daemon.observed));
             readiness::check(&it, &daemon.observed, &mut all);
             services::outages(&it, now, &mut all);
         }
-        all.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+        order::worst_first(&mut all);
         causes::link(&it, &mut all);
         it.problems = all;
         it

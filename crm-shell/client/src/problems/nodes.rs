@@ -82,6 +82,7 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
             all.push(clock(name, format!("the clock of {name} differs from the other clocks")));
         }
     }
+    all.extend(all_in_standby(it));
     // Nodes that have never joined are not in the CIB.
     for name in listed.iter().filter(|name| cluster.node_named(name).is_none()) {
         let members = daemon.and_then(Daemon::state).into_iter().flat_map(|s| &s.members);
@@ -97,6 +98,21 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, now: i64, all: &mu
             all.push(clock(name, text));
         }
     }
+}
+
+/// It is reported even if nothing has stopped yet, or nothing should run.
+fn all_in_standby(assessment: &Assessment) -> Option<Problem> {
+    let cluster = &*assessment.cluster;
+    let nodes = cluster.node_order.iter().map(|&node| &cluster[node]);
+    let mut online = nodes.filter(|node| node.online && node.kind != NodeKind::Ping);
+    let first = online.next()?;
+    if !first.standby || !online.all(|node| node.standby) {
+        return None;
+    }
+
+    let text = "every online node is in standby: no resource can run";
+    let help = format!("'crm node online {}' lets that node run resources again", first.name);
+    Some(Problem::new(Code::AllNodesStandby, "", text, help))
 }
 
 fn membership(it: &Assessment, ix: NodeIx, daemon: Option<&Daemon>) -> Option<Problem> {

@@ -10,18 +10,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::topic::Topic;
 use crm_api::unit_query::{self, Units};
+use crm_core::model::status;
 use crm_core::scalar::is_true;
 use crm_core::scheduler::input::op_timeout;
-use crm_core::scheduler::model::{RscIx, Task, View as _};
+use crm_core::scheduler::model::{NodeIx, RscIx, Task, View as _};
+use crm_language::lint::Rule;
 use crm_language::units::Unit;
 
-use super::survey::{Survey, ask, is_probed_on, online};
+use super::survey::{Silence, Survey, ask, is_probed_on, online};
 use super::{Assessment, Code, Problem};
 use crate::access::Access;
 use crate::describe::node_list;
+use crate::service::Observed;
 
 /// Asks every online member for its units. Nothing is sent if no resource manages one or competes with one.
-pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
+pub(super) fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     let managed = managed(it);
     let databases: Vec<RscIx> =
         primitives(it).filter(|&rsc| databases::is_server(it, rsc)).collect();
@@ -40,8 +43,8 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     for node in online(it).filter(|node| node.is_remote()) {
         let hosts_unit = |(rsc, _): &(RscIx, Unit)| is_probed_on(it, *rsc, &node.name);
         if managed.iter().any(hosts_unit) {
-            let why = "only members can be asked; run 'crm lint' there";
-            silent.entry(why.into()).or_default().insert(node.name.to_string());
+            let why = Silence::Unsupported("only members can be asked; run 'crm lint' there");
+            silent.entry(why).or_default().insert(node.name.to_string());
         }
     }
     let mut survey = Survey::default();
@@ -56,7 +59,7 @@ pub fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
         drbd::check(it, rsc, &found, &mut survey);
     }
     check_shared(it, &managed, &found, &mut survey);
-    survey.note_unchecked("the systemd units", silent);
+    survey.silent = silent;
     survey
 }
 
@@ -98,7 +101,7 @@ fn check_strays(
     found: &BTreeMap<String, Units>,
     survey: &mut Survey,
 ) {
-    let (cluster, plan) = (&*it.cluster, &it.schedule.plan);
+    let cluster = &*it.cluster;
     let (id, name) = (&*cluster[rsc].xml_id, &unit.name);
     if unit.is_script || !cluster[rsc].managed {
         return;
@@ -109,24 +112,65 @@ fn check_strays(
         // `check` reports the unit that has started it.
         let is_stray = |it: &&unit_query::Unit| it.active == Some(true) && it.started_by.is_empty();
         let Some(settings) = units.get(name).filter(is_stray) else { continue };
-        // A start may have begun since the CIB was read.
-        let is_due = |rsc: RscIx| {
-            let mut leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
-            leaves.any(|leaf| {
-                cluster[leaf].xml_id == cluster[rsc].xml_id && plan[leaf].assigned == Some(node)
-            })
-        };
         let is_expected = managed.iter().any(|(owner, unit)| {
             units.get(&unit.name).is_some_and(|it| it.id == settings.id)
-                && (runs_on(it, *owner, node_name) || is_due(*owner))
+                && (runs_on(it, *owner, node_name) || is_due(it, *owner, node))
         });
         if !is_expected && is_probed_on(it, rsc, node_name) {
-            let text =
-                format!("{name} is active on {node_name}, where the cluster does not run {id}");
-            let help = format!("run 'systemctl stop {name}' on {node_name}");
-            survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
+            survey.problems.push(stray(id, name, node_name));
         }
     }
+}
+
+/// The same from the members' regular reports, for the commands that do not wait for replies.
+pub(super) fn reported_strays(assessment: &Assessment, observed: &Observed) -> Vec<Problem> {
+    let cluster = &*assessment.cluster;
+    let mut problems = Vec::new();
+
+    for (name, report) in
+        observed.reports.iter().filter(|(_, report)| !report.strays.units.is_empty())
+    {
+        let Some(node) = cluster.node_named(name) else { continue };
+        let histories = status::node_named(&assessment.cib, name)
+            .into_iter()
+            .flat_map(|state| state.resources());
+        let calls = histories
+            .flat_map(|history| history.operations())
+            .filter_map(|operation| operation.call_id());
+        if calls.max() != report.strays.last_call
+            || !cluster[node].online
+            || cluster[node].maintenance
+        {
+            continue;
+        }
+
+        for resource in primitives(assessment).filter(|&resource| cluster[resource].managed) {
+            let id = &*cluster[resource].xml_id;
+            let Some(unit) = report.strays.units.get(id) else { continue };
+            let is_expected =
+                runs_on(assessment, resource, name) || is_due(assessment, resource, node);
+            if !is_expected && is_probed_on(assessment, resource, name) {
+                problems.push(stray(id, unit, name));
+            }
+        }
+    }
+    problems
+}
+
+/// Whether the plan puts an instance of a primitive on a node. Its start may have begun since the CIB was read.
+fn is_due(assessment: &Assessment, resource: RscIx, node: NodeIx) -> bool {
+    let cluster = &*assessment.cluster;
+    let mut leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
+    leaves.any(|leaf| {
+        cluster[leaf].xml_id == cluster[resource].xml_id
+            && assessment.schedule.plan[leaf].assigned == Some(node)
+    })
+}
+
+fn stray(id: &str, unit: &str, node: &str) -> Problem {
+    let text = format!("{unit} is active on {node}, where the cluster does not run {id}");
+    let help = format!("run 'systemctl stop {unit}' on {node}");
+    Problem::new(Code::UnitEnabled, id, text, help)
 }
 
 /// Stopping one of two resources with the same unit also stops the other.
@@ -236,7 +280,7 @@ fn check(
             match task {
                 Task::Stop => survey.problems.push(Problem::new(Code::UnitTimeout, id, text, help)),
                 // A start that is given up early endangers no node.
-                _ => survey.notes.push(format!("{text}; {help}")),
+                _ => survey.advice.push(Problem::new(Code::Lint(Rule::ShortStart), id, text, help)),
             }
         }
     }

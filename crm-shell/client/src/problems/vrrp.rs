@@ -1,17 +1,73 @@
 //! Problems of VRRP. The agent `ocf:crm:vrrp` names them in the last word of its node attribute `NAME-state`:
 //! `deaf=KIND,SUBJECT` or `mismatch=KIND,ROUTER`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
-use crm_core::model::status;
+use crm_core::model::status::{self, history::base};
 
-use super::{Assessment, Code, Problem};
+use super::{Assessment, Code, Daemon, Problem};
+use crate::service::Serving;
+
+/// The agent's condition for a failing check that only lowers the priority.
+const CHECK_FAILED: &str = "check-failed";
 
 pub(super) fn check(it: &Assessment) -> Vec<Problem> {
     let is_online =
         |name: &str| it.cluster.nodes.iter().any(|node| node.online && &*node.name == name);
     of_document(&it.cib, is_online)
+}
+
+/// If a weighted check fails on every node, the addresses stay where they are. The cluster cannot tell whether their
+/// clients depend on what the check tests, so the state of the services that the router places is unknown.
+pub(super) fn doubt_services(
+    assessment: &mut Assessment,
+    daemon: Option<&Daemon>,
+    problems: &[Problem],
+) {
+    let mut doubted: Vec<(String, String)> = Vec::new();
+    for (state_attribute, router) in routers(&assessment.cib) {
+        if fails_everywhere(assessment, router, problems) {
+            let attribute = state_attribute.strip_suffix("-state").unwrap_or_default();
+            let reason = format!("a check of {router} fails on every node");
+            let placed = placed_by(&assessment.cib, attribute);
+            doubted.extend(placed.map(|resource| (resource.to_string(), reason.clone())));
+        }
+    }
+
+    for service in assessment.services.iter_mut().filter(|service| service.serving == Serving::Up) {
+        if let Some((_, reason)) = doubted.iter().find(|(resource, _)| service.has_part(resource)) {
+            let times = daemon.map(|daemon| &daemon.observed.bulletin.unknown_since);
+            service.serving = Serving::Unknown;
+            service.since = times.and_then(|times| times.get(&service.name).copied());
+            service.reason = Some(reason.clone());
+        }
+    }
+}
+
+fn fails_everywhere(assessment: &Assessment, router: &str, problems: &[Problem]) -> bool {
+    let cluster = &*assessment.cluster;
+    let failing: BTreeSet<&str> = problems
+        .iter()
+        .filter(|problem| problem.subject.as_deref().map(base) == Some(router))
+        .filter_map(|problem| problem.condition.as_ref())
+        .filter(|condition| condition.code == CHECK_FAILED)
+        .map(|condition| condition.node.as_str())
+        .collect();
+
+    let instances = cluster.resources.iter().filter(|resource| *resource.xml_id == *router);
+    let mut nodes = instances.flat_map(|instance| &instance.active_on).map(|&node| &cluster[node]);
+    !failing.is_empty() && nodes.all(|node| !node.online || failing.contains(&*node.name))
+}
+
+/// The resources whose location depends on a node attribute.
+fn placed_by<'a>(cib: &'a Element, attribute: &'a str) -> impl Iterator<Item = &'a str> {
+    let constraints = cib.at(&["configuration", "constraints"]).into_iter();
+    let locations = constraints.flat_map(|all| all.children_named("rsc_location"));
+    let uses_attribute = move |location: &&Element| {
+        location.descendants().any(|expression| expression.attr("attribute") == Some(attribute))
+    };
+    locations.filter(uses_attribute).filter_map(|location| location.attr("rsc"))
 }
 
 /// The `vrrp` resources, by the attributes in which they publish their state.

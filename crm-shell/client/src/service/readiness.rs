@@ -295,7 +295,6 @@ fn describe(need: Need, subject: &str) -> String {
         Need::Disk => format!("the device {subject}"),
         Need::Test => format!("the test '{subject}'"),
         Need::Directory => format!("the list of the files {subject}"),
-        Need::Inactive => format!("that only the cluster starts {subject}"),
         Need::File | Need::DataFiles | Need::Alert | Need::Resource | Need::Other => subject.into(),
     }
 }
@@ -324,7 +323,6 @@ impl Defect<'_> {
             Need::DataFiles => "stop the database, move these files to the volume, and set the same paths on all nodes".into(),
             Need::Secret => "set the secret again".into(),
             Need::Test => format!("run '{}' on {node}, and correct what it reports", self.check.subject),
-            Need::Inactive => format!("run 'systemctl stop {}' on {node}", self.check.subject),
             Need::Disk | Need::Directory | Need::Resource | Need::Other => format!("repair that on {node}"),
         }
     }

@@ -6,7 +6,7 @@ use crm_core::cib::Element;
 use petgraph::algo::tarjan_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
 
-use super::{Finding, finding};
+use super::{Finding, Rule, finding};
 use crate::Kind;
 use crate::configuration::Configuration;
 
@@ -34,7 +34,7 @@ pub(super) fn check(configuration: &Configuration) -> Vec<Finding> {
         let names = Vec::from_iter(names.iter().copied()).join(", ");
         let text = format!("{names} wait for each other, and cannot start or move together");
         let help = format!("remove or reverse one of these orders: {}", causes.join(", "));
-        Some(finding("order-cycle", causes.first()?, text, help))
+        Some(finding(Rule::OrderCycle, causes.first()?, text, help))
     };
     tarjan_scc(&graph).into_iter().filter(|cycle| cycle.len() > 1).filter_map(report).collect()
 }

@@ -3,7 +3,7 @@
 use crm_core::cib::Element;
 
 use super::relations::{Ties, colocated};
-use super::{Finding, finding};
+use super::{Finding, Rule, finding};
 use crate::Kind;
 use crate::configuration::{Configuration, Object, references};
 
@@ -103,7 +103,7 @@ impl<'a> Dependencies<'a> {
         let (provider, statements) = providers.map(missing).min_by_key(|(_, it)| it.len())?;
         let text = format!("it may be mounted where {provider} has not made {device} usable");
         let help = format!("it needs {}", statements.join(" and "));
-        (!statements.is_empty()).then(|| finding("device-unconstrained", mount.id, text, help))
+        (!statements.is_empty()).then(|| finding(Rule::DeviceUnconstrained, mount.id, text, help))
     }
 
     /// A colocation without an order starts and stops resources on one node at the same time.
@@ -130,7 +130,7 @@ impl<'a> Dependencies<'a> {
         let help = format!(
             "if it needs {leader}, add 'order {follower}-after-{leader} Mandatory: {leader}:{action} {follower}:start'"
         );
-        Some(finding("colocation-alone", object.id, text, help))
+        Some(finding(Rule::ColocationAlone, object.id, text, help))
     }
 
     fn booths(&self) -> impl Iterator<Item = &'a str> {
@@ -147,7 +147,7 @@ impl<'a> Dependencies<'a> {
         let text =
             format!("if booth stops, {id} keeps running while another site acquires its ticket");
         let help = format!("add 'order {id}-after-booth Mandatory: {booth}:start {id}:{action}'");
-        Some(finding("ticket-outlives-booth", object.id, text, help))
+        Some(finding(Rule::TicketOutlivesBooth, object.id, text, help))
     }
 
     /// Whether any part of `then` waits for any part of `first`.
@@ -190,7 +190,7 @@ impl<'a> Dependencies<'a> {
             let help = "add a colocation, or put both into a group, if they belong together";
             let serves_site = self.booths().any(|booth| booth == self.whole(a));
             (is_apart && !serves_site && !is_decided(a, b))
-                .then(|| finding("order-alone", object.id, text, help))
+                .then(|| finding(Rule::OrderAlone, object.id, text, help))
         };
         references(object.element).windows(2).filter_map(alone).collect()
     }
@@ -207,7 +207,7 @@ mod tests {
 
     fn found(rule: &str, lines: &[&str]) -> Vec<String> {
         let all = super::check(&configuration(&lines.join("\n")));
-        all.into_iter().filter(|it| it.rule == rule).map(|it| it.help).collect()
+        all.into_iter().filter(|it| it.rule.as_str() == rule).map(|it| it.help).collect()
     }
 
     fn mount(device: &str) -> String {

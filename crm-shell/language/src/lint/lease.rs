@@ -4,7 +4,7 @@ use crm_core::lease::{self, StopOrder};
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 
-use super::{Finding, finding};
+use super::{Finding, Rule, finding};
 use crate::configuration::Configuration;
 
 /// How many operations a finding names.
@@ -34,7 +34,7 @@ pub(super) fn check(configuration: &Configuration) -> Option<Finding> {
         needed.as_secs_f64()
     );
     let help = "raise quorum-lease (every failover waits for it), lower the stop timeouts, or configure fencing";
-    Some(finding("short-lease", "property quorum-lease", text, help))
+    Some(finding(Rule::ShortLease, "property quorum-lease", text, help))
 }
 
 #[cfg(test)]

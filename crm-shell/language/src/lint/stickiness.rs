@@ -2,7 +2,7 @@
 
 use crm_core::cib::Element;
 
-use super::{Finding, finding};
+use super::{Finding, Rule, finding};
 use crate::Kind;
 use crate::configuration::{Configuration, Object};
 
@@ -46,5 +46,5 @@ pub(super) fn check(configuration: &Configuration) -> Option<Finding> {
         ids.join(", ")
     );
     let help = "run 'crm configure rsc_defaults resource-stickiness=100', or set it to 0 to keep this behavior";
-    (!ids.is_empty()).then(|| finding("no-stickiness", "rsc_defaults", text, help))
+    (!ids.is_empty()).then(|| finding(Rule::NoStickiness, "rsc_defaults", text, help))
 }

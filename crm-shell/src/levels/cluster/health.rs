@@ -6,7 +6,9 @@ mod nagios;
 use std::time::Duration;
 
 use crm_client::access::AccessError;
-use crm_client::problems::{self, Assessment, Code, Problem, Severity, agents, units};
+use crm_client::describe::node_list;
+use crm_client::problems::{self, Assessment, Code, Examination, Problem, Severity};
+use crm_client::service::Service;
 use crm_core::cib::upgrade_fully;
 use crm_core::rules::Moment;
 use crm_language::message::Message;
@@ -72,43 +74,64 @@ fn assess_after_probes(session: &mut Session) -> Result<Assessment, AccessError>
     assess(session)
 }
 
-/// The assessment with everything that the members have to be asked for, and notes about what could not be checked.
-fn examine(session: &mut Session) -> Result<(Assessment, Vec<String>), AccessError> {
-    let first = assess_after_probes(session)?;
-    let access = session.access.as_mut();
-    let renewal = problems::renew_readiness(&first, access);
-    let mut it = problems::assess_within(&access.cib()?, access, PREDICTION_LIMIT)?;
-    let (units, agents) = (units::survey(&it, access), agents::survey(&it, access));
-    it.problems.extend(units.problems.into_iter().chain(agents.problems));
-    it.problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
-    Ok((it, [renewal.notes, units.notes, agents.notes].concat()))
+fn examine(session: &mut Session) -> Result<Examination, AccessError> {
+    let earlier = assess_after_probes(session)?;
+    Examination::new(&earlier, session.access.as_mut(), PREDICTION_LIMIT)
+}
+
+fn message(Problem { code, severity, text, help, .. }: &Problem) -> Message {
+    let text = format!("{text} [{}: {code}]", severity.as_str());
+    match severity {
+        Severity::Notice => Message::info(text).help(help),
+        Severity::Warning | Severity::Critical => Message::warning(text).help(help),
+    }
+}
+
+/// An untested failover is no problem, so it gets only a note.
+fn untested_failovers(services: &[Service]) -> Option<String> {
+    let untested =
+        || services.iter().filter(|service| service.evidence.failover_tested == Some(false));
+    let first = untested().next()?;
+    let names = node_list(untested().map(|service| service.name.as_str()), ", ");
+
+    let mut note = format!("failover untested: {names}");
+    if let Some(command) = &first.evidence.test_command {
+        note += &format!("; '{command}' tests {}", first.name);
+    }
+    Some(note)
 }
 
 /// Lists every problem, and fails if one has at least the severity `lowest`.
 fn report(session: &mut Session, lowest: Severity) -> Outcome {
-    let (assessment, notes) = examine(session)?;
-    let advice = advice::collect(session, &assessment)?;
+    let examination = examine(session)?;
+    let advice = advice::collect(session, &examination)?;
+    let Examination { assessment, notes, .. } = examination;
     let daemon = problems::Daemon::ask(session.access.as_mut());
     let failover = daemon.as_ref().and_then(|it| problems::failover_advice(&assessment.cib, it));
-    let all = assessment.problems;
-    let worst = problems::worst(&all);
+    let all = &assessment.problems;
+    let worst = problems::worst(all);
     let healthy = worst < Some(lowest);
+
     if session.printer.json {
         let findings: Vec<&str> = all.iter().map(|problem| &*problem.text).collect();
-        let advice = advice.iter().map(|it| json!({ "text": it.text, "help": it.help }));
         let value = json!({
             "healthy": healthy, "severity": worst, "findings": findings, "problems": all,
-            "services": assessment.services, "advice": Vec::from_iter(advice),
+            "services": assessment.services, "advice": advice,
         });
         session.printer.print_json(&value)?;
     } else if all.is_empty() {
         session.printer.print("no problems found");
     }
-    for Problem { code, severity, text, help, .. } in all {
-        let text = format!("{text} [{}: {code}]", severity.as_str());
-        session.printer.say(&Message::warning(text).help(help));
+    for problem in problems::cause_first(all) {
+        session.printer.say(&message(problem));
     }
-    advice.iter().for_each(|message| session.printer.say(message));
+
+    if let Some(note) = untested_failovers(&assessment.services) {
+        session.note(note);
+    }
+    for line in &advice {
+        session.printer.say(&line.message());
+    }
     notes.into_iter().chain(failover).for_each(|text| session.note(text));
     let state = daemon.as_ref().and_then(problems::Daemon::state);
     if let Some(advice) = state.and_then(problems::realtime_advice) {

@@ -1,7 +1,7 @@
 //! `cluster health --nagios`: the same check in the format of a monitoring plug-in.
 
 use crm_client::access::AccessError;
-use crm_client::problems::{self, Assessment, Severity};
+use crm_client::problems::{self, Assessment, Code, Problem, Severity};
 use crm_client::service::{Service, Serving};
 
 use crate::session::{Outcome, Session};
@@ -13,7 +13,7 @@ pub(super) fn check(session: &mut Session) -> Outcome {
         return Err("choose either --json or --nagios".into());
     }
     let (status, text) = match super::examine(session) {
-        Ok((it, _)) => verdict(&it),
+        Ok(examination) => verdict(&examination.assessment),
         Err(error @ (AccessError::NoDaemon { .. } | AccessError::TimedOut(_))) => {
             (2, plain(&error.to_string()))
         }
@@ -25,27 +25,51 @@ pub(super) fn check(session: &mut Session) -> Outcome {
 }
 
 fn verdict(Assessment { problems, services, .. }: &Assessment) -> (u8, String) {
-    let status = match problems::worst(problems) {
-        None | Some(Severity::Notice) => 0,
-        Some(Severity::Warning) => 1,
-        Some(Severity::Critical) => 2,
+    let find = |code| problems.iter().find(|problem| problem.code == code);
+    let doubt = find(Code::ChecksNotPermitted).or_else(|| find(Code::ProtectionUnknown));
+    let (status, decisive) = match problems::worst(problems) {
+        Some(Severity::Critical) => (2, problems.first()),
+        Some(Severity::Warning) => (1, problems.first()),
+        _ if doubt.is_some() => (3, doubt),
+        _ => (0, problems.first()),
     };
+
+    let (mut text, data) = summary(services);
+    let cause = decisive.and_then(|problem| problem.cause_among(problems));
+    for problem in cause.into_iter().chain(decisive) {
+        text += &format!("; {}", plain(&problem.text));
+    }
+    text += &format!(" | {data}");
+    for Problem { severity, text: what, help, .. } in problems::cause_first(problems) {
+        text += &format!("\n{}: {}: {}", severity.as_str(), plain(what), plain(help));
+    }
+    (status, text)
+}
+
+/// The state of the services in words, and as performance data, in which `U` is an unknown value.
+fn summary(services: &[Service]) -> (String, String) {
     let count = |is_meant: fn(&&Service) -> bool| services.iter().filter(is_meant).count();
-    let (wanted, up, protected) = (
-        count(|it| it.wanted),
-        count(|it| it.serving == Serving::Up),
-        count(|it| it.protected == Some(true)),
-    );
-    let worst = problems.first().map_or(String::new(), |it| format!("; {}", plain(&it.text)));
-    let details: String = problems
-        .iter()
-        .map(|it| format!("\n{}: {}: {}", it.severity.as_str(), plain(&it.text), plain(&it.help)))
-        .collect();
-    let data = format!("up={up};;;0;{wanted} protected={protected};;;0;{wanted}");
-    (
-        status,
-        format!("{up} of {wanted} services up, {protected} protected{worst} | {data}{details}"),
-    )
+    let wanted = count(|service| service.wanted);
+    let up = count(|service| service.serving == Serving::Up);
+    let protected = count(|service| service.protected == Some(true));
+    let untested = count(|service| service.evidence.failover_tested == Some(false));
+    let unknown = count(|service| {
+        service.wanted && service.serving != Serving::Down && service.protected.is_none()
+    });
+
+    let mut text = format!("{up} of {wanted} services up");
+    if protected > 0 || unknown == 0 {
+        text += &format!(", {protected} protected");
+    }
+    if untested > 0 {
+        text += &format!(" (failover untested for {untested})");
+    }
+    if unknown > 0 {
+        text += &format!(", protection unknown for {unknown}");
+    }
+
+    let value = if unknown == 0 { protected.to_string() } else { "U".to_string() };
+    (text, format!("up={up};;;0;{wanted} protected={value};;;0;{wanted}"))
 }
 
 /// A bar begins the performance data.

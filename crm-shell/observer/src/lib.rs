@@ -11,11 +11,13 @@ use std::io::{Read as _, Write as _};
 use std::process::ExitCode;
 
 use crm_api::observation::{Duty, MAX_BYTES, Order, Output};
-use crm_client::access::{LiveAccess, socket_path};
+use crm_client::access::{Access as _, LiveAccess, socket_path};
 use crm_client::history::History;
 use crm_lrm::BuiltIn;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
+
+pub use self::readiness::check as check_readiness;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
@@ -48,11 +50,7 @@ fn run(duty: Duty, agents: Vec<BuiltIn>) -> Result<()> {
     }
     let access = &mut LiveAccess::new(socket_path());
     let output = match duty {
-        Duty::Readiness => Output {
-            checked_at: Some(jiff::Timestamp::now().as_second()),
-            checks: Some(readiness::check(access, &order, agents)?),
-            ..Output::default()
-        },
+        Duty::Readiness => check_readiness(&access.cib_without_history()?, &order, agents)?,
         Duty::Watch => watch::run(access)?,
         Duty::Archive => archive::run(access, order.is_urgent).map(|()| Output::default())?,
         Duty::Test => Output { deliveries: notify::test(access)?, ..Output::default() },

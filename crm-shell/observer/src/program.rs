@@ -15,10 +15,22 @@ pub fn run(
     input: &str,
     timeout: Duration,
 ) -> std::io::Result<Finished> {
+    run_with(&[], program, arguments, input, timeout)
+}
+
+/// The same with further environment variables.
+pub fn run_with(
+    variables: &[(String, String)],
+    program: &Path,
+    arguments: &[&str],
+    input: &str,
+    timeout: Duration,
+) -> std::io::Result<Finished> {
+    let further = variables.iter().map(|(name, value)| (name.into(), value.into()));
     let command = Command {
         program: program.into(),
         args: arguments.iter().map(Into::into).collect(),
-        env: std::env::vars_os().collect(),
+        env: std::env::vars_os().chain(further).collect(),
         stdin: input.into(),
         ..Command::default()
     };

@@ -143,16 +143,48 @@ impl Users<'_> {
             }
         }
         let id = id.filter(|_| nodes.len() > 1)?;
-        let variant = |(digest, nodes)| format!("{digest} on {}", node_list(nodes, ", "));
-        let variants: Vec<String> = nodes.into_iter().map(variant).collect();
-        let text = format!(
-            "{}, which {id} uses, differs between the nodes: {}",
-            check.subject,
-            variants.join("; ")
-        );
+        let text = match check.need {
+            Need::Directory => {
+                let strays = strays(&nodes).join("; ");
+                format!(
+                    "the files {}, which {id} uses, differ between the nodes: {strays}",
+                    check.subject
+                )
+            }
+            _ => {
+                let variant = |(digest, nodes)| format!("{digest} on {}", node_list(nodes, ", "));
+                let variants = Vec::from_iter(nodes.into_iter().map(variant)).join("; ");
+                format!("{}, which {id} uses, differs between the nodes: {variants}", check.subject)
+            }
+        };
         let help = format!(
             "make it equal; if the difference is intended, run 'crm resource meta {id} set readiness-checks presence'"
         );
         Some(Problem::new(Code::ServiceFilesDiffer, id, text, help))
+    }
+}
+
+/// Names each file that only some nodes have. `listings` has the nodes for each digest of a [`Need::Directory`].
+fn strays(listings: &BTreeMap<&str, Vec<&str>>) -> Vec<String> {
+    let mut holders: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for (listing, nodes) in listings {
+        for name in listing.split_terminator('/') {
+            holders.entry(name).or_default().extend(nodes);
+        }
+    }
+
+    let count: usize = listings.values().map(Vec::len).sum();
+    let partial = holders.into_iter().filter(|(_, nodes)| nodes.len() < count);
+    partial.map(|(name, nodes)| format!("{name} is only on {}", node_list(nodes, ", "))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_only_some_nodes_have_is_named() {
+        let listings = [("default/default.bak", vec!["n2"]), ("default", vec!["n1", "n3"])];
+        assert_eq!(strays(&listings.into()), ["default.bak is only on n2"]);
     }
 }

@@ -327,3 +327,6 @@ impl Defect<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

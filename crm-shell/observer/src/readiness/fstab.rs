@@ -1,11 +1,38 @@
 //! Whether the system mounts a directory at boot. systemd cannot be asked, because it reads fstab only when it reloads.
 
+use std::io::ErrorKind;
 use std::path::Path;
+
+use crm_api::observation::{Need, Outcome};
+
+use super::host::{self, Host};
 
 pub const PATH: &str = "/etc/fstab";
 
-/// `table` is the content of [`PATH`].
-pub fn mounts_at_boot(table: &str, directory: &str) -> bool {
+pub fn subject(directory: &str) -> String {
+    format!("the mount point {directory}")
+}
+
+impl Host<'_> {
+    /// Only the cluster may mount the directory. `fstab` is the path of the table.
+    pub fn mount_point(&mut self, directory: &str, fstab: &str) {
+        let subject = subject(directory);
+        match host::read(Path::new(fstab)) {
+            Ok(table) if mounts_at_boot(&table, directory) => {
+                let reason = format!(
+                    "{fstab} mounts {directory} at boot, outside the cluster's control; its line needs the option noauto"
+                );
+                self.add(Need::File, &subject, Outcome::Failed(reason));
+            }
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                self.give_up(Need::File, &subject, &format!("{fstab} cannot be read: {error}"));
+            }
+            _ => self.add(Need::File, &subject, Outcome::Present(String::new())),
+        }
+    }
+}
+
+fn mounts_at_boot(table: &str, directory: &str) -> bool {
     table.lines().any(|line| {
         let fields = Vec::from_iter(line.split_whitespace());
         let [device, mount_point, ref rest @ ..] = fields[..] else { return false };
@@ -20,6 +47,16 @@ pub fn mounts_at_boot(table: &str, directory: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::readiness::host::Finding;
+    use crate::readiness::storage::Storage;
+
+    #[test]
+    fn a_table_that_cannot_be_read_is_no_all_clear() {
+        let storage = Storage::default();
+        let mut host = Host::new(&storage, &[]);
+        host.mount_point("/srv", "/");
+        assert!(matches!(&host.found[..], [Finding::CouldNotTell(check)] if !check.is_expected));
+    }
 
     #[test]
     fn only_a_line_without_noauto_counts() {

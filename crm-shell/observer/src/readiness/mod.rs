@@ -1,105 +1,133 @@
 //! Checks whether this node has what a takeover would need. It runs no agent and changes nothing.
 //!
-//! A false alarm is worse than a missing check. Most results therefore count only in comparison with another node (see
-//! [`Outcome`]), and nothing is checked on storage that the cluster mounts.
+//! `needs` derives the jobs of each resource, and `jobs` runs them. Every job leaves a result, or the reason why it could
+//! not tell. `docs/reference/readiness.md` lists the checks.
 
+mod command;
 mod configuration;
 mod fstab;
 mod host;
+mod jobs;
 mod mysql;
 mod needs;
-mod nginx;
+mod results;
+mod sandbox;
 mod storage;
+mod units;
+mod web_server;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
 
-use crm_api::observation::{Check, Need, Order, Outcome};
-use crm_client::access::Access;
+use crm_api::observation::{Need, Order, Outcome, Output};
 use crm_client::notifications;
 use crm_client::predict::as_it_is;
 use crm_core::alerts;
-use crm_core::scheduler::model::Role;
+use crm_core::cib::Element;
+use crm_core::scheduler::model::{Cluster, Role, RscIx};
+use crm_lrm::systemd::mount_point;
 use crm_lrm::{AgentPaths, BuiltIn, Catalog};
 
-use self::host::Host;
-use self::needs::Survey;
+use self::host::Finding;
+use self::jobs::Jobs;
+use self::needs::{Params, Survey};
+use self::results::Results;
 use self::storage::Storage;
+use self::units::Units;
 
-/// Every member keeps the reports of all others. Beyond this number, the comparisons go first.
-const MAX_CHECKS: usize = 1000;
+const MODE: &str = "readiness-checks";
 
-pub fn check(
-    access: &mut dyn Access,
-    order: &Order,
-    built_in: Vec<BuiltIn>,
-) -> crate::Result<Vec<Check>> {
-    let cib = access.cib_without_history()?;
-    let cluster = as_it_is(&cib)?;
-    let node = cluster.node_named(&order.node);
-    let mut seen = BTreeSet::new();
-    let all = cluster
-        .all_resources()
-        .filter(|&rsc| cluster[rsc].is_primitive() && seen.insert(&cluster[rsc].xml_id));
-    let all: Vec<_> = all.map(|rsc| (rsc, cluster.params(rsc, node))).collect();
-    let managed = all.iter().filter_map(|(rsc, params)| match &*cluster[*rsc].agent.kind {
-        "Filesystem" => params.get("directory"),
-        "symlink" => params.get("link"),
-        _ => None,
-    });
-    let storage =
-        Storage::new(&String::from_utf8_lossy(&std::fs::read("/proc/self/mountinfo")?), managed);
-    let catalog =
-        Catalog { paths: AgentPaths { any_fence_name: true, ..AgentPaths::default() }, built_in };
+/// Makes the readiness checks of this machine for the resources of a configuration.
+///
+/// # Errors
+/// The configuration or the table of mounts cannot be read.
+pub fn check(cib: &Element, order: &Order, built_in: Vec<BuiltIn>) -> crate::Result<Output> {
+    let checked_at = jiff::Timestamp::now().as_second();
+    let cluster = as_it_is(cib)?;
+    let primitives = primitives(&cluster, &order.node);
+
+    let mut results = Results::default();
+    let mut wanted = Vec::new();
+    for (rsc, params) in &primitives {
+        let id = &*cluster[*rsc].xml_id;
+        match exemption(&cluster, *rsc) {
+            Some(reason) => results.add(id, Finding::skipped(Need::Resource, id, reason)),
+            None => wanted.push((*rsc, params)),
+        }
+    }
+
+    let paths = AgentPaths { any_fence_name: true, ..AgentPaths::default() };
+    let catalog = Arc::new(Catalog { paths, built_in });
+    let agents = wanted.iter().map(|(rsc, _)| &cluster[*rsc].agent);
+    let kinds = agents.filter(|agent| units::is_unit(&catalog, agent)).map(|agent| &*agent.kind);
+    let units = Units::read(kinds, order)?;
+
+    let managed =
+        primitives.iter().filter_map(|(rsc, params)| managed_path(&cluster, *rsc, params));
+    let storage = Storage::new(&storage::mounts()?, managed.collect(), units.mounts());
+
+    let survey = Survey::new(cib, &cluster, catalog, &units);
+    let mut jobs = Jobs::default();
+    for (rsc, params) in wanted {
+        jobs.add(rsc, survey.of(rsc, params), survey.may_be_prepared(rsc));
+    }
+
     // A user who asks may have repaired something that is not among the inputs of a check, such as a plug-in.
     let mut previous = order.checks.clone();
-    previous.retain(|it| !order.is_urgent || matches!(it.outcome, Outcome::Present(_)));
-    let mut survey = Survey::new(&cib, &cluster, catalog, Host::new(storage, &previous))?;
-    let mut checks = Checks::default();
-    for (rsc, params) in &all {
-        let (resource, mode) = (&cluster[*rsc], cluster[*rsc].meta.get("readiness-checks"));
-        if mode == Some("none")
-            || resource.goal == Some(Role::Stopped)
-            || resource.is_remote_connection
-            || cluster.bundle_of(*rsc).is_some()
-        {
-            continue;
-        }
-        let params =
-            params.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-        for mut check in survey.of(*rsc, &params) {
-            if let Outcome::Present(digest) = &mut check.outcome
-                && mode == Some("presence")
-                && check.need != Need::Owner
-            {
-                digest.clear();
-            }
-            checks.add(&resource.xml_id, check);
-        }
+    previous.retain(|check| !order.is_urgent || matches!(check.outcome, Outcome::Present(_)));
+
+    for (rsc, finding) in jobs.run(storage, previous, jobs::TIMEOUT) {
+        let resource = &cluster[rsc];
+        let may_differ = resource.meta.get(MODE) == Some("presence");
+        results.add(&resource.xml_id, if may_differ { finding.without_digest() } else { finding });
     }
-    for recipient in alerts::all(&cib, cluster.now) {
+
+    for recipient in alerts::all(cib, cluster.now) {
         if let Some(reason) = notifications::defect(&recipient) {
-            checks.add(
-                &recipient.id,
-                host::check(Need::Alert, &recipient.id, Outcome::Failed(reason)),
-            );
+            let finding = Finding::new(Need::Alert, &recipient.id, Outcome::Failed(reason));
+            results.add(&recipient.id, finding);
         }
     }
-    let mut all: Vec<Check> = checks.0.into_values().collect();
-    all.sort_by_key(|it| matches!(it.outcome, Outcome::Present(_)));
-    all.truncate(MAX_CHECKS);
-    Ok(all)
+    Ok(Output { checked_at: Some(checked_at), cache: units.cache()?, ..results.into_output() })
 }
 
-/// Resources that need the same thing share its check.
-#[derive(Default)]
-struct Checks(BTreeMap<(Need, String), Check>);
+/// One instance of each primitive, with its parameters on a node.
+fn primitives(cluster: &Cluster, node: &str) -> Vec<(RscIx, Params)> {
+    let node = cluster.node_named(node);
+    let params = |rsc| {
+        let all = cluster.params(rsc, node);
+        all.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
+    };
 
-impl Checks {
-    fn add(&mut self, id: &str, check: Check) {
-        let resources =
-            &mut self.0.entry((check.need, check.subject.clone())).or_insert(check).resources;
-        if resources.last().is_none_or(|last| last != id) {
-            resources.push(id.into());
-        }
+    let mut seen = BTreeSet::new();
+    let all = cluster.all_resources();
+    let first = all.filter(|&rsc| cluster[rsc].is_primitive() && seen.insert(&cluster[rsc].xml_id));
+    first.map(|rsc| (rsc, params(rsc))).collect()
+}
+
+/// Why a primitive is not checked.
+fn exemption(cluster: &Cluster, rsc: RscIx) -> Option<&'static str> {
+    let resource = &cluster[rsc];
+    if resource.meta.get(MODE) == Some("none") {
+        Some("its checks are turned off with readiness-checks=none")
+    } else if resource.goal == Some(Role::Stopped) {
+        Some("it is disabled")
+    } else if resource.is_remote_connection {
+        Some("the connection to a remote node is not checked")
+    } else if cluster.bundle_of(rsc).is_some() {
+        Some("the contents of a bundle are not checked")
+    } else {
+        None
     }
+}
+
+/// The directory that a resource mounts, or the link that it creates.
+fn managed_path(cluster: &Cluster, rsc: RscIx, params: &Params) -> Option<PathBuf> {
+    let path = match &*cluster[rsc].agent.kind {
+        "Filesystem" => params.get("directory")?.into(),
+        "symlink" => params.get("link")?.into(),
+        unit => mount_point(unit)?,
+    };
+    Some(path).filter(|path: &PathBuf| path.is_absolute())
 }

@@ -1,18 +1,17 @@
 //! Whether MariaDB or MySQL accepts its configuration, which version it has, and whether all its files move with it.
 
-use std::path::Path;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
 
-use crm_api::observation::{Need, Outcome};
-use crm_lrm::process::Ending;
+use crm_api::observation::{Check, Need, Outcome};
 use resource_agents::mysql::options::Options;
 use resource_agents::mysql::places;
 
-use super::host::Host;
+use super::command::{self, Exit};
+use super::configuration::Content;
+use super::host::{Finding, Host, digest};
 use super::storage::Storage;
-use crate::program;
 
-const TIMEOUT: Duration = Duration::from_secs(8);
 /// Parts of the names of options that differ between the members of a replication, or are secret.
 const OWN_OPTIONS: [&str; 10] = [
     "server_id",
@@ -27,7 +26,7 @@ const OWN_OPTIONS: [&str; 10] = [
     "passw",
 ];
 
-/// The exit statuses for an unknown option or variable, an unknown suffix, and an invalid value.
+/// MariaDB's exit statuses for an unknown option or variable, an unknown suffix, and an invalid value.
 const BAD_OPTION: [i32; 4] = [2, 7, 9, 13];
 /// Parts of the names of options that are unknown without the data directory, in which their plug-in may be registered.
 const PLUGIN_OPTIONS: [&str; 16] = [
@@ -54,45 +53,159 @@ fn is_shared(line: &str) -> bool {
     !OWN_OPTIONS.iter().any(|part| name.contains(part))
 }
 
-impl Host<'_> {
-    /// The arguments are those that the resource names. `moving` has the ID and the command line of a server that
-    /// runs on one node at a time.
-    pub fn mysql(
-        &mut self,
-        binary: Option<&str>,
-        config: Option<&str>,
-        moving: Option<(&str, &str)>,
-    ) {
-        let mut server =
-            self.program(&binary.map_or(vec!["mariadbd", "mysqld"], |name| vec![name]));
-        // A wrapper such as mysqld_safe would start the server.
-        if server.as_ref().is_some_and(|it| !it.ends_with("mariadbd") && !it.ends_with("mysqld")) {
-            server = server
-                .filter(|it| it.starts_with("/usr/bin"))
-                .and_then(|_| self.program(&["mariadbd", "mysqld"]));
+/// A database server, as its resource names it.
+pub struct Database {
+    /// The ID of the resource.
+    pub id: String,
+    pub binary: Option<String>,
+    pub config: Option<String>,
+    /// The command line of a server that runs on one node at a time.
+    pub moving: Option<String>,
+}
+
+/// The two servers differ in how they test a configuration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Flavor {
+    MariaDb,
+    MySql,
+}
+
+impl Flavor {
+    fn of(version: &str) -> Flavor {
+        if version.contains("MariaDB") { Flavor::MariaDb } else { Flavor::MySql }
+    }
+
+    fn test_options(self) -> &'static [&'static str] {
+        match self {
+            Flavor::MariaDb => &["--help", "--verbose"],
+            Flavor::MySql => &["--validate-config"],
         }
+    }
+}
+
+impl Host<'_> {
+    pub fn mysql(&mut self, database: &Database) {
         let usual = if Path::new("/etc/debian_version").exists() {
             "/etc/mysql/my.cnf"
         } else {
             "/etc/my.cnf"
         };
-        let config = config.unwrap_or(usual);
+        let config = database.config.as_deref().unwrap_or(usual);
+        let subject = format!("the server with {config}");
+
+        let server = self.mysql_server(database.binary.as_deref());
         let content = self.configuration(Path::new(config), is_shared);
-        let Some(server) = server else { return };
-        if content.is_whole() {
-            self.syntax(&server, config, &content.lines, parse);
+        let Some(server) = server else {
+            return self.skip(Need::File, &subject, "the server's program was not found");
+        };
+        if content.is_partial || content.lines.is_empty() {
+            return self.skip(Need::File, &subject, "not all of its configuration could be read");
         }
 
-        let configured = content.is_whole().then(|| read_options(&server, config)).flatten();
-        let Some(configured) = configured else { return };
-        let options = configured.then(moving.map_or("", |(_, arguments)| arguments));
+        let inputs = inputs(&server, &content);
+        let Some(flavor) = self.flavor(&server, &subject, &inputs) else { return };
+        self.test_options(&server, flavor, config, &inputs);
 
-        if let Some((id, _)) = moving
-            && let Some(outcome) = data_files(&options, &self.storage)
-        {
+        let subject = format!("the options of {}", database.id);
+        let [file, query] = Options::query(config);
+        match command::run(&server, &[&file, &query], &[], self.deadline) {
+            Ok(Exit { status: 0, stdout, .. }) => self.options(database, flavor, Options(stdout)),
+            Ok(Exit { stderr, .. }) => self.give_up(Need::File, &subject, &complaint(&stderr)),
+            Err(reason) => self.give_up(Need::File, &subject, &reason),
+        }
+    }
+
+    fn mysql_server(&mut self, binary: Option<&str>) -> Option<PathBuf> {
+        const SERVERS: [&str; 2] = ["mariadbd", "mysqld"];
+        let names = binary.map_or(SERVERS.to_vec(), |name| vec![name]);
+        let program = self.program(&names)?;
+        if SERVERS.iter().any(|name| program.ends_with(name)) {
+            return Some(program);
+        }
+        // A wrapper such as mysqld_safe would start the server. Only the system's wrapper belongs to the system's server.
+        program.starts_with("/usr/bin").then(|| self.program(&SERVERS)).flatten()
+    }
+
+    /// Asks for the server's version, which the nodes compare.
+    fn flavor(&mut self, server: &Path, subject: &str, inputs: &str) -> Option<Flavor> {
+        let known = self.known(subject, inputs).and_then(|outcome| match outcome {
+            // It is empty if the versions may differ.
+            Outcome::Present(version) if !version.is_empty() => Some(version),
+            _ => None,
+        });
+        match known.map_or_else(|| version(server, self.deadline), Ok) {
+            Ok(version) => {
+                let flavor = Flavor::of(&version);
+                self.remember(Need::File, subject, Outcome::Present(version), inputs);
+                Some(flavor)
+            }
+            Err(reason) => {
+                self.give_up(Need::File, subject, &reason);
+                None
+            }
+        }
+    }
+
+    /// Has the server test its configuration, unless neither has changed since it last did.
+    fn test_options(&mut self, server: &Path, flavor: Flavor, config: &str, inputs: &str) {
+        let subject = format!(
+            "{} --defaults-file={config} {}",
+            server.display(),
+            flavor.test_options().join(" ")
+        );
+        if let Some(outcome) = self.known(&subject, inputs) {
+            return self.remember(Need::Test, &subject, outcome, inputs);
+        }
+
+        let Exit { status, stderr, .. } = match run_test(server, flavor, config, self.deadline) {
+            Ok(exit) => exit,
+            Err(reason) => return self.give_up(Need::Test, &subject, &reason),
+        };
+        if status == 0 {
+            return self.remember(Need::Test, &subject, Outcome::Present(String::new()), inputs);
+        }
+
+        let complaint = complaint(&stderr);
+        let reason = format!("the server rejects {config}: {complaint}");
+        let is_of_plugin =
+            PLUGIN_OPTIONS.iter().any(|part| complaint.replace('-', "_").contains(part));
+        if is_of_plugin || self.storage.unreachable_in(&complaint).is_some() {
+            let reason = format!("it cannot pass without the data: {complaint}");
+            self.skip(Need::Test, &subject, &reason);
+        } else if flavor == Flavor::MySql || BAD_OPTION.contains(&status) {
+            self.add(Need::Test, &subject, Outcome::Failed(reason));
+        } else {
+            self.add(Need::Test, &subject, Outcome::Absent(reason));
+        }
+    }
+
+    /// The outcome of the last run, if it had the same inputs.
+    fn known(&self, subject: &str, inputs: &str) -> Option<Outcome> {
+        let mut all = self.previous.iter();
+        all.find(|check| check.subject == subject && check.inputs == inputs)
+            .map(|check| check.outcome.clone())
+    }
+
+    fn remember(&mut self, need: Need, subject: &str, outcome: Outcome, inputs: &str) {
+        let check = Check {
+            need,
+            subject: subject.into(),
+            resources: Vec::new(),
+            outcome,
+            inputs: inputs.into(),
+        };
+        self.found.push(Finding::Result(check));
+    }
+
+    /// Checks what follows from the options in the configuration.
+    fn options(&mut self, database: &Database, flavor: Flavor, configured: Options) {
+        let Database { id, moving, .. } = database;
+        let options = configured.then(moving.as_deref().unwrap_or_default());
+
+        if let Some(outcome) = moving.as_ref().and_then(|_| data_files(&options, self.storage)) {
             self.add(Need::DataFiles, &format!("the file layout of {id}"), outcome);
 
-            if has_default_log_flushing(&options) && is_mariadb(&server) {
+            if flavor == Flavor::MariaDb && has_default_log_flushing(&options) {
                 let reason = "MariaDB has a binary log without sync_binlog=1, so a power loss can roll back acknowledged rows";
                 self.add(
                     Need::File,
@@ -107,6 +220,25 @@ impl Host<'_> {
     }
 }
 
+/// A digest of the server's program and its configuration.
+fn inputs(server: &Path, content: &Content) -> String {
+    let installed = format!("{:?}", server.metadata().and_then(|file| file.modified()).ok());
+    digest(content.lines.iter().chain([&installed]))
+}
+
+fn version(server: &Path, deadline: Instant) -> Result<String, String> {
+    let exit = command::run(server, &["--no-defaults", "--version"], &[], deadline)?;
+    let number = exit.stdout.split_whitespace().skip_while(|word| *word != "Ver").nth(1);
+    match number.filter(|_| exit.status == 0) {
+        Some(number) => Ok(format!("version {number}")),
+        None => Err(format!(
+            "{} does not report its version: {}",
+            server.display(),
+            complaint(&exit.stderr)
+        )),
+    }
+}
+
 /// The keys and scripts that the server reads when it starts. A relative name is in its data directory.
 fn startup_files(options: &Options) -> impl Iterator<Item = &Path> {
     let names = ["file-key-management-filename", "ssl-cert", "ssl-key", "ssl-ca", "init-file"];
@@ -118,18 +250,6 @@ fn startup_files(options: &Options) -> impl Iterator<Item = &Path> {
 fn has_default_log_flushing(options: &Options) -> bool {
     let is_enabled = options.value("log-bin").is_some() && !options.is_negated("log-bin");
     is_enabled && options.value("sync-binlog").is_none()
-}
-
-fn is_mariadb(server: &Path) -> bool {
-    program::run(server, &["--no-defaults", "--version"], "", TIMEOUT)
-        .is_ok_and(|finished| String::from_utf8_lossy(&finished.stdout).contains("MariaDB"))
-}
-
-fn read_options(server: &Path, config: &str) -> Option<Options> {
-    let [file, query] = Options::query(config);
-    let finished = program::run(server, &[&file, &query], "", TIMEOUT).ok()?;
-    matches!(finished.ending, Ending::Exited(0))
-        .then(|| Options(String::from_utf8_lossy(&finished.stdout).into_owned()))
 }
 
 /// None if the cluster mounts none of the server's files.
@@ -147,51 +267,57 @@ fn data_files(options: &Options, storage: &Storage) -> Option<Outcome> {
     Some(Outcome::Failed(format!("a recovery needs files outside the volume ({settings})")))
 }
 
-/// Even for its help the server opens files, so it gets an empty data directory and no logs.
-fn parse(server: &Path, config: &str) -> Option<Outcome> {
-    let directory = tempfile::tempdir().ok()?;
+/// Even for a test the server opens files, so it gets an empty data directory and no logs.
+fn run_test(
+    server: &Path,
+    flavor: Flavor,
+    config: &str,
+    deadline: Instant,
+) -> Result<Exit, String> {
+    // A test that fails is repeated in every run, and must not write to a disk.
+    let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+    let directory =
+        directory.map_err(|error| format!("no temporary directory can be created: {error}"))?;
     let empty = directory.path().display();
-    let [file, data, index, aria] = [
+
+    let places = [
         format!("--defaults-file={config}"),
         format!("--datadir={empty}"),
         format!("--log-bin-index={empty}/index"),
         format!("--loose-aria-log-dir-path={empty}"),
     ];
-    let arguments =
-        [&*file, &data, &index, &aria, "--skip-log-bin", "--skip-log-error", "--help", "--verbose"];
-    let finished = program::run(server, &arguments, "", TIMEOUT).ok()?;
-    let [help, log] = [&finished.stdout, &finished.stderr].map(|it| String::from_utf8_lossy(it));
-    match finished.ending {
-        Ending::Exited(0) => Some(Outcome::Present(format!(
-            "version {}",
-            help.split_whitespace().skip_while(|it| *it != "Ver").nth(1)?
-        ))),
-        Ending::Exited(status) => {
-            let complaint = complaint(&log);
-            let is_certain = BAD_OPTION.contains(&status)
-                && !PLUGIN_OPTIONS.iter().any(|part| complaint.replace('-', "_").contains(part));
-            let reason = format!("the server rejects {config}: {complaint}");
-            Some(if is_certain { Outcome::Missing(reason) } else { Outcome::Absent(reason) })
-        }
-        _ => None,
-    }
+    let mut arguments = Vec::from_iter(places.iter().map(String::as_str));
+    arguments.extend(["--skip-log-bin", "--skip-log-error"]);
+    arguments.extend(flavor.test_options());
+
+    let exit = command::run(server, &arguments, &[], deadline)?;
+    Ok(Exit { stderr: exit.stderr.replace(&empty.to_string(), "DATADIR"), ..exit })
 }
 
-/// The first error, without its time and without the value of an option.
+/// The first error, without its time and without the value of an option, which may be a password.
 fn complaint(log: &str) -> String {
-    let error = log
-        .lines()
-        .find_map(|line| Some(line.split_once("[ERROR]")?.1))
-        .or(log.lines().find(|it| !it.contains('[')));
-    match error.unwrap_or("it gives no reason").trim() {
-        text if text.contains('=') => text.split('=').next().unwrap_or_default().replace('\'', ""),
-        text => text.into(),
-    }
+    let errors = log.lines().filter_map(|line| Some(line.split_once("[ERROR]")?.1));
+    let texts = errors.map(command::without_tags).filter(|text| *text != "Aborting");
+    let first = texts.chain(log.lines().filter(|line| !line.contains('['))).next();
+
+    let text = first.unwrap_or("it gives no reason").trim();
+    command::shortened(
+        &text.split_once('=').map_or(text.into(), |(name, _)| name.replace('\'', "")),
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_server_that_does_not_report_its_version_is_no_all_clear() {
+        let storage = Storage::default();
+        let mut host = Host::new(&storage, &[]);
+
+        assert!(host.flavor(Path::new("/bin/false"), "the server", "").is_none());
+        assert!(matches!(&host.found[..], [Finding::CouldNotTell(check)] if !check.is_expected));
+    }
 
     #[test]
     fn a_certificate_outside_the_data_directory_is_needed() {
@@ -209,7 +335,7 @@ mod tests {
 
     #[test]
     fn all_files_of_a_database_on_a_volume_must_move_with_it() {
-        let storage = Storage::new("", ["/volume", "/second"].into_iter());
+        let storage = Storage::new(&[], vec!["/volume".into(), "/second".into()], Vec::new());
         let judge = |text: &str| data_files(&Options(text.into()), &storage);
 
         assert_eq!(judge("--datadir=/local --log_bin=/logs/bin"), None);

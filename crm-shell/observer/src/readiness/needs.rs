@@ -1,315 +1,353 @@
-//! What a resource needs, as far as its agent's name, its parameters or its systemd unit tell.
+//! What a resource needs, as far as its agent's name, its parameters or its systemd unit tell. Only the jobs touch the machine.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use crm_api::observation::{Check, Need, Outcome};
+use crm_api::observation::{Need, Outcome};
 use crm_client::describe::agent_name;
 use crm_client::notifications::is_executable;
 use crm_client::paths;
+use crm_core::acl::{READINESS_COMMAND, readiness_commands};
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, RscIx, View as _};
-use crm_lrm::agents::Interface;
 use crm_lrm::operation::AgentName;
-use crm_lrm::systemd::{ServiceDefinition, Systemd, SystemdError, SystemdPlaces};
+use crm_lrm::systemd::Load;
 use crm_lrm::{Catalog, secrets};
 use resource_agents::interface::{self, Carrier};
-use tokio::runtime::Runtime;
 
 use super::fstab;
-use super::host::Host;
+use super::host::{Finding, Host};
+use super::jobs::Job;
+use super::mysql::Database;
+use super::units::{self, Answer, Units};
+use super::web_server::{Kind, WebServer};
 
-type Params = BTreeMap<String, String>;
+pub type Params = BTreeMap<String, String>;
 
 /// The parameters by which agents usually name a configuration file, a program and a user.
 const FILES: [&str; 7] =
     ["config", "configfile", "config_file", "conffile", "conf", "cfgfile", "configuration"];
 const PROGRAMS: [&str; 5] = ["binary", "binfile", "binpath", "httpd", "pgctl"];
 const USERS: [&str; 2] = ["user", "pgdba"];
-/// Agents that create no network interface for a later resource.
-const WITHOUT_INTERFACES: [&str; 9] =
+/// Agents that create no interface or file for a later resource, other than the directory that `Filesystem` names.
+const WITHOUT_PREPARATIONS: [&str; 9] =
     ["IPaddr2", "IPaddr", "Filesystem", "drbd", "mysql", "mariadb", "nginx", "apache", "ipvs"];
-const SYSTEMD_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Survey<'a> {
     cluster: &'a Cluster,
     /// The resources that an order constraint may start before each resource.
     orders: BTreeMap<&'a str, BTreeSet<&'a str>>,
-    catalog: Catalog,
-    host: Host<'a>,
-    /// None once it has not answered.
-    systemd: Option<Systemd>,
-    runtime: Runtime,
+    /// The check commands that may be run.
+    commands: BTreeSet<&'a str>,
+    catalog: Arc<Catalog>,
+    units: &'a Units,
 }
 
 impl<'a> Survey<'a> {
     pub fn new(
         cib: &'a Element,
         cluster: &'a Cluster,
-        catalog: Catalog,
-        host: Host<'a>,
-    ) -> std::io::Result<Survey<'a>> {
-        let mut orders: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-        for order in cib
-            .at(&["configuration", "constraints"])
-            .into_iter()
-            .flat_map(|it| it.children_named("rsc_order"))
-        {
-            let listed = order
-                .descendants()
-                .filter(|it| it.name() == "resource_ref")
-                .filter_map(Element::id);
-            let ids: Vec<&str> = ["first", "then"]
-                .into_iter()
-                .filter_map(|name| order.attr(name))
-                .chain(listed)
-                .collect();
-            ids.iter()
-                .enumerate()
-                .for_each(|(at, id)| orders.entry(id).or_default().extend(&ids[..at]));
+        catalog: Arc<Catalog>,
+        units: &'a Units,
+    ) -> Survey<'a> {
+        Survey { cluster, orders: orders(cib), commands: readiness_commands(cib), catalog, units }
+    }
+
+    pub fn of(&self, rsc: RscIx, params: &Params) -> Vec<Job> {
+        let resource = &self.cluster[rsc];
+        let mut jobs = if units::is_unit(&self.catalog, &resource.agent) {
+            self.unit(rsc)
+        } else {
+            vec![self.agent(rsc)]
+        };
+
+        if params.values().any(|value| value == secrets::REFERENCE) {
+            jobs.push(stored_secrets(&resource.xml_id, params));
         }
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        Ok(Survey {
-            cluster,
-            orders,
-            catalog,
-            host,
-            systemd: Some(Systemd::new(SystemdPlaces::default())),
-            runtime,
+        if &*resource.agent.class == "ocf" {
+            jobs.extend(self.parameters(rsc, params));
+        }
+        jobs.extend(
+            resource
+                .meta
+                .get(READINESS_COMMAND)
+                .filter(|line| !line.is_empty())
+                .map(|line| self.own_check(line)),
+        );
+        jobs
+    }
+
+    /// Whether a resource follows one that may create interfaces, mounts or files for it.
+    pub fn may_be_prepared(&self, rsc: RscIx) -> bool {
+        self.predecessors(rsc).iter().any(|kind| !WITHOUT_PREPARATIONS.contains(kind))
+    }
+
+    /// The agent types of the resources that start before this one.
+    fn predecessors(&self, rsc: RscIx) -> Vec<&'a str> {
+        let cluster = self.cluster;
+        let group = cluster[rsc].parent.filter(|&parent| cluster[parent].group_data().is_some());
+        let members = group.into_iter().flat_map(|group| &cluster[group].children);
+        let earlier = members.copied().take_while(|member| *member != rsc);
+
+        let owners = std::iter::successors(Some(rsc), |&inner| cluster[inner].parent);
+        let ids = owners.filter_map(|owner| self.orders.get(&*cluster[owner].xml_id)).flatten();
+        let ordered =
+            ids.filter_map(|id| cluster.resource(id)).flat_map(|first| cluster.leaves(first));
+        earlier.chain(ordered).map(|leaf| &*cluster[leaf].agent.kind).collect()
+    }
+
+    fn is_cloned(&self, rsc: RscIx) -> bool {
+        self.cluster[self.cluster.top_of(rsc)].clone_data().is_some()
+    }
+
+    fn own_check(&self, command: &str) -> Job {
+        if !self.commands.contains(command) {
+            let reason = "it is not run, because it is not the value of an nvpair with that name";
+            return Job::found(Finding::unknown(Need::Resource, READINESS_COMMAND, reason));
+        }
+        let owned = command.to_string();
+        Job::new(Need::Test, command, move |host| host.own_check(&owned))
+    }
+
+    fn agent(&self, rsc: RscIx) -> Job {
+        let name = agent_name(&self.cluster[rsc].agent);
+        let catalog = Arc::clone(&self.catalog);
+
+        Job::new(Need::Agent, &name.clone(), move |host| {
+            let agent = AgentName::parse(&name).and_then(|name| catalog.resolve(&name).ok());
+            let file = agent.as_ref().filter(|agent| !agent.built_in).map(|agent| &agent.program);
+
+            if file.is_none_or(|file| host.can_reach(Need::Agent, &name, file)) {
+                let is_installed = agent.is_some() && file.is_none_or(|file| is_executable(file));
+                host.found.push(installed(&name, is_installed));
+            }
         })
     }
 
-    pub fn of(&mut self, rsc: RscIx, params: &Params) -> Vec<Check> {
+    fn unit(&self, rsc: RscIx) -> Vec<Job> {
         let resource = &self.cluster[rsc];
-        if let Err(error) = secrets::resolve(&paths::secrets(), &resource.xml_id, params) {
-            self.host.add(Need::Secret, &resource.xml_id, Outcome::Failed(error.to_string()));
-        }
         let name = agent_name(&resource.agent);
-        match AgentName::parse(&name).and_then(|it| self.catalog.resolve(&it).ok()) {
-            Some(agent) if agent.interface == Interface::Systemd => self.unit(rsc, &name),
-            Some(agent) if !agent.built_in && !self.host.storage.is_local(&agent.program) => {}
-            agent => {
-                self.agent(&name, agent.is_some_and(|it| it.built_in || is_executable(&it.program)))
-            }
-        }
-        if &*resource.agent.class == "ocf" {
-            self.parameters(rsc, params);
-        }
-        std::mem::take(&mut self.host.found)
-    }
+        let only = |finding| vec![Job::found(finding)];
+        let unusable = |reason| only(Finding::new(Need::Program, &name, Outcome::Failed(reason)));
 
-    fn agent(&mut self, name: &str, is_installed: bool) {
-        self.host.expect(
-            Need::Agent,
-            name,
-            is_installed,
-            format!("{name} is not installed or not executable"),
-        );
-    }
-
-    /// The agent types of the resources that start before this one, and may prepare something for it.
-    fn predecessors(&self, rsc: RscIx) -> Vec<&'a str> {
-        let cluster = self.cluster;
-        let group = cluster[rsc].parent.filter(|&it| cluster[it].group_data().is_some());
-        let members = group
-            .into_iter()
-            .flat_map(|it| &cluster[it].children)
-            .copied()
-            .take_while(|it| *it != rsc);
-        let owners = std::iter::successors(Some(rsc), |&it| cluster[it].parent);
-        let ids = owners.filter_map(|it| self.orders.get(&*cluster[it].xml_id)).flatten();
-        let ordered = ids.filter_map(|id| cluster.resource(id)).flat_map(|it| cluster.leaves(it));
-        members.chain(ordered).map(|it| &*cluster[it].agent.kind).collect()
-    }
-
-    fn parameters(&mut self, rsc: RscIx, params: &Params) {
-        let get = |name: &str| {
-            params
-                .get(name)
-                .map(String::as_str)
-                .filter(|it| !it.is_empty() && *it != secrets::REFERENCE)
+        let unit = match self.units.get(&resource.agent.kind) {
+            Answer::Defined(unit) => unit,
+            Answer::Impossible => return only(installed(&name, false)),
+            Answer::Failed(reason) => return only(Finding::unknown(Need::Agent, &name, reason)),
         };
+        match &unit.load {
+            Load::NotFound => only(installed(&name, false)),
+            Load::RefusesJobs => {
+                unusable(format!("{} is masked, or refuses a manual start", unit.id))
+            }
+            Load::Invalid(reason) => unusable(format!("systemd cannot load {}: {reason}", unit.id)),
+            Load::Usable => {
+                let mut jobs = only(installed(&name, true));
+                if let Some(service) = &unit.service {
+                    jobs.extend(units::service_jobs(
+                        &resource.xml_id,
+                        &unit.id,
+                        service,
+                        !self.is_cloned(rsc),
+                    ));
+                }
+                jobs
+            }
+        }
+    }
+
+    fn parameters(&self, rsc: RscIx, params: &Params) -> Vec<Job> {
+        let id = &*self.cluster[rsc].xml_id;
+        let get = |name| parameter(params, name);
+        // Another provider's agent may start its server with other arguments, and the lab's starts none.
+        let is_standard =
+            matches!(self.cluster[rsc].agent.provider.as_deref(), Some("crm" | "heartbeat"));
+
         match &*self.cluster[rsc].agent.kind {
-            "IPaddr2" | "IPaddr" if get("network_namespace").is_none() => {
-                self.address(rsc, get("ip"), get("nic"))
+            "IPaddr2" | "IPaddr" => vec![address(id, params)],
+            "Filesystem" => self.file_system(rsc, params),
+            "drbd" => {
+                let config = PathBuf::from(get("drbdconf").unwrap_or("/etc/drbd.conf"));
+                let subject = format!("the configuration {}", config.display());
+                let files = Job::new(Need::Resource, &subject, move |host| {
+                    _ = host.configuration(&config, |_| true)
+                });
+                vec![Job::program("drbdadm"), files]
             }
-            "Filesystem" => {
-                // A volume or a DRBD device appears only when its own resource starts.
-                let device = get("device")
-                    .filter(|it| it.starts_with("/dev/") && !it.starts_with("/dev/drbd"));
-                if let Some(device) = device.filter(|_| self.predecessors(rsc).is_empty()) {
-                    self.host.expect(
-                        Need::Disk,
-                        device,
-                        Path::new(device).exists(),
-                        format!("the device {device} does not exist"),
-                    );
-                }
-
-                // A cloned file system is mounted on every node anyway.
-                if let Some(directory) =
-                    get("directory").filter(|_| self.id_unless_cloned(rsc).is_some())
-                {
-                    self.mount_point(directory);
-                }
-            }
-            "drbd" => self.server(&["drbdadm"], get("drbdconf").unwrap_or("/etc/drbd.conf")),
-            "nginx" => self.host.nginx(
-                get("httpd").unwrap_or("nginx"),
-                get("configfile").unwrap_or("/etc/nginx/nginx.conf"),
-            ),
-            "apache" => self.server(
-                &get("httpd").map_or(vec!["apache2", "httpd"], |it| vec![it]),
-                get("configfile").unwrap_or(apache_configuration()),
-            ),
+            "nginx" if is_standard => vec![web_server(id, Kind::Nginx, params)],
+            "apache" if is_standard => vec![web_server(id, Kind::Apache, params)],
             "mysql" | "mariadb" => {
+                let user = get("user").unwrap_or("mysql");
                 let data = get("datadir").unwrap_or("/var/lib/mysql");
-                let is_shared = self.host.storage.is_managed(Path::new(data));
-                self.host.user(get("user").unwrap_or("mysql"), is_shared);
-
                 let additional = get("additional_parameters").unwrap_or_default();
-                let line = format!("--datadir={data} {additional}");
-                let moving = self.id_unless_cloned(rsc).zip(Some(line.as_str()));
-                self.host.mysql(get("binary"), get("config"), moving);
-            }
-            _ => {
-                let paths = |names: &'static [&str]| {
-                    names.iter().filter_map(|name| get(name)).filter(|it| it.starts_with('/'))
+                let database = Database {
+                    id: id.into(),
+                    binary: get("binary").map(String::from),
+                    config: get("config").map(String::from),
+                    moving: (!self.is_cloned(rsc))
+                        .then(|| format!("--datadir={data} {additional}")),
                 };
-                paths(&FILES).for_each(|path| drop(self.host.file(Path::new(path), |_| true)));
-                paths(&PROGRAMS).for_each(|path| drop(self.host.program(&[path])));
-                let is_shared =
-                    params.values().any(|it| self.host.storage.is_managed(Path::new(it)));
-                USERS.into_iter().filter_map(get).for_each(|name| self.host.user(name, is_shared));
+                vec![Job::user(user), Job::owner(id, user, vec![data.into()]), Job::mysql(database)]
             }
+            _ => usual_parameters(id, params),
         }
     }
 
-    fn id_unless_cloned(&self, rsc: RscIx) -> Option<&'a str> {
-        let cluster = self.cluster;
-        cluster[cluster.top_of(rsc)].clone_data().is_none().then_some(&*cluster[rsc].xml_id)
+    fn file_system(&self, rsc: RscIx, params: &Params) -> Vec<Job> {
+        let mut jobs = Vec::new();
+        if let Some(device) = parameter(params, "device") {
+            // A logical volume or a DRBD device appears only when its own resource starts.
+            let is_made = self.may_be_prepared(rsc) || self.predecessors(rsc).contains(&"drbd");
+            jobs.push(block_device(device, is_made));
+        }
+
+        // A cloned file system is mounted on every node anyway.
+        if let Some(directory) = parameter(params, "directory").filter(|_| !self.is_cloned(rsc)) {
+            let owned = directory.to_string();
+            jobs.push(Job::new(Need::File, &fstab::subject(directory), move |host| {
+                host.mount_point(&owned, fstab::PATH)
+            }));
+        }
+        jobs
     }
+}
 
-    fn mount_point(&mut self, directory: &str) {
-        let Ok(table) = std::fs::read_to_string(fstab::PATH) else { return };
+fn orders(cib: &Element) -> BTreeMap<&str, BTreeSet<&str>> {
+    let mut orders: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    let constraints = cib.at(&["configuration", "constraints"]).into_iter();
 
-        if fstab::mounts_at_boot(&table, directory) {
-            let reason = format!(
-                "{} mounts {directory} at boot, outside the cluster's control; its line needs the option noauto",
-                fstab::PATH
-            );
-            self.host.add(
-                Need::File,
-                &format!("the mount point {directory}"),
-                Outcome::Failed(reason),
-            );
+    for order in constraints.flat_map(|section| section.children_named("rsc_order")) {
+        let pair = ["first", "then"].into_iter().filter_map(|name| order.attr(name));
+        let listed = order.descendants().filter(|element| element.name() == "resource_ref");
+        let ids: Vec<&str> = pair.chain(listed.filter_map(Element::id)).collect();
+
+        for (position, id) in ids.iter().enumerate() {
+            orders.entry(id).or_default().extend(&ids[..position]);
         }
     }
+    orders
+}
 
-    fn server(&mut self, programs: &[&str], configuration: &str) {
-        self.host.program(programs);
-        self.host.configuration(Path::new(configuration), |_| true);
+fn parameter<'p>(params: &'p Params, name: &str) -> Option<&'p str> {
+    params
+        .get(name)
+        .map(String::as_str)
+        .filter(|value| !value.is_empty() && *value != secrets::REFERENCE)
+}
+
+fn installed(agent: &str, is_installed: bool) -> Finding {
+    let outcome = match is_installed {
+        true => Outcome::Present(String::new()),
+        false => Outcome::Absent(format!("{agent} is not installed or not executable")),
+    };
+    Finding::new(Need::Agent, agent, outcome)
+}
+
+fn stored_secrets(id: &str, params: &Params) -> Job {
+    let owned = id.to_string();
+    let params = params.clone();
+
+    Job::new(Need::Secret, id, move |host| {
+        let outcome = match secrets::resolve(&paths::secrets(), &owned, &params) {
+            Ok(_) => Outcome::Present(String::new()),
+            Err(error) => Outcome::Failed(error.to_string()),
+        };
+        host.add(Need::Secret, &owned, outcome);
+    })
+}
+
+fn block_device(device: &str, is_made: bool) -> Job {
+    if !device.starts_with("/dev/") {
+        return Job::skipped(Need::Disk, device, "only a path below /dev is checked");
+    }
+    if is_made || device.starts_with("/dev/drbd") {
+        return Job::skipped(Need::Disk, device, "it may appear only when another resource starts");
     }
 
-    fn address(&mut self, rsc: RscIx, ip: Option<&str>, nic: Option<&str>) {
-        let is_prepared =
-            self.predecessors(rsc).iter().any(|kind| !WITHOUT_INTERFACES.contains(kind));
-        let Some(ip) = ip.and_then(|it| it.parse().ok()) else { return };
-        let subject = nic.map_or_else(|| format!("{ip}"), String::from);
-        let outcome = match interface::carrier(ip, nic) {
+    let owned = device.to_string();
+    Job::new(Need::Disk, device, move |host| {
+        let reason = format!("the device {owned} does not exist");
+        host.expect(Need::Disk, &owned, Path::new(&owned).exists(), reason);
+    })
+}
+
+fn address(id: &str, params: &Params) -> Job {
+    let ip = parameter(params, "ip").and_then(|text| text.parse().ok());
+    let Some(ip) = ip.filter(|_| parameter(params, "network_namespace").is_none()) else {
+        return Job::skipped(
+            Need::Interface,
+            id,
+            "only a literal address in the host's network namespace is checked",
+        );
+    };
+    let nic = parameter(params, "nic").map(String::from);
+    let subject = nic.clone().unwrap_or_else(|| format!("{ip}"));
+
+    Job::new(Need::Interface, &subject.clone(), move |host: &mut Host<'_>| {
+        let outcome = match interface::carrier(ip, nic.as_deref()) {
             Ok(Carrier::Present) => Outcome::Present(String::new()),
             Ok(Carrier::Lost(name)) => {
                 Outcome::Failed(format!("the interface {name} has no carrier"))
             }
-            Ok(Carrier::NoInterface) if !is_prepared => Outcome::Absent(match nic {
+            Ok(Carrier::NoInterface) if !host.may_be_prepared => Outcome::Absent(match nic {
                 Some(name) => format!("the interface {name} does not exist"),
                 None => format!("no interface is in the network of {ip}"),
             }),
-            // The agent sets it up.
-            Ok(Carrier::Disabled | Carrier::NoInterface) | Err(_) => return,
-        };
-        self.host.add(Need::Interface, &subject, outcome);
-    }
-
-    fn unit(&mut self, rsc: RscIx, name: &str) {
-        let Some(systemd) = &self.systemd else { return };
-        let kind = &self.cluster[rsc].agent.kind;
-        let ask = async {
-            Ok((
-                systemd.settings(kind).await?,
-                systemd.definition(kind).await.ok().and_then(|unit| unit.service),
-            ))
-        };
-        match self.runtime.block_on(async { tokio::time::timeout(SYSTEMD_TIMEOUT, ask).await }) {
-            Ok(Ok((Some(settings), _))) if settings.refuses_jobs => {
-                self.host.add(
-                    Need::Program,
-                    name,
-                    Outcome::Failed(format!(
-                        "{} is masked, or refuses a manual start",
-                        settings.id
-                    )),
+            Ok(Carrier::Disabled | Carrier::NoInterface) => {
+                return host.skip(
+                    Need::Interface,
+                    &subject,
+                    "it may be set up only when the service starts",
                 );
             }
-            Ok(Ok((Some(_), command))) => {
-                self.agent(name, true);
-                command.into_iter().for_each(|command| self.command(rsc, &command));
-            }
-            Ok(Ok((None, _)) | Err(SystemdError::NotFound(_))) => self.agent(name, false),
-            Ok(Err(_)) | Err(_) => self.systemd = None,
-        }
-    }
-
-    fn command(
-        &mut self,
-        rsc: RscIx,
-        ServiceDefinition { program, arguments, user, .. }: &ServiceDefinition,
-    ) {
-        let option = |flag: &str| {
-            arguments
-                .iter()
-                .skip_while(|it| *it != flag)
-                .nth(1)
-                .map(String::as_str)
-                .filter(|it| it.starts_with('/'))
+            Err(error) => return host.give_up(Need::Interface, &subject, &error.to_string()),
         };
-        let mut owns_shared_files = false;
-        match program.rsplit('/').next().unwrap_or_default() {
-            "nginx" => self.host.nginx(program, option("-c").unwrap_or("/etc/nginx/nginx.conf")),
-            "haproxy" => {
-                self.server(&[program], option("-f").unwrap_or("/etc/haproxy/haproxy.cfg"))
-            }
-            "apachectl" | "httpd" => {
-                self.server(&[program], option("-f").unwrap_or(apache_configuration()))
-            }
-            // Some releases of MariaDB's unit start the server through a shell.
-            _ if user.as_deref() == Some("mysql")
-                && arguments
-                    .iter()
-                    .any(|it| it.contains("/mariadbd") || it.contains("/mysqld")) =>
-            {
-                owns_shared_files = self.host.storage.is_managed(Path::new("/var/lib/mysql"));
-                let config = arguments.iter().find_map(|it| it.strip_prefix("--defaults-file="));
-                let options = arguments.iter().filter(|word| word.starts_with("--"));
-                let line = Vec::from_iter(options.map(String::as_str)).join(" ");
-                let moving = self.id_unless_cloned(rsc).zip(Some(line.as_str()));
-                self.host.mysql(
-                    Some(program.as_str()).filter(|path| !path.ends_with("/sh")),
-                    config,
-                    moving,
-                );
-            }
-            _ => drop(self.host.program(&[program])),
-        }
-        user.iter().for_each(|name| self.host.user(name, owns_shared_files));
-    }
+        host.add(Need::Interface, &subject, outcome);
+    })
 }
 
-fn apache_configuration() -> &'static str {
-    if Path::new("/etc/debian_version").exists() {
-        "/etc/apache2/apache2.conf"
-    } else {
-        "/etc/httpd/conf/httpd.conf"
+/// The server of the agent `nginx` or `apache`.
+fn web_server(id: &str, kind: Kind, params: &Params) -> Job {
+    let get = |name| parameter(params, name);
+    let usual = if kind == Kind::Apache { vec!["apache2", "httpd"] } else { vec!["nginx"] };
+    let programs = get("httpd").map_or(usual, |program| vec![program]);
+
+    let mut arguments = Vec::from_iter(get("options").unwrap_or_default().split_whitespace());
+    let config = get("configfile");
+    arguments.extend(config.into_iter().flat_map(|path| [kind.config_option(), path]));
+
+    let owned = |words: Vec<&str>| words.into_iter().map(String::from).collect();
+    let mut server = WebServer::new(kind, owned(programs), owned(arguments));
+    if kind == Kind::Apache {
+        server.arguments.push("-DSTATUS".into());
+        server.scripts = Some(get("envfiles").unwrap_or("/etc/apache2/envvars").into());
+
+        let directory = config.and_then(|path| Path::new(path).parent()?.to_str());
+        server.variables.extend(directory.map(|path| ("APACHE_CONFDIR".into(), path.into())));
     }
+    Job::new(Need::Resource, &format!("the configuration of {id}"), move |host| {
+        host.web_server(&server)
+    })
+}
+
+/// For an agent of which nothing else is known.
+fn usual_parameters(id: &str, params: &Params) -> Vec<Job> {
+    let paths = |names: &'static [&str]| {
+        names
+            .iter()
+            .filter_map(|name| parameter(params, name))
+            .filter(|value| value.starts_with('/'))
+    };
+
+    let mut jobs = Vec::from_iter(paths(&PROGRAMS).map(Job::program));
+    for name in paths(&FILES) {
+        let path = PathBuf::from(name);
+        jobs.push(Job::new(Need::File, name, move |host| _ = host.file(&path, |_| true)));
+    }
+    for user in USERS.into_iter().filter_map(|name| parameter(params, name)) {
+        jobs.push(Job::user(user));
+        jobs.push(Job::owner(id, user, params.values().map(PathBuf::from).collect()));
+    }
+    jobs
 }

@@ -1,0 +1,74 @@
+use crm_api::observation::Unchecked;
+use crm_core::cib::parse;
+
+use super::CheckResult::{CouldNotTell, Failed, Passed};
+use super::*;
+
+fn report(outcome: Outcome) -> NodeReport {
+    let check = Check {
+        need: Need::Test,
+        subject: "nginx -t".into(),
+        resources: vec!["web".into()],
+        outcome,
+        inputs: String::new(),
+    };
+    NodeReport { checks: vec![check], checked_at: Some(100), ..NodeReport::default() }
+}
+
+fn passing() -> NodeReport {
+    report(Outcome::Present(String::new()))
+}
+
+/// The results of the second node for `id`, each with whether it is expected.
+fn results(first: NodeReport, second: Option<NodeReport>, id: &str) -> Vec<(CheckResult, bool)> {
+    let resources = "<primitive id='web'/><primitive id='new'/>";
+    let cib = parse(&format!(
+        "<cib><configuration><resources>{resources}</resources></configuration></cib>"
+    ))
+    .unwrap();
+
+    let mut observed = Observed::default();
+    observed.reports.insert("n1".into(), first);
+    observed.reports.extend(second.map(|report| ("n2".into(), report)));
+
+    let evidence = Readiness::new(&cib, &observed).evidence(&["n2"], &[id.into()]);
+    evidence.iter().map(|check| (check.result, check.is_expected)).collect()
+}
+
+#[test]
+fn a_missing_old_or_incomplete_report_is_no_all_clear() {
+    assert_eq!(results(passing(), Some(passing()), "web"), [(Passed, false)]);
+    assert_eq!(results(passing(), None, "web"), [(CouldNotTell, false)]);
+    assert_eq!(results(passing(), Some(passing()), "new"), [(CouldNotTell, false)]);
+
+    let old = |report| Some(NodeReport { outdated: Some("its checks hang".into()), ..report });
+    assert_eq!(results(passing(), old(passing()), "web"), [(CouldNotTell, false)]);
+
+    let failing = report(Outcome::Failed("broken".into()));
+    assert_eq!(results(passing(), old(failing), "web"), [(CouldNotTell, false), (Failed, false)]);
+}
+
+#[test]
+fn a_doubtful_failure_is_decided_by_the_other_nodes() {
+    let doubtful = || report(Outcome::Absent("unknown upstream".into()));
+    assert_eq!(results(passing(), Some(doubtful()), "web"), [(Failed, false)]);
+    assert_eq!(results(doubtful(), Some(doubtful()), "web"), [(CouldNotTell, false)]);
+
+    let on_volume = Unchecked {
+        need: Need::Test,
+        subject: "nginx -t".into(),
+        resources: vec!["web".into()],
+        reason: "it is on the volume".into(),
+        is_expected: true,
+    };
+    let active = NodeReport { checks: Vec::new(), unchecked: vec![on_volume], ..passing() };
+    let standby = report(Outcome::Missing("no such file".into()));
+    assert_eq!(results(active, Some(standby), "web"), [(CouldNotTell, true)]);
+}
+
+#[test]
+fn a_report_of_release_0_4_is_read_and_does_not_claim_to_be_complete() {
+    let json = r#"{"checks":[{"need":"file","subject":"/etc/a","resources":["web"],"outcome":{"present":""}}]}"#;
+    let released = serde_json::from_str(json).unwrap();
+    assert_eq!(results(passing(), Some(released), "web"), [(Passed, false), (CouldNotTell, true)]);
+}

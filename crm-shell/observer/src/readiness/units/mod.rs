@@ -1,0 +1,162 @@
+//! Asks systemd for the units of the resources.
+//!
+//! systemd parses an inactive unit for every request and logs its warnings, so it is asked only when a file of the unit
+//! has changed, or when a user waits for the result.
+
+mod service;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crm_api::observation::Order;
+use crm_client::describe::agent_name;
+use crm_core::scheduler::model::Agent;
+use crm_lrm::Catalog;
+use crm_lrm::agents::Interface;
+use crm_lrm::operation::AgentName;
+use crm_lrm::systemd::{self, Systemd, SystemdError, SystemdPlaces, UnitDefinition};
+use serde::{Deserialize, Serialize};
+
+pub use self::service::jobs as service_jobs;
+use crate::program::block_on;
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Whether systemd would run this agent.
+pub fn is_unit(catalog: &Catalog, agent: &Agent) -> bool {
+    // An OCF agent is not looked up here, because its file may be on storage that hangs.
+    let resolve =
+        || AgentName::parse(&agent_name(agent)).and_then(|name| catalog.resolve(&name).ok());
+    matches!(&*agent.class, "systemd" | "service")
+        && resolve().is_some_and(|found| found.interface == Interface::Systemd)
+}
+
+#[derive(Serialize, Deserialize)]
+struct Known {
+    fingerprint: u64,
+    definition: UnitDefinition,
+}
+
+/// What systemd has reported for a unit.
+pub enum Answer<'a> {
+    Defined(&'a UnitDefinition),
+    /// systemd does not run, or no unit can have this name.
+    Impossible,
+    /// The request has failed, for this reason.
+    Failed(&'a str),
+}
+
+/// By the type of the agent.
+#[derive(Default)]
+pub struct Units {
+    known: BTreeMap<String, Known>,
+    errors: BTreeMap<String, String>,
+}
+
+impl Units {
+    pub fn read<'k>(kinds: impl Iterator<Item = &'k str>, order: &Order) -> io::Result<Units> {
+        let cache = Some(&order.cache).filter(|_| !order.is_urgent);
+        let mut earlier: BTreeMap<String, Known> =
+            cache.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
+
+        let mut units = Units::default();
+        let mut changed = Vec::new();
+        for kind in BTreeSet::from_iter(kinds) {
+            let is_current = |known: &Known| {
+                known.fingerprint == systemd::fingerprint(kind, &known.definition.files)
+            };
+            match earlier.remove(kind).filter(is_current) {
+                Some(known) => _ = units.known.insert(kind.into(), known),
+                None => changed.push(kind),
+            }
+        }
+
+        if !changed.is_empty() {
+            block_on(units.ask(&changed))?;
+        }
+        Ok(units)
+    }
+
+    async fn ask(&mut self, kinds: &[&str]) {
+        let systemd = Systemd::new(SystemdPlaces::default());
+        for (position, &kind) in kinds.iter().enumerate() {
+            let before = systemd::fingerprint(kind, &[]);
+            match tokio::time::timeout(TIMEOUT, systemd.definition(kind)).await {
+                Ok(Ok(definition)) => {
+                    // A file that has changed during the request is read again in the next run.
+                    let is_settled = before == systemd::fingerprint(kind, &[]);
+                    let fingerprint = if is_settled {
+                        systemd::fingerprint(kind, &definition.files)
+                    } else {
+                        before
+                    };
+                    self.known.insert(kind.into(), Known { fingerprint, definition });
+                }
+                Ok(Err(SystemdError::Absent | SystemdError::NotFound(_))) => {}
+                Ok(Err(error)) => _ = self.errors.insert(kind.into(), error.to_string()),
+                Err(_) => {
+                    let reason = format!("systemd has not answered within {} s", TIMEOUT.as_secs());
+                    let rest =
+                        kinds[position..].iter().map(|kind| (kind.to_string(), reason.clone()));
+                    return self.errors.extend(rest);
+                }
+            }
+        }
+    }
+
+    pub fn get(&self, kind: &str) -> Answer<'_> {
+        match (self.known.get(kind), self.errors.get(kind)) {
+            (Some(known), _) => Answer::Defined(&known.definition),
+            (None, Some(reason)) => Answer::Failed(reason),
+            (None, None) => Answer::Impossible,
+        }
+    }
+
+    /// The directories that systemd mounts when one of the units starts.
+    pub fn mounts(&self) -> Vec<PathBuf> {
+        self.known.values().flat_map(|known| known.definition.mounts.clone()).collect()
+    }
+
+    /// For [`Order::cache`] of the next run.
+    pub fn cache(&self) -> serde_json::Result<String> {
+        serde_json::to_string(&self.known)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_lrm::systemd::Load;
+
+    use super::*;
+
+    #[test]
+    fn systemd_is_asked_again_only_after_a_file_of_the_unit_has_changed() {
+        // No unit can have this name, so only the cache has a definition for it.
+        const KIND: &str = "template@.service";
+        let directory = tempfile::tempdir().unwrap();
+        let files = vec![directory.path().join("override.conf")];
+
+        let fingerprint = systemd::fingerprint(KIND, &files);
+        let definition = UnitDefinition {
+            id: KIND.into(),
+            load: Load::Usable,
+            files: files.clone(),
+            mounts: Vec::new(),
+            service: None,
+        };
+        let known = [(KIND.to_string(), Known { fingerprint, definition })].into();
+        let cache = Units { known, ..Units::default() }.cache().unwrap();
+
+        let is_cached = |is_urgent| {
+            let order = Order { cache: cache.clone(), is_urgent, ..Order::default() };
+            matches!(Units::read([KIND].into_iter(), &order).unwrap().get(KIND), Answer::Defined(_))
+        };
+        assert!(is_cached(false));
+        assert!(!is_cached(true));
+
+        std::fs::write(&files[0], "").unwrap();
+        assert!(!is_cached(false));
+    }
+}

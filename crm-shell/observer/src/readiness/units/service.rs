@@ -1,0 +1,217 @@
+//! What a service unit needs, according to systemd.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use crm_api::observation::Need;
+use crm_lrm::systemd::ServiceDefinition;
+use nix::unistd::{Uid, User};
+
+use crate::readiness::host::{self, Host};
+use crate::readiness::jobs::Job;
+use crate::readiness::mysql::Database;
+use crate::readiness::web_server::{Kind, WebServer};
+
+type Variables = BTreeMap<String, String>;
+
+/// The programs whose first argument that is no option must exist, without their version numbers.
+const INTERPRETERS: [&str; 9] =
+    ["sh", "bash", "dash", "python", "perl", "ruby", "php", "node", "java"];
+
+/// `id` is that of the resource. It `moves` if it runs on one node at a time.
+pub fn jobs(id: &str, unit: &str, service: &ServiceDefinition, moves: bool) -> Vec<Job> {
+    let mut jobs = Vec::new();
+    // systemd also accepts a number that no account has.
+    let user = service
+        .user
+        .as_ref()
+        .filter(|name| !service.has_dynamic_user && name.parse::<u32>().is_err());
+    jobs.extend(user.map(|name| Job::user(name).required()));
+
+    let files = service
+        .environment_files
+        .iter()
+        .filter(|(path, is_optional)| !is_optional && !path.contains('*'));
+    jobs.extend(files.map(|(path, _)| Job::path(Path::new(path)).required()));
+
+    if service.has_own_files {
+        let reason = "it has a root directory or mounts of its own";
+        jobs.push(Job::skipped(Need::Resource, &format!("the files of {unit}"), reason));
+        return jobs;
+    }
+    jobs.extend(service.working_directory.iter().map(|path| Job::path(path).required()));
+    jobs.extend(service.preparations.iter().map(|program| Job::program(program).required()));
+
+    jobs.push(Job::program(&service.program).required());
+
+    if let Some(database) = database(id, service, moves) {
+        jobs.push(Job::owner(id, "mysql", vec!["/var/lib/mysql".into()]));
+        jobs.push(Job::mysql(database));
+    } else if let Some(kind) = Kind::of_program(&service.program) {
+        let service = service.clone();
+        let subject = format!("the configuration of {unit}");
+        jobs.push(Job::new(Need::Resource, &subject.clone(), move |host| {
+            test(host, &subject, kind, &service)
+        }));
+    } else {
+        jobs.extend(script(service).map(|path| Job::path(path).required()));
+    }
+    jobs
+}
+
+fn database(id: &str, service: &ServiceDefinition, moves: bool) -> Option<Database> {
+    let ServiceDefinition { program, arguments, user, .. } = service;
+    // Some releases of MariaDB's unit start the server through a shell.
+    let names_server = |word: &String| word.contains("/mariadbd") || word.contains("/mysqld");
+    if user.as_deref() != Some("mysql") || !arguments.iter().chain([program]).any(names_server) {
+        return None;
+    }
+
+    let options =
+        Vec::from_iter(arguments.iter().map(String::as_str).filter(|word| word.starts_with("--")));
+    Some(Database {
+        id: id.into(),
+        binary: Some(program.clone()).filter(|path| !path.ends_with("/sh")),
+        config: options
+            .iter()
+            .find_map(|word| word.strip_prefix("--defaults-file="))
+            .map(String::from),
+        moving: moves.then(|| options.join(" ")),
+    })
+}
+
+/// The file that an interpreter is to run.
+fn script(service: &ServiceDefinition) -> Option<&Path> {
+    let name = service
+        .program
+        .rsplit('/')
+        .next()?
+        .trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+    let first = service.arguments.iter().find(|word| !word.starts_with('-'))?;
+
+    let is_one_path = first.starts_with('/') && !first.contains([' ', '$', ':', '*', ';']);
+    (INTERPRETERS.contains(&name) && is_one_path).then(|| Path::new(first))
+}
+
+/// Has a web server test the command line and the environment of its unit.
+fn test(host: &mut Host<'_>, subject: &str, kind: Kind, service: &ServiceDefinition) {
+    let user = service.user.as_deref().filter(|name| *name != "root");
+    let account = user.and_then(|name| account(name, service.group.as_deref()));
+    if service.has_dynamic_user || user.is_some() && account.is_none() {
+        return host.skip(Need::Resource, subject, "the test needs a user that does not exist");
+    }
+
+    let variables = environment(host, service);
+    let arguments = service.arguments.iter().flat_map(|word| expand(word, &variables)).collect();
+    let server = WebServer::new(kind, vec![service.program.clone()], arguments);
+    host.web_server(&WebServer { variables: variables.into_iter().collect(), account, ..server });
+}
+
+/// The numeric user and the group with which systemd would start a program.
+fn account(name: &str, group: Option<&str>) -> Option<(String, String)> {
+    let user = match name.parse() {
+        Ok(number) => User::from_uid(Uid::from_raw(number)),
+        Err(_) => User::from_name(name),
+    };
+    let user = user.ok()??;
+    Some((user.uid.to_string(), group.map_or_else(|| user.gid.to_string(), String::from)))
+}
+
+fn environment(host: &mut Host<'_>, service: &ServiceDefinition) -> Variables {
+    let pairs = service.environment.iter().filter_map(|pair| pair.split_once('='));
+    let mut variables: Variables = pairs.map(|(name, value)| (name.into(), value.into())).collect();
+
+    for (name, _) in &service.environment_files {
+        let path = Path::new(name);
+        // A file that is missing is optional, or has a check of its own.
+        if host.can_reach(Need::File, name, path) && path.is_file() {
+            match host::read(path) {
+                Ok(text) => variables.extend(crm_text::environment::parse(&text)),
+                Err(error) => {
+                    host.give_up(Need::File, name, &format!("it cannot be read: {error}"))
+                }
+            }
+        }
+    }
+    variables
+}
+
+/// As systemd does it: `$NAME` as a whole word becomes any number of words, and `${NAME}` stays within its word.
+fn expand(word: &str, variables: &Variables) -> Vec<String> {
+    let value = |name: &str| variables.get(name).map_or("", String::as_str);
+    if let Some(name) = word.strip_prefix('$').filter(|name| !name.starts_with(['{', '$'])) {
+        return split_quoted(value(name));
+    }
+
+    let mut parts = word.split("${");
+    let mut expanded = parts.next().unwrap_or_default().to_string();
+    for part in parts {
+        match part.split_once('}') {
+            Some((name, rest)) => expanded.extend([value(name), rest]),
+            None => expanded.extend(["${", part]),
+        }
+    }
+    vec![expanded]
+}
+
+/// Splits at the white space that is not in quotes, and removes those.
+fn split_quoted(text: &str) -> Vec<String> {
+    let mut words = vec![String::new()];
+    let mut quote = None;
+    for c in text.chars() {
+        match quote {
+            Some(open) if c == open => quote = None,
+            None if c == '"' || c == '\'' => quote = Some(c),
+            None if c.is_whitespace() => words.push(String::new()),
+            _ => words.last_mut().into_iter().for_each(|word| word.push(c)),
+        }
+    }
+    words.retain(|word| !word.is_empty());
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_api::observation::Outcome;
+
+    use super::*;
+    use crate::readiness::host::Finding;
+    use crate::readiness::jobs::{self, Jobs};
+    use crate::readiness::storage::Storage;
+
+    #[test]
+    fn the_script_the_directory_and_the_environment_file_of_a_unit_are_needed() {
+        let service = ServiceDefinition {
+            program: "/bin/sh".into(),
+            arguments: vec!["/no-such-api/run.sh".into(), "/no-such-api/output".into()],
+            working_directory: Some("/no-such-api".into()),
+            environment_files: vec![
+                ("/no-such-api/env".into(), false),
+                ("/no-such-api/optional".into(), true),
+            ],
+            ..ServiceDefinition::default()
+        };
+        let mut all = Jobs::default();
+        all.add((), jobs("api", "api.service", &service, true), false);
+
+        let found = all.run(Storage::default(), Vec::new(), jobs::TIMEOUT);
+        let missing = found.into_iter().filter_map(|((), finding)| match finding {
+            Finding::Result(check) if matches!(check.outcome, Outcome::Missing(_)) => {
+                Some(check.subject)
+            }
+            _ => None,
+        });
+        assert_eq!(
+            Vec::from_iter(missing),
+            ["/no-such-api/env", "/no-such-api", "/no-such-api/run.sh"]
+        );
+    }
+
+    #[test]
+    fn variables_are_expanded_as_by_systemd() {
+        let variables = [("OPTIONS".to_string(), "-g 'daemon on;'".to_string())].into();
+        assert_eq!(expand("$OPTIONS", &variables), ["-g", "daemon on;"]);
+        assert_eq!(expand("a${OPTIONS}${UNSET}", &variables), ["a-g 'daemon on;'"]);
+        assert!(expand("$UNSET", &variables).is_empty());
+    }
+}

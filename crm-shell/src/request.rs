@@ -38,7 +38,7 @@ impl Observer for Terminal<'_> {
             },
             Question::Rebase => !self.interactive || ask(),
             // Scripts only get the warning.
-            Question::ManageNodeAddress | Question::LeaveOnlyCopy => !self.attended || ask(),
+            Question::ManageNodeAddress | Question::AcceptOutage => !self.attended || ask(),
             _ => ask(),
         };
         if let (Question::Fence(node), true) = (question, answer) {

@@ -4,11 +4,10 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use crm_client::access::{self, Access, AccessError};
-use crm_client::replicas::Departure;
-use crm_client::{Client, Observer, Question};
+use crm_client::{Client, Observer, Planned, Question};
 use crm_language::message::Message;
 
-use crate::levels::cluster::takes_the_quorum;
+use crate::levels::cluster::{continuation, state_disk, takes_the_quorum};
 use crate::printer::Printer;
 
 /// The unit of the daemon.
@@ -40,7 +39,7 @@ pub fn stop(arguments: &[String]) -> ExitCode {
     let back_within = is_restart(&jobs()).then_some(BACK_WITHIN);
     let cluster = &mut *access::open();
     if back_within.is_none() {
-        await_data(cluster, &mut printer);
+        guard(cluster, &mut printer);
     }
     match end(cluster, back_within) {
         Ok(()) => ExitCode::SUCCESS,
@@ -60,6 +59,22 @@ fn refusal_of_restart(cluster: &mut dyn Access) -> Option<Message> {
     if !groups.is_empty() {
         let text = format!("the daemon is not restarted, because {groups} is in use on this node");
         let help = "run 'crm node standby', 'crm cluster restart' and 'crm node online' to use the new version";
+        return Some(Message::error(text).help(help));
+    }
+
+    if let Some(problem) = state_disk::problem() {
+        let text = format!("the daemon is not restarted, because {problem}");
+        let help = "repair the disk, then run 'crm cluster restart' to use the new version";
+        return Some(Message::error(text).help(help));
+    }
+
+    if continuation::rests_on_confirmation(&state)
+        && let Some(outage) = Client::new(cluster).cost(Planned::QuorumLoss).outages.first()
+    {
+        let text = format!(
+            "the daemon is not restarted, because its quorum rests on a confirmation, without which {outage}"
+        );
+        let help = "run 'crm cluster restart' when the other nodes are back or removed, to use the new version";
         return Some(Message::error(text).help(help));
     }
 
@@ -96,12 +111,14 @@ impl Observer for Journal<'_> {
 }
 
 /// The service manager cannot be refused, so the stop follows in any case. `crm -F cluster stop` ends the wait.
-fn await_data(cluster: &mut dyn Access, printer: &mut Printer) {
+fn guard(cluster: &mut dyn Access, printer: &mut Printer) {
     let Ok(state) = cluster.state(None) else { return };
-    let outcome = Client::new(cluster)
-        .with_observer(&mut Journal(printer))
-        .await_data(Departure::Nodes(&[state.local_node]), DATA_WITHIN);
-    if let Some(reason) = outcome.unwrap_or_else(|error| Some(error.to_string())) {
+    let ends_quorum = takes_the_quorum(cluster, &state).unwrap_or(false);
+    let shutdown = Planned::Shutdown { node: &state.local_node, ends_quorum };
+
+    let outcome =
+        Client::new(cluster).with_observer(&mut Journal(printer)).guard(shutdown, DATA_WITHIN);
+    if let Err(reason) = outcome {
         printer.say(&Message::warning(format!("stopping although {reason}")));
     }
 }

@@ -421,11 +421,6 @@ fn nodes(stage: &Stage) -> Result<(), Failed> {
         stage.sh("m3", &format!("touch {member} && crm cluster stop 2>&1 && rm {member}"))?;
     check(said.contains("without handing over its resources"), &said)?;
     stage.rest(&["m1", "m2"])?;
-    for (node, is_last) in [("m1", false), ("m2", true)] {
-        let said = stage.sh("m1", &format!("crm node standby {node} 2>&1"))?;
-        check(said.contains("no resource can run") == is_last, &said)?;
-    }
-    stage.sh("m1", "crm node online m1 m2")?;
     let said = stage.sh("m1", "! crm cluster restart 2>&1")?;
     check(said.contains("no quorum") && said.contains("-F"), &said)?;
     let said = stage.sh("m1", "! crm node delete m2 2>&1 && crm node delete m3 2>&1")?;

@@ -243,7 +243,6 @@ impl Client<'_> {
             let commit = Commit { base: &base, start: &start, wanted: &wanted, replaces: false };
             self.commit(commit, terms)?;
             terms.expected = None;
-            self.await_change(&base)?;
         }
         Ok(result)
     }

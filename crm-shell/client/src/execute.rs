@@ -15,7 +15,7 @@ use crate::action::Action;
 use crate::client::{Client, WAIT};
 use crate::commit::{Commit, Terms};
 use crate::error::{Reason, Result};
-use crate::outcome::in_force;
+use crate::outcome::{UNDO, in_force, with_way_back};
 use crate::predict::{Effect, Outlook};
 use crate::revisions::number;
 
@@ -145,7 +145,9 @@ impl Client<'_> {
             }
             Watch::Wait | Watch::RollBack(_) => {
                 store(self, &terms)?;
-                in_force(self.miss(commit.base, &expected, WAIT)?)?;
+                let way_back = (!changes.is_empty()).then(|| UNDO.into());
+                in_force(self.miss(commit.base, &expected, WAIT)?)
+                    .map_err(|error| with_way_back(error, way_back))?;
             }
         }
         // What was down before is no reason for a rollback, but the request has not succeeded.
@@ -153,7 +155,7 @@ impl Client<'_> {
         let edited = resources(changes, Fate::Changed).filter(|id| !expected.contains(*id));
         let edited = BTreeSet::from_iter(edited.cloned());
         if !edited.is_empty() {
-            in_force(self.await_outcome(commit.base, &edited, WAIT)?)?;
+            in_force(self.await_shortfall(commit.base, &edited, WAIT)?)?;
         }
         Ok(Watched::InForce)
     }
@@ -164,7 +166,7 @@ impl Client<'_> {
         expected: &BTreeSet<String>,
         time: Duration,
     ) -> Result<Option<Reason>> {
-        self.await_outcome(before, expected, time)?
+        self.await_shortfall(before, expected, time)?
             .map_or_else(|| self.grave_setback(before), |it| Ok(Some(it)))
     }
 
@@ -190,7 +192,11 @@ impl Client<'_> {
         // If this fails too, the daemon reverts the commit when its time is up.
         let trial = self.access.state(None)?.trials.first().and_then(|trial| trial.version);
         if trial.is_some() {
-            self.apply(&Action::Undo(trial), settling)?;
+            // The wait below also clears the failures that would end an ordinary one.
+            let waits = std::mem::take(&mut self.settings.wait);
+            let reverted = self.apply(&Action::Undo(trial), settling);
+            self.settings.wait = waits;
+            reverted?;
         }
         let ran = outlook.placement.iter().filter(|it| !it.before.is_empty());
         match self.await_return(commit.base, &ran.map(|it| it.resource.clone()).collect())? {
@@ -235,6 +241,6 @@ impl Client<'_> {
                 })?;
             }
         }
-        self.await_outcome(before, ran, WAIT)
+        self.await_shortfall(before, ran, WAIT)
     }
 }

@@ -1,26 +1,84 @@
-//! Whether the cluster has reached the state that a change was meant to produce.
+//! The one wait after a change: whether the cluster has reached the state that the change was meant to produce.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use crm_core::cib::{Element, upgrade};
+use crm_core::cib::{Element, Version, upgrade};
 use crm_core::model::status::{self, Standing, history::base};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 
 use crate::client::{Client, WAIT};
 use crate::error::{Error, Reason, Result};
-use crate::predict::now;
+use crate::predict::{Load, Predictor, Repair, Snapshot, as_it_is, nodes_with_failures, now};
 use crate::problems::{self, Assessment, Code, Problem, Scope, Severity};
-use crate::resources::names::targets;
+use crate::resources::names::named;
 use crate::resources::places::Places;
-use crate::service::Serving;
 
 /// How often an idle cluster is asked whether an agent has made a promotion possible.
 const POLL: Duration = Duration::from_millis(250);
 
 /// How long a service that was up before a change may wait for such a promotion.
 const PROMOTION_WAIT: Duration = Duration::from_secs(30);
+
+/// The way back from a commit.
+pub(crate) const UNDO: &str = "'crm configure undo' reverts the last commit";
+
+/// What a change has to achieve, besides leaving no service down after a failure.
+#[derive(Default)]
+pub(crate) struct Goal {
+    /// These resources have to be up, whatever may prevent that.
+    pub expected: BTreeSet<String>,
+    /// The change is about these primitives, so a failure that keeps them down counts even if it is older.
+    pub subjects: BTreeSet<String>,
+}
+
+impl Goal {
+    /// An expected resource is also missed if it depends on one that is disabled.
+    fn is_spoiled_by(&self, problem: &Problem) -> bool {
+        let is_held = problem.code == Code::ResourceStoppedOnPurpose;
+        is_outage(problem) || is_held && self.expected.contains(subject(problem))
+    }
+}
+
+/// The cluster before a change.
+struct Earlier<'a> {
+    cib: &'a Element,
+    load: Load,
+    /// The subjects of its outages.
+    down: BTreeSet<String>,
+}
+
+impl Earlier<'_> {
+    fn read(cib: &Element) -> Result<Earlier<'_>> {
+        let upgraded = upgrade(cib).map_err(crate::predict::Error::from)?;
+        let assessment = Assessment::new(&upgraded, None, now());
+
+        let outages = assessment.problems.iter().filter(|problem| is_outage(problem));
+        let down = outages.map(|problem| subject(problem).to_string()).collect();
+        Ok(Earlier { cib, load: Load::of(&assessment.cluster), down })
+    }
+
+    /// Whether an operation of this resource, or of one inside it, has failed since.
+    fn has_failed_since(&self, current: &Element, problems: &[Problem], resource: &str) -> bool {
+        let mut primitives = primitives_of(current, &[resource.into()]);
+        primitives.insert(resource.into());
+
+        let is_new = |id: &str| !failure_keys(current, id).is_subset(&failure_keys(self.cib, id));
+        primitives.iter().any(|id| has_failed(problems, id) && is_new(id))
+    }
+}
+
+/// The primitives in these resources or tags.
+pub(crate) fn primitives_of(cib: &Element, names: &[String]) -> BTreeSet<String> {
+    let configuration = Configuration::new(cib);
+    let ids: Vec<String> = names.iter().flat_map(|name| named(&configuration, name)).collect();
+
+    let resources = ids.iter().filter_map(|id| configuration.find_resource(id));
+    let parts = resources.flat_map(|found| found.element.descendants().chain([found.element]));
+    let primitives = parts.filter(|part| part.name() == "primitive");
+    primitives.filter_map(Element::id).map(String::from).collect()
+}
 
 /// An agent's condition does not count: the resource has started, and what it serves may be set up later.
 fn is_outage(problem: &Problem) -> bool {
@@ -93,18 +151,38 @@ pub(crate) fn in_force(miss: Option<Reason>) -> Result<()> {
     })
 }
 
+/// Puts the command that takes a change back before the other advice of a missed goal.
+pub(crate) fn with_way_back(error: Error, way_back: Option<String>) -> Error {
+    match (error, way_back) {
+        (Error::Failed(reason), Some(way_back)) => {
+            let advice: Vec<String> = [way_back].into_iter().chain(reason.help.clone()).collect();
+            Error::Failed(reason.help(advice.join("; ")))
+        }
+        (error, _) => error,
+    }
+}
+
 impl Client<'_> {
     /// If the settings ask for it, waits for the cluster after a change of the CIB `before`.
     ///
     /// # Errors
-    /// Those of [`wait`](Self::wait); [`Error::Failed`] if a resource is down since then, because an operation has failed.
+    /// Those of [`wait`](Self::wait); [`Error::Failed`] if the change has left a resource down because of a failure.
     pub fn await_change(&mut self, before: &Element) -> Result<()> {
-        match self.settings.wait {
-            true => self
-                .await_services(before, &BTreeSet::new(), WAIT)
-                .and_then(|()| self.report_setbacks(before)),
-            false => Ok(()),
+        if !self.settings.wait {
+            return Ok(());
         }
+
+        self.await_goal(before, &Goal::default()).map_err(|error| {
+            let epoch = |cib: &Element| Version::of(cib).epoch;
+            let has_committed = self.cib().is_ok_and(|cib| epoch(&cib) != epoch(before));
+            with_way_back(error, has_committed.then(|| UNDO.into()))
+        })
+    }
+
+    /// The wait that `-w` asks for.
+    pub(crate) fn await_goal(&mut self, before: &Element, goal: &Goal) -> Result<()> {
+        in_force(self.await_outcome(before, goal, WAIT)?)?;
+        self.report_setbacks(before)
     }
 
     /// Waits until the cluster is idle after a change of the CIB `before`, and the `expected` resources are up. An idle cluster
@@ -118,17 +196,32 @@ impl Client<'_> {
         expected: &BTreeSet<String>,
         timeout: Duration,
     ) -> Result<()> {
-        in_force(self.await_outcome(before, expected, timeout)?)
+        in_force(self.await_shortfall(before, expected, timeout)?)
     }
 
     /// The same, with what is down as the result.
-    pub(crate) fn await_outcome(
+    ///
+    /// # Errors
+    /// Those of [`wait`](Self::wait).
+    pub fn await_shortfall(
         &mut self,
         before: &Element,
         expected: &BTreeSet<String>,
         timeout: Duration,
     ) -> Result<Option<Reason>> {
-        let (deadline, mut idle_since) = (Instant::now() + timeout, None);
+        let goal = Goal { expected: expected.clone(), subjects: BTreeSet::new() };
+        self.await_outcome(before, &goal, timeout)
+    }
+
+    fn await_outcome(
+        &mut self,
+        before: &Element,
+        goal: &Goal,
+        timeout: Duration,
+    ) -> Result<Option<Reason>> {
+        let deadline = Instant::now() + timeout;
+        let mut idle_since = None;
+
         loop {
             self.wait(deadline.saturating_duration_since(Instant::now()).max(POLL))?;
             let all = self.current_problems()?;
@@ -137,46 +230,99 @@ impl Client<'_> {
             if is_starting && Instant::now() < deadline && !self.access.state(None)?.idle {
                 continue;
             }
-            let outages: Vec<&Problem> = all.iter().filter(|it| is_outage(it)).collect();
+
+            let outages: Vec<&Problem> =
+                all.iter().filter(|problem| goal.is_spoiled_by(problem)).collect();
             if outages.is_empty() {
                 return Ok(None);
             }
-            let earlier = upgrade(before).map(|cib| Assessment::new(&cib, None, now()));
-            let (earlier, services) =
-                earlier.map(|it| (it.problems, it.services)).unwrap_or_default();
+
+            let earlier = Earlier::read(before)?;
             let current = self.cib()?;
-            let is_new = |name: &str| {
-                let was_down =
-                    earlier.iter().any(|problem| is_outage(problem) && subject(problem) == name);
-                !was_down || !failure_keys(&current, name).is_subset(&failure_keys(before, name))
-            };
-            let is_failure =
-                |name: &str| has_failed(&all, name) && (is_new(name) || expected.contains(name));
-            if let Some(problem) = outages.iter().find(|it| is_failure(subject(it))) {
+            let is_expected = |problem: &&&Problem| goal.expected.contains(subject(problem));
+            let failed = outages.iter().find(|problem| {
+                earlier.has_failed_since(&current, &all, subject(problem))
+                    || is_expected(problem) && has_failed(&all, subject(problem))
+            });
+            if let Some(problem) = failed {
                 return Ok(Some(reason(problem)));
             }
-            let may_follow = outages.iter().any(|it| it.code == Code::ResourceNotPromoted)
-                && Instant::now() < deadline;
-            let was_up = |name: &str| {
-                services.iter().any(|it| it.serving == Serving::Up && it.has_part(name))
-            };
-            let interrupted = outages.iter().find(|it| was_up(subject(it)));
-            match (outages.iter().find(|it| expected.contains(subject(it))), interrupted) {
-                (Some(problem), _) if !may_follow => return Ok(Some(reason(problem))),
-                (Some(_), _) => {}
-                (None, Some(_))
-                    if may_follow
-                        && idle_since.get_or_insert_with(Instant::now).elapsed()
-                            < PROMOTION_WAIT => {}
-                // That may be the purpose of the change, as when the last node is put into standby.
-                (None, Some(problem)) => {
-                    self.report(Message::warning(&problem.text).help(&problem.help));
-                    return Ok(None);
-                }
-                (None, None) => return Ok(None),
+
+            let missed = outages.iter().find(is_expected);
+            let interrupted = outages.iter().find(|problem| earlier.load.serves(subject(problem)));
+            let idle_time = idle_since.get_or_insert_with(Instant::now).elapsed();
+            let is_patient =
+                missed.is_some() || interrupted.is_some() && idle_time < PROMOTION_WAIT;
+            let lacks_promotion =
+                outages.iter().any(|problem| problem.code == Code::ResourceNotPromoted);
+            if lacks_promotion && is_patient && Instant::now() < deadline {
+                std::thread::sleep(POLL);
+                continue;
             }
-            std::thread::sleep(POLL);
+
+            if let Some(problem) = missed {
+                return Ok(Some(reason(problem)));
+            }
+            if let Some(problem) = self.held_down_by_failure(&earlier, current, &outages, goal)? {
+                return Ok(Some(reason(problem)));
+            }
+            // That may be the purpose of the change, as when the last node is put into standby.
+            if let Some(problem) = interrupted {
+                self.report(Message::warning(&problem.text).help(&problem.help));
+            }
+            return Ok(None);
         }
+    }
+
+    /// An outage that concerns the change, and that the cluster would end but for an earlier failure.
+    fn held_down_by_failure<'p>(
+        &mut self,
+        earlier: &Earlier<'_>,
+        current: Element,
+        outages: &[&'p Problem],
+        goal: &Goal,
+    ) -> Result<Option<&'p Problem>> {
+        let load = Load::of(&as_it_is(&current)?);
+        let current = Snapshot::new(current);
+        let predictor = Predictor::new(self.access, &current)?;
+        let find = |is_meant: &dyn Fn(&str) -> bool| {
+            let mut down = outages.iter().copied().filter(|problem| !load.serves(subject(problem)));
+            down.find(|problem| is_meant(subject(problem)))
+        };
+
+        let find_repairable = |is_meant: &dyn Fn(&str) -> bool, repair| -> Result<_> {
+            if find(is_meant).is_none() {
+                return Ok(None);
+            }
+            let repaired = predictor.load_after(&current, repair)?;
+            Ok(find(&|name| is_meant(name) && repaired.serves(name)))
+        };
+
+        // A replica that cannot take over has failed too. One of a new clone may only be slow to get its score.
+        let was_up = |name: &str| earlier.load.serves(name);
+        if let Some(problem) = find_repairable(&was_up, Repair::OperationsAndReplicas)? {
+            return Ok(Some(problem));
+        }
+
+        let is_concerned =
+            |name: &str| !earlier.down.contains(name) || goal.subjects.contains(name);
+        if let Some(problem) = find_repairable(&is_concerned, Repair::Operations)? {
+            return Ok(Some(problem));
+        }
+
+        // What was down before concerns the change only if that has offered it a node on which it has failed.
+        for node in nodes_with_failures(&current) {
+            let offered = predictor.load_after(&current, Repair::OperationsOn(node))?;
+            if find(&|name| offered.serves(name)).is_none() {
+                continue;
+            }
+
+            let known = predictor.load_after(earlier.cib, Repair::OperationsOn(node))?;
+            if let Some(problem) = find(&|name| offered.serves(name) && !known.serves(name)) {
+                return Ok(Some(problem));
+            }
+        }
+        Ok(None)
     }
 
     /// Warns about the operations that have failed since the CIB `before`, although the cluster may have recovered from
@@ -219,25 +365,9 @@ impl Client<'_> {
         }
     }
 
-    /// If the settings ask for it, waits until resources have started, or stopped. Their role may have been set already.
-    pub(crate) fn await_role(&mut self, names: &[String], runs: bool) -> Result<()> {
-        if !self.settings.wait || !self.access.is_live() {
-            return Ok(());
-        }
-        self.wait(WAIT)?;
-        let cib = self.cib()?;
-        let (configuration, mut primitives) = (Configuration::new(&cib), BTreeSet::new());
-        for name in names {
-            let resources = targets(&configuration, name)?;
-            let resources = resources.iter().filter_map(|id| configuration.find_resource(id));
-            let parts = resources.flat_map(|it| it.element.descendants().chain([it.element]));
-            let parts = parts.filter(|it| it.name() == "primitive").filter_map(Element::id);
-            primitives.extend(parts.map(String::from));
-        }
-        if runs {
-            return self.await_services(&cib, &primitives, WAIT);
-        }
-        let places = Places::of(&cib);
+    /// Fails if one of these primitives is still running.
+    pub(crate) fn require_stopped(&mut self, primitives: &BTreeSet<String>) -> Result<()> {
+        let places = Places::of(&self.cib()?);
         let Some(id) = primitives.iter().find(|id| places.is_running(id)) else { return Ok(()) };
         let reason = Reason::new(format!("the change is in force, but {id} is still running"));
         Err(Error::Failed(reason.help(format!("'crm why {id}' shows the reason"))))

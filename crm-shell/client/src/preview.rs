@@ -4,6 +4,7 @@ use crm_core::cib::Element;
 use crm_core::model::status::planning::assume_probes;
 use crm_language::configuration::Configuration;
 use crm_language::diff::{self, Change};
+use crm_language::message::Message;
 
 use crate::access::{Access as _, FileAccess};
 use crate::action::Action;
@@ -102,10 +103,21 @@ impl Client<'_> {
 
     /// Applies an action to a copy of `cib`, and returns that.
     fn rehearse(&mut self, cib: &Element, action: &Action) -> Result<Element> {
+        let (written, messages) = self.rehearse_quietly(cib, action);
+        messages.into_iter().for_each(|message| self.report(message));
+        written
+    }
+
+    /// The same, and returns the messages instead of reporting them.
+    pub(crate) fn rehearse_quietly(
+        &mut self,
+        cib: &Element,
+        action: &Action,
+    ) -> (Result<Element>, Vec<Message>) {
         // The copy has no revision history.
         let reversion = match action {
-            Action::Undo(version) => Some(self.undo(cib, *version)?),
-            Action::Rollback(version) => Some(self.rollback(cib, *version)?),
+            Action::Undo(version) => Some(self.undo(cib, *version)),
+            Action::Rollback(version) => Some(self.rollback(cib, *version)),
             _ => None,
         };
         let mut copy = FileAccess::in_memory(cib.clone());
@@ -117,11 +129,12 @@ impl Client<'_> {
             scratch = scratch.with_agents(&mut **agents);
         }
         let outcome = match reversion {
-            Some(reversion) => scratch.revert(cib.clone(), reversion, &mut Terms::default()),
+            Some(reversion) => reversion.and_then(|reversion| {
+                scratch.revert(cib.clone(), reversion, &mut Terms::default())
+            }),
             None => scratch.apply(action, Terms::default()).map(drop),
         };
-        scratch.take_messages().into_iter().for_each(|message| self.report(message));
-        outcome?;
-        Ok(copy.cib()?)
+        let messages = scratch.take_messages();
+        (outcome.and_then(|()| Ok(copy.cib()?)), messages)
     }
 }

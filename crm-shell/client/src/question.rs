@@ -29,8 +29,8 @@ pub enum Question {
     Rebase,
     /// Whether to commit a resource that manages the ring address of a node. A warning has named both.
     ManageNodeAddress,
-    /// Whether to take a service away from the only good copy of its data. A warning has named the other copy.
-    LeaveOnlyCopy,
+    /// Whether to continue with work that may leave a service down. A warning has named the service and the reason.
+    AcceptOutage,
 }
 
 impl fmt::Display for Question {
@@ -55,7 +55,7 @@ impl fmt::Display for Question {
             }
             Question::Rebase => f.write_str("Put your changes on top of that"),
             Question::ManageNodeAddress => f.write_str("Commit it anyway"),
-            Question::LeaveOnlyCopy => f.write_str("Continue anyway"),
+            Question::AcceptOutage => f.write_str("Continue anyway"),
         }
     }
 }

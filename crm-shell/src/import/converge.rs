@@ -72,14 +72,21 @@ impl Committed {
         let version = self.version.ok_or("the revision of the import is unknown")?;
         // The first import has disabled fencing. With fencing and no device, the cluster would stop nothing.
         let is_first = crm_client::import::primitives(&self.before) == 0;
-        let nodes = vec![session.access.state(None)?.local_node];
+        let node = session.access.state(None)?.local_node;
         if is_first {
-            attempt(session, &Action::Standby { nodes: nodes.clone(), until_reboot: true })??;
+            // The services are meant to stop, so this bypasses the guard of a standby.
+            let standby = Action::SetNodeAttribute {
+                node: node.clone(),
+                name: "standby".into(),
+                value: Some("on".into()),
+                transient: true,
+            };
+            attempt(session, &standby)??;
             daemon::wait_idle(session)?;
         }
         attempt(session, &Action::Undo(Some(version)))??;
         if is_first {
-            attempt(session, &Action::Online(nodes))??;
+            attempt(session, &Action::Online(vec![node]))??;
         }
         daemon::wait_idle(session)
     }

@@ -1,28 +1,28 @@
 //! `cluster roll`: runs a command on one drained node after the other.
 
 mod job;
-mod load;
 
 use std::time::Duration;
 
 use crm_api::proto::StateReply;
 use crm_client::describe::node_list;
-use crm_client::replicas::Departure;
+use crm_client::predict::{Cost, Outage, as_it_is};
+use crm_client::replicas::Hindrance;
+use crm_client::service::Serving;
+use crm_client::{Action, Planned, WAIT};
 use crm_core::cib::{Element, remote};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::written;
 use crm_language::message::Message;
 
 use self::job::{Job, quote};
-use self::load::{Load, Shortfall};
 use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
 use crate::command::Call;
 use crate::conf_file;
 use crate::failure::{Failure, Outcome};
+use crate::request::with_client;
 use crate::session::Session;
 use crate::setup::init;
-use crm_client::predict::as_it_is;
-use crm_client::predict::{Predictor, Snapshot};
 
 const RECORD: &str = crm_client::problems::unfinished::ROLL;
 /// How long each step may take unless `--timeout` is given.
@@ -325,25 +325,11 @@ impl Roll {
                 format!("the other nodes have no quorum while {node} reboots"),
             )?;
         }
-        let departure = Departure::Nodes(&[node.into()]);
-        if let Some(state) = crate::request::with_client(session, |client| {
-            client.await_data(departure, self.timeout)
-        })? {
-            refuse_unless_forced(session, format!("{node} has the only good copy: {state}"))?;
-        }
-        let may_catch_up = !position.done.is_empty() && !session.options.force;
-        let what = format!("a replica that can take over from {node}");
-        let (before, shortfall) = wait_for(session, &what, self.timeout, |session| {
-            let (before, shortfall) = forecast_drain(session, node)?;
-            // A replica that was just patched can be promoted only after it has synchronized.
-            let waits = may_catch_up && matches!(shortfall, Some(Shortfall::Promotion(_)));
-            Ok((!waits).then_some((before, shortfall)))
-        })?;
-        if let Some(shortfall) = shortfall {
-            refuse_load(session, node, &shortfall)?;
-        }
+        self.guard(session, node, !position.done.is_empty())?;
+
         session.note(format!("{step}: draining"));
-        let cluster = as_it_is(&session.access.cib()?)?;
+        let before = session.access.cib()?;
+        let cluster = as_it_is(&before)?;
         let drained = !cluster.node_named(node).is_some_and(|node| cluster[node].standby);
         let next = Position { node: node.to_owned(), drained, ..position.clone() };
         commit(session, |cib| {
@@ -354,45 +340,94 @@ impl Roll {
         })?;
         *position = next;
         wait_until_idle(session, &format!("{node} to be drained"), &[], self.timeout)?;
-        let after = Load::of(&as_it_is(&session.access.cib()?)?);
-        let taken_over = match before.shortfall(&after) {
-            Some(shortfall) if !session.options.force => {
-                Err(format!("the other nodes did not take over from {node}: {shortfall}").into())
-            }
-            _ => require_empty(session, node),
-        };
+
+        let taken_over =
+            require_takeover(session, &before, node).and_then(|()| require_empty(session, node));
         if taken_over.is_err() {
             position.release(session)?;
         }
         taken_over
     }
+
+    /// A roll refuses what other commands only warn of, unless nothing but a readiness check speaks against it.
+    fn guard(&self, session: &mut Session, node: &str, follows_another: bool) -> Outcome {
+        let action = standby(node);
+        let planned = Planned::Action(&action);
+        let is_forced = session.options.force;
+
+        let what = format!("a replica that can take over from {node}");
+        let objections = wait_for(session, &what, self.timeout, |session| {
+            let objections =
+                with_client(session, |client| client.objections(planned, self.timeout))?;
+
+            // A replica that was just patched can be promoted only after it has synchronized.
+            let may_catch_up = follows_another
+                && !is_forced
+                && objections.copy.is_none()
+                && lacks_promotion(&objections.cost);
+            Ok((!may_catch_up).then_some(objections))
+        })?;
+
+        if !is_forced {
+            if let Some(Hindrance::Unusable(state)) = &objections.copy {
+                return refuse_unless_forced(
+                    session,
+                    format!("{node} has the only good copy: {state}"),
+                );
+            }
+            refuse_load(session, node, &objections.cost)?;
+        }
+        Ok(with_client(session, |client| client.overrule(&objections))?)
+    }
+}
+
+fn standby(node: &str) -> Action {
+    Action::Standby { nodes: vec![node.into()], until_reboot: false }
+}
+
+fn certain_outages(cost: &Cost) -> impl Iterator<Item = &Outage> {
+    cost.outages.iter().filter(|outage| outage.is_certain)
+}
+
+fn lacks_promotion(cost: &Cost) -> bool {
+    certain_outages(cost).any(|outage| outage.lacks_promotion)
 }
 
 /// Refuses a roll that would stop halfway, before it changes anything. Promotions are checked when a node's turn
 /// comes, since a replica may have caught up by then.
 fn require_capacity(session: &mut Session, nodes: &[String]) -> Outcome {
     for node in nodes {
-        if let (_, Some(shortfall @ Shortfall::Stopped(_))) = forecast_drain(session, node)? {
-            refuse_load(session, node, &shortfall)?;
+        let cost = with_client(session, |client| Ok(client.cost(Planned::Action(&standby(node)))))?;
+        if !lacks_promotion(&cost) {
+            refuse_load(session, node, &cost)?;
         }
     }
     Ok(())
 }
 
-fn refuse_load(session: &mut Session, node: &str, shortfall: &Shortfall) -> Outcome {
-    let problem = format!("the other nodes cannot carry the load of {node}: {shortfall}");
+fn refuse_load(session: &mut Session, node: &str, cost: &Cost) -> Outcome {
+    let Some(outage) = certain_outages(cost).next() else { return Ok(()) };
+
+    let problem = format!("the other nodes cannot carry the load of {node}: {outage}");
     refuse_unless_forced(session, problem)
 }
 
-/// The present load, and what of it would be lost with a node in standby.
-fn forecast_drain(session: &mut Session, node: &str) -> Result<(Load, Option<Shortfall>), Failure> {
-    let cib = &Snapshot::new(session.access.cib()?);
-    let mut drained = Element::clone(cib);
-    set_standby(&mut drained, node, "on");
-    let after = as_it_is(&Predictor::new(session.access.as_mut(), cib)?.settled(&drained)?)?;
-    let before = Load::of(&as_it_is(cib)?);
-    let shortfall = before.shortfall(&Load::of(&after));
-    Ok((before, shortfall))
+/// Everything that ran in the CIB `before` has to run again.
+fn require_takeover(session: &mut Session, before: &Element, node: &str) -> Outcome {
+    if session.options.force {
+        return Ok(());
+    }
+
+    let services = crm_client::problems::assess(before, session.access.as_mut())?.services;
+    let running = services.into_iter().filter(|service| service.serving != Serving::Down);
+    let expected = running.flat_map(|service| service.parts).collect();
+
+    match with_client(session, |client| client.await_shortfall(before, &expected, WAIT))? {
+        Some(reason) => {
+            Err(format!("the other nodes did not take over from {node}: {}", reason.text).into())
+        }
+        None => Ok(()),
+    }
 }
 
 fn require_empty(session: &mut Session, node: &str) -> Outcome {

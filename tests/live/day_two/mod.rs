@@ -1,6 +1,7 @@
 //! Everyday administration on real daemons, judged by what the agents were asked to do.
 
 mod cluster;
+mod guard;
 mod resources;
 
 use libtest_mimic::Failed;
@@ -14,6 +15,9 @@ const SCENES: &[Scene] = &[
     scene("mistakes_are_refused_and_change_nothing", resources::mistakes),
     scene("a_cleanup_disturbs_nothing_that_is_healthy", resources::cleanups),
     scene("waiting_fails_if_a_service_is_left_down", resources::failed_takeover),
+    scene("work_that_leaves_a_service_down_warns_and_asks", guard::warnings),
+    scene("a_standby_with_a_broken_replica_warns_and_its_wait_fails", guard::broken_replica),
+    scene("waiting_fails_only_for_an_outage_that_concerns_the_command", guard::earlier_failures),
     scene("two_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::two_nodes),
     scene("three_nodes_are_stopped_renamed_rekeyed_and_patched", cluster::three_nodes),
     scene("a_stop_is_completed_after_a_crash_of_the_daemon", cluster::crash_during_stop),

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use crate::action::Action;
-use crate::client::{Client, WAIT};
+use crm_core::cib::{Element, upgrade};
+
+use crate::client::Client;
 use crate::error::{Error, Reason, Result};
 use crate::problems::{Assessment, Daemon, require_status};
-use crate::question::Question;
-use crate::replicas::{AGENTS, Departure, Hindrance};
+use crate::replicas::{AGENTS, Departure, Hindrance, Replicated};
 
 const POLL: Duration = Duration::from_millis(500);
 /// The least time between two notes of the progress.
@@ -16,48 +16,18 @@ const NOTE_PERIOD: Duration = Duration::from_secs(10);
 const GRACE: Duration = Duration::from_secs(20);
 
 impl Client<'_> {
-    pub(super) fn await_data_for(&mut self, action: &Action) -> Result<()> {
-        let departure = match action {
-            Action::Standby { nodes, .. } => Departure::Nodes(nodes),
-            Action::Move { resource, node: Some(node), .. } => Departure::To(resource, node),
-            Action::Move { resource, node, .. } | Action::Ban { resource, node, .. } => {
-                Departure::From(resource, node.as_deref())
-            }
-            _ => return Ok(()),
-        };
-        let Some(state) = self.await_data(departure, WAIT)? else { return Ok(()) };
-        self.accept_outage(&state)
-    }
-
-    /// Warns of a copy that cannot take over, and asks whether to continue.
-    ///
-    /// # Errors
-    /// The answer is no.
-    pub fn accept_outage(&mut self, state: &str) -> Result<()> {
-        self.warn(format!("{state}, so the service may not be able to continue there"));
-        self.require(Question::LeaveOnlyCopy)
-    }
-
-    /// Waits while a copy that the work needs is catching up, unless the request is forced. Returns the state of one that is
-    /// unusable and does not catch up.
-    ///
-    /// # Errors
-    /// The timeout has expired, or the user has interrupted the wait or has declined a filtered replica.
-    pub fn await_data(
+    /// Waits while a copy that the work needs is catching up, unless the request is forced. Returns what no waiting resolves.
+    pub(crate) fn await_data(
         &mut self,
         departure: Departure<'_>,
         timeout: Duration,
-    ) -> Result<Option<String>> {
+    ) -> Result<Option<Hindrance>> {
         let begin = Instant::now();
         let (mut hopeful, mut noted) = (begin, None::<(Instant, String)>);
         while let Some(hindrance) = self.hindrance(departure) {
             let state = match hindrance {
-                Hindrance::Unusable(state) if hopeful.elapsed() >= GRACE => return Ok(Some(state)),
-                Hindrance::Resting(state) => return Ok(Some(state)),
-                Hindrance::Filtered(state) => {
-                    self.warn(format!("{state}, so clients will miss them there"));
-                    return self.require(Question::LeaveOnlyCopy).map(|()| None);
-                }
+                Hindrance::Unusable(_) if hopeful.elapsed() >= GRACE => return Ok(Some(hindrance)),
+                Hindrance::Filtered(_) => return Ok(Some(hindrance)),
                 Hindrance::Unusable(state) => state,
                 Hindrance::CatchingUp(state) => {
                     hopeful = Instant::now();
@@ -90,16 +60,19 @@ impl Client<'_> {
             return None;
         }
         let cib = self.access.cib().ok().filter(|cib| require_status(cib).is_ok())?;
+        let (replicated, is_busy) = self.replicated_data(&cib)?;
+        replicated.iter().filter_map(|data| data.hindrance(departure, is_busy)).min()
+    }
+
+    /// The replicated data, and whether the cluster is carrying out a plan. None without such data, or without quorum.
+    pub(crate) fn replicated_data(&mut self, cib: &Element) -> Option<(Vec<Replicated>, bool)> {
         cib.at(&["configuration", "resources"])?
             .descendants()
             .find(|it| it.attr("type").is_some_and(|kind| AGENTS.contains(&kind)))?;
+
         let daemon = Daemon::ask(self.access)?;
         let is_busy = !daemon.state().filter(|state| state.quorate)?.idle;
-        let assessment = Assessment::new(
-            &crm_core::cib::upgrade(&cib).ok()?,
-            Some(&daemon),
-            crate::clock::now(),
-        );
-        assessment.replicated.iter().filter_map(|data| data.hindrance(departure, is_busy)).min()
+        let assessment = Assessment::new(&upgrade(cib).ok()?, Some(&daemon), crate::clock::now());
+        Some((assessment.replicated, is_busy))
     }
 }

@@ -9,16 +9,20 @@ mod restart;
 mod revert;
 mod tickets;
 mod values;
+mod way_back;
 
+use crm_core::cib::Element;
 use crm_language::without_secrets;
 
 pub use revert::Reversion;
 pub use values::value_owner;
 
-use crate::action::{Action, DRAINED, ValueSet, drained_servers};
-use crate::client::Client;
+use crate::action::{Action, DRAINED, Scope, ValueSet, drained_servers};
+use crate::client::{Client, WAIT};
 use crate::commit::Terms;
 use crate::error::{Error, Result};
+use crate::guard::Planned;
+use crate::outcome::{Goal, primitives_of, with_way_back};
 
 /// What an action returns besides its messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,33 +33,6 @@ pub struct Applied {
     pub fencing: Option<String>,
 }
 
-/// Whether an action can start or stop resources without [`Client::change`], which waits for the outcome by itself.
-fn bypasses_commit_wait(action: &Action) -> bool {
-    matches!(
-        action,
-        Action::Standby { .. }
-            | Action::Online(_)
-            | Action::NodeMaintenance { .. }
-            | Action::SetNodeAttribute { .. }
-            | Action::Cleanup(_)
-            | Action::Refresh(_)
-            | Action::Ticket(..)
-    )
-}
-
-/// Adds the command that ends a standby which has had a bad outcome.
-fn with_way_back(error: Error, action: &Action) -> Error {
-    match (error, action) {
-        (Error::Failed(reason), Action::Standby { nodes, .. }) => {
-            let mut advice =
-                vec![format!("'crm node online {}' ends the standby", nodes.join(" "))];
-            advice.extend(reason.help.clone());
-            Error::Failed(reason.help(advice.join("; ")))
-        }
-        (error, _) => error,
-    }
-}
-
 impl Client<'_> {
     /// Carries out an action. It returns once the change is stored; [`wait`](Self::wait) returns once the cluster has
     /// acted on it.
@@ -64,7 +41,7 @@ impl Client<'_> {
     /// expected revision, the attribute of a single node is recorded with the command line of this process instead.
     ///
     /// # Errors
-    /// See [`Error`](crate::Error).
+    /// See [`Error`].
     pub fn apply(&mut self, action: &Action, mut terms: Terms) -> Result<Applied> {
         let terms = &mut terms;
         if terms.expected.is_some() || terms.note.command.is_empty() {
@@ -76,11 +53,18 @@ impl Client<'_> {
                 terms.note.command = format!("crm {line}");
             }
         }
-        self.await_data_for(action)?;
+        self.guard(Planned::Action(action), WAIT)?;
 
-        let is_awaited = self.settings.wait && bypasses_commit_wait(action);
-        let before = is_awaited.then(|| self.cib()).transpose()?;
+        let before = self.awaits(action).then(|| self.cib()).transpose()?;
+        let applied = self.carry_out(action, terms)?;
+        if let Some(before) = before {
+            self.await_action(action, &before, terms)
+                .map_err(|error| with_way_back(error, way_back::advice(action, &before)))?;
+        }
+        Ok(applied)
+    }
 
+    fn carry_out(&mut self, action: &Action, terms: &mut Terms) -> Result<Applied> {
         let one = std::slice::from_ref;
         let mut applied = Applied::default();
         match action {
@@ -120,7 +104,6 @@ impl Client<'_> {
             })?,
             Action::Standby { nodes, until_reboot } => {
                 self.set_attribute(nodes, "standby", Some("on"), *until_reboot, terms)?;
-                self.warn_if_no_node_is_left(nodes);
             }
             Action::Online(nodes) => {
                 self.set_attribute(nodes, "standby", None, true, terms)?;
@@ -148,14 +131,47 @@ impl Client<'_> {
             }
             Action::Confirm => self.confirm_commits(&terms.note)?,
         }
+        Ok(applied)
+    }
+
+    fn awaits(&self, action: &Action) -> bool {
+        self.access.is_live()
+            && match action {
+                Action::Fence(_) | Action::ConfirmFencing(_) | Action::Confirm => false,
+                Action::Move { wait: true, .. } => true,
+                _ => self.settings.wait,
+            }
+    }
+
+    /// Waits for the outcome of an action on the CIB `before`.
+    fn await_action(&mut self, action: &Action, before: &Element, terms: &mut Terms) -> Result<()> {
+        let mut goal = Goal::default();
         match action {
-            Action::Start(ids) => self.await_role(ids, true)?,
-            Action::Stop(ids) => self.await_role(ids, false)?,
+            Action::Start(names) => goal.expected = primitives_of(before, names),
+            Action::Move { resource, node: Some(_), .. }
+            | Action::Cleanup(Scope { resource: Some(resource), .. })
+            | Action::Refresh(Scope { resource: Some(resource), .. }) => {
+                goal.subjects = primitives_of(before, std::slice::from_ref(resource));
+            }
             _ => {}
         }
-        if let Some(before) = before {
-            self.await_change(&before).map_err(|error| with_way_back(error, action))?;
+
+        let outcome = self.await_goal(before, &goal);
+        if let Action::Move { resource, wait: true, .. } = action
+            && let Err(Error::Interrupted | Error::Access(_)) = outcome
+        {
+            self.warn(format!(
+                "the move continues, and its constraint stays until 'crm resource clear {resource}'"
+            ));
         }
-        Ok(applied)
+        outcome?;
+
+        match action {
+            Action::Stop(names) => self.require_stopped(&primitives_of(before, names)),
+            Action::Move { resource, node: Some(node), wait: true, .. } => {
+                self.arrive(before, resource, node, terms)
+            }
+            _ => Ok(()),
+        }
     }
 }

@@ -29,6 +29,11 @@ fn is_on(cib: &Element, id: &str, node: &str, promoted: bool) -> bool {
     places.iter().any(|place| place.node == node && (place.promoted || !promoted))
 }
 
+/// Where an instance runs already, only the promoted role is left to move.
+fn moves_role(cib: &Element, configuration: &Configuration, id: &str, node: &str) -> bool {
+    is_promotable(configuration, id) && is_on(cib, id, node, false)
+}
+
 impl Client<'_> {
     pub(super) fn move_to(
         &mut self,
@@ -39,13 +44,12 @@ impl Client<'_> {
         terms: &mut Terms,
     ) -> Result<()> {
         let is_live = self.access.is_live();
-        let (id, promoted, arrives, before) = self.change(terms, |this, cib, now| {
+        let (id, promoted, arrives) = self.change(terms, |this, cib, now| {
             require_resource(now, resource, "move")?;
             require_node(now, node)?;
             // The instances of a clone are placed as a whole.
             let id = owner(now, resource);
-            // Where an instance runs already, only the promoted role is left to move.
-            let promoted = is_promotable(now, &id) && is_on(cib, &id, node, false);
+            let promoted = moves_role(cib, now, &id, node);
             let role = match promoted {
                 true if now.schema() < SchemaVersion(3, 7) => "Master",
                 true => "Promoted",
@@ -74,15 +78,10 @@ impl Client<'_> {
                     .help(help)
                     .into());
             }
-            Ok((id, promoted, arrives, cib.clone()))
+            Ok((id, promoted, arrives))
         })?;
         if wait && is_live {
-            if let Err(error) = self.wait(WAIT) {
-                self.warn(format!("the move continues, and the constraint cli-prefer-{id} stays until 'crm resource clear {id}'"));
-                return Err(error);
-            }
-            self.report_setbacks(&before)?;
-            return self.arrive(&id, node, promoted, terms);
+            return Ok(());
         }
         let what = if promoted { format!("the promoted role of {id}") } else { id.clone() };
         let end = how_it_ends(&id, lifetime);
@@ -96,14 +95,23 @@ impl Client<'_> {
     }
 
     /// Checks that a resource runs on its target, and removes the constraint if it stays there without it.
-    fn arrive(&mut self, id: &str, node: &str, promoted: bool, terms: &mut Terms) -> Result<()> {
+    pub(super) fn arrive(
+        &mut self,
+        before: &Element,
+        resource: &str,
+        node: &str,
+        terms: &mut Terms,
+    ) -> Result<()> {
+        let configuration = Configuration::new(before);
+        let id = &owner(&configuration, resource);
+        let promoted = moves_role(before, &configuration, id, node);
+
         let otherwise = self.change(terms, |this, cib, now| {
             if !is_on(cib, id, node, promoted) {
                 let text =
                     format!("{id} does not run on {node}; the constraint cli-prefer-{id} stays");
-                return Err(Error::Failed(Reason::new(text).help(format!(
-                    "'why {id}' shows the reason, 'resource clear {id}' removes the constraint"
-                ))));
+                let help = format!("'crm why {id}' shows the reason");
+                return Err(Error::Failed(Reason::new(text).help(help)));
             }
             let mut without = now.clone();
             without.delete(&[preference_id(id)])?;
@@ -124,7 +132,7 @@ impl Client<'_> {
             )),
             None => self.note(format!("{id} runs on {node}, and no constraint is left behind")),
         }
-        Ok(())
+        if self.settings.wait { self.wait(WAIT) } else { Ok(()) }
     }
 
     /// Bans a resource from a node, or from the only one where it runs. `is_move` stands for a move without a target.

@@ -3,15 +3,13 @@
 use crm_api::proto::{AttributeUpdate, FenceRequest};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::Properties;
-use crm_core::rules::Moment;
-use crm_core::scheduler::{self, Input};
 use crm_language::configuration::Configuration;
 
 use crate::access::AccessError;
 use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
-use crate::problems::{require_status, runs_only_corosync};
+use crate::problems::runs_only_corosync;
 use crate::question::Question;
 use crate::resources::names::require_node;
 
@@ -57,19 +55,6 @@ impl Client<'_> {
             self.warn_if_unmanaged();
         }
         Ok(())
-    }
-
-    /// Warns if the standby of these nodes stops everything, unless they are all the nodes.
-    pub(super) fn warn_if_no_node_is_left(&mut self, nodes: &[String]) {
-        let cib = self.access.is_live().then(|| self.access.cib().ok()).flatten();
-        // To a user who may not read the status, every node looks offline.
-        let Some(cib) = cib.filter(|cib| require_status(cib).is_ok()) else { return };
-        let cluster = scheduler::status(&Input::new(&cib, Moment::now()));
-        if nodes.len() < cluster.nodes.len()
-            && cluster.nodes.iter().all(|node| node.standby || !node.online)
-        {
-            self.warn("every node is now in standby or offline, so no resource can run; 'crm node online NODE' ends a standby");
-        }
     }
 
     pub(super) fn fence(&mut self, node: &str) -> Result<String> {

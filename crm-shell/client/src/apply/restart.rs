@@ -48,7 +48,9 @@ impl Client<'_> {
                 Error::Failed(reason.help(format!("'crm why {id}' shows the reason")))
             })
         })?;
-        self.report_setbacks(&before)
+
+        // The wait that follows reports them.
+        if self.settings.wait { Ok(()) } else { self.report_setbacks(&before) }
     }
 
     fn prepare_restarts(&mut self, names: &[String]) -> Result<Vec<Restart>> {

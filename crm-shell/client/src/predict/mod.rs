@@ -5,7 +5,10 @@ mod commit;
 mod document;
 mod effect;
 pub mod environment;
+mod load;
+mod outages;
 mod outlook;
+mod repaired;
 pub mod shapes;
 #[cfg(test)]
 mod tests;
@@ -23,7 +26,11 @@ use crate::problems::{Daemon, as_planned};
 pub use crm_assess::{Fault, Place, Question};
 pub use document::{Snapshot, Trial, agents, as_it_is, document};
 pub use effect::Effect;
+pub(crate) use load::Load;
+pub(crate) use outages::Work;
+pub use outages::{Cost, Outage};
 pub use outlook::{Instance, Outlook, Placement, Step};
+pub(crate) use repaired::{Repair, nodes_with_failures};
 pub use why::{Explanation, why};
 
 /// Why there is no prediction.

@@ -24,8 +24,6 @@ pub enum Hindrance {
     Filtered(String),
     /// Nothing shows that it will end.
     Unusable(String),
-    /// The other copies are on nodes in standby, so waiting is of no use.
-    Resting(String),
 }
 
 impl Replicated {
@@ -53,20 +51,12 @@ impl Replicated {
         if !self.is_managed || !leaving.iter().any(serves) {
             return None;
         }
-        let resting = staying.iter().find(|it| it.presence == Presence::Resting);
-        let resting = resting.map(|it| {
-            Hindrance::Resting(format!(
-                "the other copy of {} is on {}, which is in standby or shutting down",
-                self.name(),
-                it.node
-            ))
-        });
         staying.retain(|it| {
             it.presence == Presence::Available
                 && it.is_assigned
                 && !it.drbd.as_ref().is_some_and(|it| it.is_client())
         });
-        staying.into_iter().map(|copy| self.obstacle(copy, is_busy)).min().unwrap_or(resting)
+        staying.into_iter().map(|copy| self.obstacle(copy, is_busy)).min().flatten()
     }
 
     /// Why a copy cannot take over now.
@@ -204,7 +194,7 @@ mod tests {
         data.copies[1].is_active = true;
         assert!(matches!(standby(&data, "n1"), Some(Hindrance::Unusable(_))));
         data.copies[1].presence = Presence::Resting;
-        assert!(matches!(standby(&data, "n1"), Some(Hindrance::Resting(_))));
+        assert_eq!(standby(&data, "n1"), None);
     }
 
     #[test]

@@ -44,9 +44,9 @@ pub fn continue_here(session: &mut Session, _: &Call<'_>) -> Outcome {
     Ok(with_client(session, |client| client.resume_import())?)
 }
 
-/// Asks before the restart of a daemon whose quorum rests on a confirmation, which its successor does not know of.
-pub(super) fn allows_restart(session: &mut Session, state: &StateReply) -> Outcome {
-    let Ok(conf) = ClusterConf::load(&crm_client::paths::cluster_conf()) else { return Ok(()) };
+/// Whether the daemon has quorum only through a confirmation, which its successor would not know of.
+pub(crate) fn rests_on_confirmation(state: &StateReply) -> bool {
+    let Ok(conf) = ClusterConf::load(&crm_client::paths::cluster_conf()) else { return false };
     let is_online =
         |name: &str| state.members.iter().any(|member| member.online && member.name == name);
     let online =
@@ -54,7 +54,12 @@ pub(super) fn allows_restart(session: &mut Session, state: &StateReply) -> Outco
     let has_votes =
         conf.node_list().settled_electorate(&online).is_won_by(&online, state.device_works());
     // A file with other nodes has been edited since the daemon read it, and says nothing about its quorum.
-    if !state.quorate || has_votes || online.len() != 1 || conf.nodes.len() != state.members.len() {
+    state.quorate && !has_votes && online.len() == 1 && conf.nodes.len() == state.members.len()
+}
+
+/// Asks before the restart of such a daemon.
+pub(super) fn allows_restart(session: &mut Session, state: &StateReply) -> Outcome {
+    if !rests_on_confirmation(state) {
         return Ok(());
     }
     let risk = "this node has quorum only because the others were confirmed as off. A restart ends that, and stops \

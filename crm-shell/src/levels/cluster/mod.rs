@@ -2,7 +2,7 @@
 
 mod adopted_dlm;
 pub mod compare;
-mod continuation;
+pub(crate) mod continuation;
 pub mod crash_test;
 mod export;
 pub mod fence_test;
@@ -11,7 +11,7 @@ pub mod health;
 pub mod migrate;
 mod notify;
 pub mod remote;
-mod state_disk;
+pub(crate) mod state_disk;
 
 use std::time::Duration;
 
@@ -483,14 +483,9 @@ fn stop(session: &mut Session, call: &Call<'_>) -> Outcome {
     if !groups.is_empty() && !session.options.force {
         refuse_in_maintenance(&Configuration::new(&session.access.cib()?), &groups)?;
     }
-    if takes_the_quorum(&mut *session.access, &before)? {
-        session
-            .warn("without this node the remaining nodes have no quorum, and stop their resources");
-    }
-    crate::request::with_client(session, |client| {
-        let here = crm_client::replicas::Departure::Nodes(std::slice::from_ref(&before.local_node));
-        client.await_data(here, STOP_WITHIN)?.map_or(Ok(()), |state| client.accept_outage(&state))
-    })?;
+    let ends_quorum = takes_the_quorum(&mut *session.access, &before)?;
+    let shutdown = crm_client::Planned::Shutdown { node: &before.local_node, ends_quorum };
+    crate::request::with_client(session, |client| client.guard(shutdown, STOP_WITHIN))?;
     let left = power::left_running(session, &before);
     crate::daemon::stop(session, &before, STOP_WITHIN)?;
     if !left.is_empty() {

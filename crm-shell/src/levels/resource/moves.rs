@@ -44,8 +44,8 @@ fn no_node(name: &str, error: &Error) -> Message {
 
 pub(super) fn do_move(session: &mut Session, call: &Call<'_>) -> Outcome {
     let Arguments { node, lifetime, force, wait } = arguments(session, call)?;
-    // At the prompt, a move without a target need not be forced.
-    let force = force || node.is_none() && session.interactive;
+    // At the prompt, a move without a target need not be forced in a file either.
+    let force = force || node.is_none() && session.interactive && !session.access.is_live();
     let action = Action::Move { resource: call.arguments[0].text.clone(), node, lifetime, wait };
     session.editor = None;
     let terms = crate::request::terms(session);

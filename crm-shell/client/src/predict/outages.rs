@@ -1,0 +1,323 @@
+//! Which services planned work would leave down.
+//!
+//! The cluster is simulated until it is stable, with and without the work. A service that is down or about to stop anyway
+//! is therefore not blamed on the work, and one that is just moving counts as up.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crm_api::trouble::Trouble;
+use crm_assess::{Cause, FailedTest, Obstacle, Prediction, Question, Settings};
+use crm_core::cib::Element;
+use crm_core::model::attributes::{AttributeChange, set_attribute};
+use crm_core::model::status::{self, NodeState, StatusMut};
+use crm_core::scheduler::{self, Input};
+
+use super::document::{agents, document};
+use super::load::{Load, Loss};
+use super::{Error, Predictor};
+use crate::acl_filter::{Filter, hidden_resources};
+use crate::describe::node_list;
+
+/// The most failed checks that one outage lists.
+const LISTED: usize = 3;
+
+/// Planned work, in the terms of the predictor. A document is the CIB that the user has read, after the change.
+#[derive(Clone, Copy)]
+pub(crate) enum Work<'a> {
+    /// These nodes give up their resources.
+    Drain {
+        nodes: &'a [String],
+        /// The other nodes then have no quorum.
+        ends_quorum: bool,
+    },
+    /// A constraint changes.
+    Change(&'a Element),
+    /// These resources are disabled. Their own services are meant to go down.
+    Stop(&'a Element, &'a [String]),
+    /// Resources are disabled, and enabled again once they have stopped.
+    Restart(&'a Element),
+}
+
+/// Services that would stay down for one cause.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Outage {
+    /// The services.
+    pub services: Vec<String>,
+    /// Why, and what to do. It is empty if the user may not read it.
+    pub cause: Cause,
+    /// The scheduler would not even try to recover them. Otherwise the outage rests on checks of the nodes, which can be wrong.
+    pub is_certain: bool,
+    /// Instances keep running, and none of them can be promoted.
+    pub lacks_promotion: bool,
+}
+
+impl fmt::Display for Outage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let services = node_list(self.services.iter().map(String::as_str), ", ");
+        write!(f, "{services} would stay down")?;
+
+        match self.cause.reasons.is_empty() {
+            true => Ok(()),
+            false => write!(f, ": {}", self.cause.reasons.join("; ")),
+        }
+    }
+}
+
+/// What planned work would cost.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Cost {
+    /// The services that would stay down.
+    pub outages: Vec<Outage>,
+    /// Why the cluster could not start again what the work stops, if so.
+    pub irreversible: Option<String>,
+}
+
+/// A state in which the cluster has nothing left to do.
+struct Settled {
+    prediction: Prediction,
+    load: Load,
+    /// What the checks of the nodes have ruled out on the way.
+    obstacles: Vec<Obstacle>,
+}
+
+/// Whether a simulation believes the checks of the nodes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Checks {
+    Heeded,
+    Ignored,
+}
+
+struct Simulation<'a> {
+    predictor: &'a Predictor<'a>,
+    settings: Settings,
+}
+
+impl Predictor<'_> {
+    /// What the work would cost. Nothing is claimed if access control lists hide a part of the CIB from the predictor.
+    pub(crate) fn cost(&self, work: Work<'_>) -> Result<Cost, Error> {
+        if matches!(self.filter, Filter::Blind) {
+            return Ok(Cost::default());
+        }
+
+        let troubles = self.daemon.as_ref().map(|daemon| daemon.troubles()).unwrap_or_default();
+        let mut settings = self.settings.clone();
+        settings.failed_tests.extend(failing_devices(self.base(), &troubles));
+        // Such an instance does take over. What it would lose is no outage.
+        settings.lossy_instances.clear();
+        let simulation = Simulation { predictor: self, settings };
+
+        let before = simulation.settle(self.base(), Checks::Heeded)?;
+        let after = simulation.carry_out(work, Checks::Heeded)?;
+        let outages = simulation.outages(work, &before, &after)?;
+        let mut cost = Cost { outages, irreversible: None };
+        cost.outages.iter_mut().for_each(|outage| self.hide(outage));
+
+        if let Some(trouble) = troubles.iter().find(|trouble| prevents_starts(trouble)) {
+            let reverted = simulation.revert(&after, Checks::Ignored)?;
+            let is_lost = !before.load.losses(&reverted.load).is_empty();
+            cost.irreversible = is_lost.then(|| trouble.to_string());
+        }
+        Ok(cost)
+    }
+
+    fn hide(&self, outage: &mut Outage) {
+        let count = outage.services.len();
+        outage.services.retain(|service| self.filter.shows(service));
+
+        let hidden = count - outage.services.len();
+        outage.services.extend((hidden > 0).then(|| hidden_resources(hidden)));
+        if !self.filter.shows_reasons() {
+            outage.cause = Cause::default();
+        }
+    }
+}
+
+impl Simulation<'_> {
+    fn settle(&self, cib: &Element, checks: Checks) -> Result<Settled, Error> {
+        let mut cib = self.predictor.prepared(cib)?;
+        let obstacles = match checks {
+            Checks::Heeded => crm_assess::ban_unready_nodes(&mut cib, &self.settings),
+            Checks::Ignored => Vec::new(),
+        };
+
+        let recorded = self.predictor.base().recorded();
+        let prediction = crm_assess::predict(&cib, recorded, &self.settings, &Question::default())?;
+        let load = Load::of(&scheduler::status(&Input::new(&prediction.cib, self.settings.now)));
+        Ok(Settled { prediction, load, obstacles })
+    }
+
+    fn carry_out(&self, work: Work<'_>, checks: Checks) -> Result<Settled, Error> {
+        match work {
+            Work::Drain { nodes, ends_quorum } => {
+                let mut cib = Element::clone(self.predictor.base());
+                for node in nodes {
+                    let standby = AttributeChange { node, name: "standby", ..Default::default() };
+                    set_attribute(&mut cib, &AttributeChange { value: Some("on"), ..standby });
+                }
+
+                let drained = self.settle(&cib, checks)?;
+                if !ends_quorum {
+                    return Ok(drained);
+                }
+
+                let mut cib = drained.prediction.cib;
+                StatusMut::new(&mut cib).set_quorum(false);
+                Ok(Settled { obstacles: drained.obstacles, ..self.settle(&cib, Checks::Ignored)? })
+            }
+            Work::Change(changed) | Work::Stop(changed, _) => {
+                self.settle(&self.predictor.completed(changed), checks)
+            }
+            Work::Restart(changed) => {
+                let stopped = self.settle(&self.predictor.completed(changed), Checks::Ignored)?;
+                self.revert(&stopped, checks)
+            }
+        }
+    }
+
+    /// Restores the present configuration in a later state.
+    fn revert(&self, state: &Settled, checks: Checks) -> Result<Settled, Error> {
+        let empty = Element::new("configuration");
+        let configuration = self.predictor.base().child("configuration").unwrap_or(&empty);
+
+        self.settle(&document(&state.prediction.cib, configuration)?, checks)
+    }
+
+    fn outages(
+        &self,
+        work: Work<'_>,
+        before: &Settled,
+        after: &Settled,
+    ) -> Result<Vec<Outage>, Error> {
+        let intended = match work {
+            Work::Stop(_, resources) => services_of(self.predictor.base(), resources),
+            _ => BTreeSet::new(),
+        };
+        let losses = |state: &Settled| {
+            let mut losses = before.load.losses(&state.load);
+            losses.retain(|loss| !intended.contains(loss.part.service.as_str()));
+            losses
+        };
+
+        let all = losses(after);
+        if all.is_empty() || after.obstacles.is_empty() {
+            return Ok(explained(&all, after));
+        }
+
+        let unchecked = self.carry_out(work, Checks::Ignored)?;
+        let mut outages = explained(&losses(&unchecked), &unchecked);
+        let is_listed =
+            |loss: &&Loss<'_>| outages.iter().any(|known| known.services.contains(&loss.part.name));
+        let doubted: Vec<&Loss<'_>> = all.iter().filter(|loss| !is_listed(loss)).collect();
+        outages.extend(blamed_on_checks(&doubted, &after.obstacles));
+        Ok(outages)
+    }
+}
+
+/// The top-level resources that are or contain one of these.
+fn services_of<'a>(cib: &'a Element, resources: &[String]) -> BTreeSet<&'a str> {
+    let tops = cib.at(&["configuration", "resources"]).into_iter().flat_map(Element::children);
+    let is_named = |top: &&Element| {
+        resources.iter().any(|id| top.id() == Some(id) || top.find_id(id).is_some())
+    };
+    tops.filter(is_named).filter_map(Element::id).collect()
+}
+
+/// Groups losses by the scheduler's explanation. Its remedies are left out, because they would take the work back.
+fn explained(losses: &[Loss<'_>], state: &Settled) -> Vec<Outage> {
+    let mut outages: Vec<Outage> = Vec::new();
+
+    for Loss { part, is_demoted } in losses {
+        if outages.iter().any(|outage| outage.services.contains(&part.name)) {
+            continue;
+        }
+
+        let reasons = state.prediction.transitions.last().map_or_else(Vec::new, |transition| {
+            let plan = &transition.plan;
+            let instances =
+                plan.all_resources().filter(|&rsc| *plan[rsc].xml_id == *part.primitive);
+            crm_assess::explain(plan, instances.collect(), *is_demoted).reasons
+        });
+        match outages.iter_mut().find(|outage| outage.cause.reasons == reasons) {
+            Some(outage) => {
+                outage.services.push(part.name.clone());
+                outage.lacks_promotion |= is_demoted;
+            }
+            None => outages.push(Outage {
+                services: vec![part.name.clone()],
+                cause: Cause { reasons, remedies: Vec::new() },
+                is_certain: true,
+                lacks_promotion: *is_demoted,
+            }),
+        }
+    }
+    outages
+}
+
+fn blamed_on_checks(losses: &[&Loss<'_>], obstacles: &[Obstacle]) -> Option<Outage> {
+    if losses.is_empty() {
+        return None;
+    }
+
+    let is_lost =
+        |obstacle: &&Obstacle| losses.iter().any(|loss| loss.part.primitive == obstacle.resource);
+    let mut relevant: Vec<&Obstacle> = obstacles.iter().filter(is_lost).collect();
+    // They may depend on a clone that keeps running elsewhere.
+    if relevant.is_empty() {
+        relevant.extend(obstacles);
+    }
+    relevant.truncate(LISTED);
+
+    let reasons = relevant.iter().map(|obstacle| obstacle.reason.clone()).collect();
+    let mut remedies: Vec<String> =
+        relevant.iter().map(|obstacle| obstacle.remedy.clone()).collect();
+    remedies.dedup();
+
+    let services: BTreeSet<String> = losses.iter().map(|loss| loss.part.name.clone()).collect();
+    Some(Outage {
+        services: services.into_iter().collect(),
+        cause: Cause { reasons, remedies },
+        is_certain: false,
+        lacks_promotion: losses.iter().any(|loss| loss.is_demoted),
+    })
+}
+
+/// Whether a problem can keep a partition from starting resources, and does not end by itself.
+fn prevents_starts(trouble: &Trouble) -> bool {
+    matches!(
+        trouble,
+        Trouble::CannotBeFenced { .. }
+            | Trouble::FencingContinues { .. }
+            | Trouble::Unconfirmed { .. }
+            | Trouble::StartedAlone { .. }
+            | Trouble::AwaitsStopped { .. }
+            | Trouble::NoQuorum { .. }
+    )
+}
+
+/// The predictor assumes that fencing succeeds. Against a node whose fencing has just failed, no device does.
+fn failing_devices(cib: &Element, troubles: &[Trouble]) -> Vec<FailedTest> {
+    let mut failures = Vec::new();
+
+    for trouble in troubles {
+        let (Trouble::CannotBeFenced { node, error } | Trouble::FencingContinues { node, error }) =
+            trouble
+        else {
+            continue;
+        };
+
+        for (device, _) in agents(cib).iter().filter(|(_, agent)| agent.class == "stonith") {
+            let executors = status::node_states(cib).filter_map(NodeState::name);
+            failures.extend(executors.map(|executor| FailedTest {
+                device: device.clone(),
+                from: executor.into(),
+                target: Some(node.clone()),
+                reason: error.clone(),
+            }));
+        }
+    }
+    failures
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,89 @@
+//! What a cluster would run if failures were repaired. That tells an outage after a failure from one that was configured.
+
+use crm_core::cib::Element;
+use crm_core::model::ownership::DRBD_CONSTRAINT;
+use crm_core::model::status::{self, NodeState, StatusMut};
+use crm_core::scheduler::{self, Input};
+
+use super::load::Load;
+use super::{Error, Predictor, Question};
+
+/// The failures that are assumed to be repaired.
+#[derive(Clone, Copy)]
+pub(crate) enum Repair<'a> {
+    /// The failed operations on one node.
+    OperationsOn(&'a str),
+    /// All failed operations.
+    Operations,
+    /// Those, and whatever makes an agent refuse a promotion.
+    OperationsAndReplicas,
+}
+
+impl Predictor<'_> {
+    /// What would run after a repair. `cib` is a CIB that the user has read.
+    pub(crate) fn load_after(&self, cib: &Element, repair: Repair<'_>) -> Result<Load, Error> {
+        let whole = self.completed(cib);
+        let mut repaired = whole.clone();
+
+        for state in status::node_states(&whole) {
+            match repair {
+                Repair::OperationsOn(node) if state.name() != Some(node) => {}
+                Repair::OperationsOn(_) | Repair::Operations => {
+                    forget_failures(&mut repaired, state)
+                }
+                Repair::OperationsAndReplicas => {
+                    forget_failures(&mut repaired, state);
+                    forget_scores(&mut repaired, state);
+                }
+            }
+        }
+        if let Repair::OperationsAndReplicas = repair
+            && let Some(constraints) = repaired.at_mut(&["configuration", "constraints"])
+        {
+            constraints.retain(|ban| !ban.id().is_some_and(|id| id.starts_with(DRBD_CONSTRAINT)));
+        }
+
+        let settled = self.ask(&repaired, &Question::default())?.cib;
+        Ok(Load::of(&scheduler::status(&Input::new(&settled, self.settings.now))))
+    }
+}
+
+/// The nodes on which a failure is recorded.
+pub(crate) fn nodes_with_failures(cib: &Element) -> impl Iterator<Item = &str> {
+    let states = status::node_states(cib);
+    states.filter(|state| !failed_resources(*state).is_empty()).filter_map(NodeState::name)
+}
+
+fn failed_resources(state: NodeState<'_>) -> Vec<&str> {
+    /// A probe that finds a resource running or promoted is recorded like a failure.
+    const ACTIVE: [Option<i32>; 2] = [Some(0), Some(8)];
+
+    let recorded = state.resources().filter(|history| {
+        history.last_failure().is_some_and(|failure| !ACTIVE.contains(&failure.exit_code()))
+    });
+    let counted = state.fail_counts().map(|(name, _)| name.resource);
+    recorded.map(|history| history.id()).chain(counted).collect()
+}
+
+fn forget_failures(cib: &mut Element, state: NodeState<'_>) {
+    let Some(node) = state.id() else { return };
+    let mut status = StatusMut::new(cib);
+
+    status.forget_counts(node, "", None);
+    for resource in failed_resources(state) {
+        status.forget_resource(node, resource);
+    }
+}
+
+/// The predictor gives a promotion score to each instance that it starts.
+fn forget_scores(cib: &mut Element, state: NodeState<'_>) {
+    let Some((id, node)) = state.id().zip(state.name()) else { return };
+    let mut status = StatusMut::new(cib);
+
+    for (name, _) in state.attributes().filter(|(name, _)| name.starts_with("master-")) {
+        status.set_transient(node, name, None);
+    }
+    if let Some(mut state) = status.existing_node(id) {
+        state.erase_history_except_locks();
+    }
+}

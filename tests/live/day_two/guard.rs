@@ -1,0 +1,92 @@
+//! The warnings before work that would leave a service down, and the outcome of `-w` after it.
+
+use crm_tests::terminal::Terminal;
+use libtest_mimic::Failed;
+
+use super::actions;
+use crate::stage::{Stage, has, prints, refuses};
+
+const HOSTS: &[&str] = &["w1", "w2"];
+
+/// `web` runs on w1, with the promoted instance of `mc`.
+fn stack(stage: &Stage) -> Result<(), Failed> {
+    stage.up(HOSTS)?;
+    stage.configure(
+        "w1",
+        "property stonith-enabled=false\nprimitive m ocf:test:Recorded\nclone mc m meta promotable=true\n\
+         primitive web ocf:test:Recorded\ncolocation with inf: web mc:Promoted\n\
+         order after Mandatory: mc:promote web:start",
+    )?;
+    actions(stage, HOSTS)?;
+
+    stage.sh("w1", "crm -w resource move mc w1")?;
+    actions(stage, HOSTS).map(drop)
+}
+
+pub fn warnings(stage: &Stage) -> Result<(), Failed> {
+    stack(stage)?;
+    for routine in [
+        "node standby w1",
+        "node online w1",
+        "resource restart mc",
+        "resource stop web",
+        "resource start web",
+        "node standby w2",
+    ] {
+        let output = stage.sh("w1", &format!("crm -w {routine} 2>&1"))?;
+        assert!(!output.contains("WARNING"), "{routine}: {output}");
+    }
+    actions(stage, HOSTS)?;
+
+    for command in ["node standby w1", "resource ban web w1", "resource stop mc", "cluster stop"] {
+        let mut terminal = Terminal::start(stage.lab.command("w1", &["crm"])?)?;
+        terminal.prompt("# ")?;
+        terminal.line(command)?;
+        has(&terminal.before("Continue anyway (y/n)? ")?, "web would stay down")?;
+
+        terminal.line("n")?;
+        terminal.prompt("# ")?;
+        terminal.line("quit")?;
+        terminal.leave()?;
+    }
+    assert_eq!(actions(stage, HOSTS)?, [""; 0]);
+
+    // A script continues, and its wait succeeds, because nothing has failed.
+    prints(stage, "w1", "crm -w node standby w1 2>&1", "web would stay down")?;
+    stage.sh("w1", "test ! -e /run/state-web").map(drop)
+}
+
+pub fn broken_replica(stage: &Stage) -> Result<(), Failed> {
+    stack(stage)?;
+    stage.sh("w1", "crm -w node status-attr w2 set master-m -INFINITY")?;
+
+    let output = stage.sh("w1", "! crm -w node standby w1 2>&1")?;
+    has(&output, "mc, web would stay down: m cannot be promoted on w2")?;
+    has(&output, "'crm node online w1' ends the standby")?;
+
+    stage.sh("w1", "crm -w node online w1 && test -e /run/state-web").map(drop)
+}
+
+pub fn earlier_failures(stage: &Stage) -> Result<(), Failed> {
+    stage.up(HOSTS)?;
+    stage.configure(
+        "w1",
+        "property stonith-enabled=false\nprimitive web ocf:test:Recorded\nlocation home web 100: w1",
+    )?;
+    actions(stage, HOSTS)?;
+
+    // The service moves to w2, which is then the last usable node.
+    stage.sh("w1", "touch /srv/fail-start-web && crm -w resource restart web")?;
+    refuses(stage, "w1", "crm -w resource ban web w2", "'crm resource clear web w2' removes")?;
+    stage.sh("w1", "crm -w resource clear web")?;
+    refuses(stage, "w1", "crm -w node standby w2", "web would stay down")?;
+
+    for unrelated in ["node standby w1", "configure rsc_defaults resource-stickiness=1"] {
+        stage.sh("w1", &format!("crm -w {unrelated}"))?;
+    }
+    refuses(stage, "w1", "crm -w node online w1", "'crm node standby w1' restores the standby")?;
+    refuses(stage, "w1", "crm -w resource cleanup web w2", "the change is in force, but web")?;
+
+    stage.sh("w1", "crm -w node online w2")?;
+    stage.sh("w2", "test -e /run/state-web").map(drop)
+}

@@ -8,6 +8,7 @@ pub mod layout;
 mod mysql_drbd;
 pub mod plan;
 mod request;
+pub mod switchover;
 mod vip_ipvs;
 pub mod wait;
 
@@ -44,7 +45,7 @@ pub struct Stack {
 
 /// What is left to do for a stack.
 pub struct Setup {
-    /// A resource of each of its services.
+    /// A resource of each of its services: the address, and the promotable primitive.
     pub resources: [String; 2],
     /// None if the cluster has it already.
     pub work: Option<(Plan, Expanded)>,

@@ -92,45 +92,76 @@ pub fn problem<'a>(it: &'a Assessment, services: &[&Service]) -> Option<&'a Prob
         .min_by_key(|it| it.code != Code::OperationFailed)
 }
 
-/// Waits until the services of a stack are up and protected. `doubt` is why clients may not be served even then.
+/// The services of a stack.
+fn services<'a>(assessment: &'a Assessment, resources: &[String]) -> Vec<&'a Service> {
+    let is_ours = |service: &&Service| resources.iter().any(|id| service.has_part(id));
+    assessment.services.iter().filter(is_ours).collect()
+}
+
+/// Why a service of a stack is not up and protected, if so.
+pub fn lack_of_protection(assessment: &Assessment, resources: &[String]) -> Option<Message> {
+    let services = services(assessment, resources);
+    let service = services
+        .iter()
+        .find(|service| service.serving != Serving::Up || service.protected != Some(true))?;
+
+    let (reason, help) = match (problem(assessment, &services), &service.risk) {
+        (_, Some(risk)) if service.serving == Serving::Up => (risk.text.clone(), risk.help.clone()),
+        (Some(problem), _) => (problem.text.clone(), problem.help.clone()),
+        _ => {
+            let reason = service.reason.as_ref().or(service.evidence.doubt.as_ref());
+            (reason.cloned().unwrap_or_default(), "see 'crm status'".into())
+        }
+    };
+    let text = format!("{} is {}: {reason}", service.name, service.summary());
+    Some(Message::error(text).help(format!("{help}. The stack stays configured")))
+}
+
+/// A service of a stack that has not run on the node that would take it over.
+pub fn untested<'a>(assessment: &'a Assessment, resources: &[String]) -> Option<&'a Service> {
+    let mut services = services(assessment, resources).into_iter();
+    services.find(|service| service.evidence.failover_tested == Some(false))
+}
+
+/// Waits until the services of a stack are up and protected, and runs `test` on them. `doubt` is why clients may not be
+/// served even then.
 ///
 /// # Errors
-/// They are not, and nothing is about to change that; or a node could not be checked.
-pub fn for_protection(session: &mut Session, resources: &[String], doubt: Option<&str>) -> Outcome {
+/// They are not, and nothing is about to change that; a node could not be checked; or the test has failed.
+pub fn for_protection(
+    session: &mut Session,
+    resources: &[String],
+    doubt: Option<&str>,
+    test: impl FnOnce(&mut Session) -> Outcome,
+) -> Outcome {
     let Some(main) = resources.first() else { return Ok(()) };
-    let is_ours = |service: &&Service| resources.iter().any(|id| service.has_part(id));
-    let missing = |it: &Assessment| {
-        let services = Vec::from_iter(it.services.iter().filter(is_ours));
-        let service =
-            services.iter().find(|it| it.serving != Serving::Up || it.protected != Some(true))?;
-        let (reason, help) = match (problem(it, &services), &service.risk) {
-            (_, Some(risk)) if service.serving == Serving::Up => {
-                (risk.text.clone(), risk.help.clone())
-            }
-            (Some(problem), _) => (problem.text.clone(), problem.help.clone()),
-            _ => (service.reason.clone().unwrap_or_default(), "see 'crm status'".into()),
-        };
-        Some(
-            Message::error(format!("{} is {}: {reason}", service.name, service.summary()))
-                .help(format!("{help}. The stack stays configured")),
-        )
-    };
+    let missing = |assessment: &Assessment| lack_of_protection(assessment, resources);
+
     until(session, main, missing)?;
     // What the other nodes lack shows only beside one that runs the service.
     let unchecked = renew_readiness(session)?;
     until(session, main, missing)?;
+
+    test(session)?;
+    until(session, main, missing)?;
+
     let it = assess(session)?;
-    let mut services = Vec::from_iter(it.services.iter().filter(is_ours));
+    let mut services = services(&it, resources);
     services.sort_by_key(|it| &it.name);
     if let Some(problem) = problem(&it, &services) {
         session.printer.say(&Message::warning(&problem.text).help(&problem.help));
     }
 
     let names = Vec::from_iter(services.iter().map(|service| &*service.name)).join(", ");
-    match conclusion(&names, &unchecked, doubt)? {
-        None => session.note(format!("up and protected: {names}")),
-        Some(warning) => session.printer.say(&warning),
-    }
+    let test_command =
+        untested(&it, resources).and_then(|service| service.evidence.test_command.as_ref());
+    let report = match (conclusion(&names, &unchecked, doubt)?, test_command) {
+        (Some(warning), _) => warning,
+        (None, Some(command)) => Message::info(format!("up, failover untested: {names}"))
+            .help(format!("'{command}' tests it, and interrupts the service")),
+        (None, None) => Message::info(format!("up and protected: {names}")),
+    };
+    session.printer.say(&report);
     Ok(())
 }
 

@@ -264,6 +264,7 @@ fn build(
     runs: bool,
 ) -> Result<Expanded, Failure> {
     let doubt = work.as_ref().and_then(|(plan, _)| plan.doubt.clone());
+    let is_new = work.is_some();
     let made = match work {
         None => {
             session.note("the cluster has this stack already, so its configuration and its data stay as they are");
@@ -284,7 +285,17 @@ fn build(
         }
     };
     if runs {
-        stack::wait::for_protection(session, &resources, doubt.as_deref())?;
+        // A stack that the cluster had already may be in use.
+        let [_, promotable] = &resources;
+        stack::wait::for_protection(
+            session,
+            &resources,
+            doubt.as_deref(),
+            |session| match is_new {
+                true => stack::switchover::test(session, &resources, promotable),
+                false => Ok(()),
+            },
+        )?;
     }
     Ok(made)
 }

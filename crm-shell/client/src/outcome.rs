@@ -221,6 +221,7 @@ impl Client<'_> {
     ) -> Result<Option<Reason>> {
         let deadline = Instant::now() + timeout;
         let mut idle_since = None;
+        let mut is_held_down = false;
 
         loop {
             self.wait(deadline.saturating_duration_since(Instant::now()).max(POLL))?;
@@ -251,11 +252,12 @@ impl Client<'_> {
             let missed = outages.iter().find(is_expected);
             let interrupted = outages.iter().find(|problem| earlier.load.serves(subject(problem)));
             let idle_time = idle_since.get_or_insert_with(Instant::now).elapsed();
-            let is_patient =
-                missed.is_some() || interrupted.is_some() && idle_time < PROMOTION_WAIT;
             let lacks_promotion =
                 outages.iter().any(|problem| problem.code == Code::ResourceNotPromoted);
-            if lacks_promotion && is_patient && Instant::now() < deadline {
+            let may_be_promoted = lacks_promotion
+                && Instant::now() < deadline
+                && (missed.is_some() || idle_time < PROMOTION_WAIT);
+            if may_be_promoted && (missed.is_some() || interrupted.is_some() || is_held_down) {
                 std::thread::sleep(POLL);
                 continue;
             }
@@ -263,14 +265,27 @@ impl Client<'_> {
             if let Some(problem) = missed {
                 return Ok(Some(reason(problem)));
             }
-            if let Some(problem) = self.held_down_by_failure(&earlier, current, &outages, goal)? {
-                return Ok(Some(reason(problem)));
+            match self.held_down_by_failure(&earlier, current, &outages, goal)? {
+                Some(_) if may_be_promoted => is_held_down = true,
+                Some(problem) => return Ok(Some(reason(problem))),
+                None => {
+                    self.warn_of_outage(&earlier, &outages);
+                    return Ok(None);
+                }
             }
-            // That may be the purpose of the change, as when the last node is put into standby.
-            if let Some(problem) = interrupted {
-                self.report(Message::warning(&problem.text).help(&problem.help));
-            }
-            return Ok(None);
+        }
+    }
+
+    /// An outage may be the purpose of a change, as when the last node is put into standby, or have nothing to do with it.
+    fn warn_of_outage(&mut self, earlier: &Earlier<'_>, outages: &[&Problem]) {
+        let new = outages.iter().find(|problem| earlier.load.serves(subject(problem)));
+        let old = outages.iter().find(|problem| earlier.down.contains(subject(problem)));
+
+        if let Some(problem) = new {
+            self.report(Message::warning(&problem.text).help(&problem.help));
+        } else if let Some(problem) = old {
+            let text = format!("as before the change, {}", problem.text);
+            self.report(Message::warning(text).help(&problem.help));
         }
     }
 
@@ -300,7 +315,7 @@ impl Client<'_> {
 
         // A replica that cannot take over has failed too. One of a new clone may only be slow to get its score.
         let was_up = |name: &str| earlier.load.serves(name);
-        if let Some(problem) = find_repairable(&was_up, Repair::OperationsAndReplicas)? {
+        if let Some(problem) = find_repairable(&was_up, Repair::Everything)? {
             return Ok(Some(problem));
         }
 
@@ -310,15 +325,23 @@ impl Client<'_> {
             return Ok(Some(problem));
         }
 
-        // What was down before concerns the change only if that has offered it a node on which it has failed.
-        for node in nodes_with_failures(&current) {
-            let offered = predictor.load_after(&current, Repair::OperationsOn(node))?;
-            if find(&|name| offered.serves(name)).is_none() {
+        // What was down before concerns the change only if that has offered it a node on which it has failed, or whose
+        // replica cannot be promoted.
+        let was_down = |name: &str| earlier.down.contains(name);
+        let on_each_node = nodes_with_failures(&current).map(Repair::OperationsOn);
+        for repair in on_each_node.chain([Repair::OperationsAndReplicas]) {
+            if find(&was_down).is_none() {
+                break;
+            }
+
+            let offered = predictor.load_after(&current, repair)?;
+            let is_offered = |name: &str| was_down(name) && offered.serves(name);
+            if find(&is_offered).is_none() {
                 continue;
             }
 
-            let known = predictor.load_after(earlier.cib, Repair::OperationsOn(node))?;
-            if let Some(problem) = find(&|name| offered.serves(name) && !known.serves(name)) {
+            let known = predictor.load_after(earlier.cib, repair)?;
+            if let Some(problem) = find(&|name| is_offered(name) && !known.serves(name)) {
                 return Ok(Some(problem));
             }
         }

@@ -64,6 +64,27 @@ pub fn broken_replica(stage: &Stage) -> Result<(), Failed> {
     has(&output, "mc, web would stay down: m cannot be promoted on w2")?;
     has(&output, "'crm node online w1' ends the standby")?;
 
+    let output = stage.sh("w1", "crm -w configure rsc_defaults resource-stickiness=1 2>&1")?;
+    has(&output, "WARNING: as before the change, ")?;
+
+    stage.sh("w1", "crm -w node online w1 && test -e /run/state-web").map(drop)
+}
+
+pub fn absent_peer(stage: &Stage) -> Result<(), Failed> {
+    stack(stage)?;
+    stage.sh("w2", "touch /run/halt && crm cluster stop")?;
+    stage.rest(&["w1"])?;
+    prints(stage, "w1", "crm -w node standby w1 2>&1", "web would stay down")?;
+    stage.sh("w1", "crm -w node online w1")?;
+
+    // The same absence, but after a failure.
+    stage.lab.power_off("w2")?;
+    stage.lab.power_on("w2")?;
+    stage.rest(HOSTS)?;
+    stage.lab.power_off("w2")?;
+    stage.rest(&["w1"])?;
+
+    refuses(stage, "w1", "crm -w node standby w1", "'crm node online w1' ends the standby")?;
     stage.sh("w1", "crm -w node online w1 && test -e /run/state-web").map(drop)
 }
 

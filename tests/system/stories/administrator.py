@@ -21,6 +21,7 @@ REPAIR = re.compile(
 # Advice that gives up the newest rows, because their node is lost.
 OVERRIDES = ("crm repair accept", "crm_attribute")
 LOSSLESS = re.compile(r"has every transaction|[Nn]othing (is|will be) lost")
+OLD_OUTAGE = "WARNING: as before the change, "
 TIMED_OUT = 124
 
 Problem = dict[str, Any]
@@ -69,7 +70,10 @@ class Administrator:
         """Runs a command of the shell, and records what -w then claims."""
         began = time.monotonic()
         result = self.attempt(f"crm {'-w' if self.is_ours else '-F'} {words}", is_long=True)
-        if result.status == 0:
+
+        # A change that is unrelated to an outage succeeds, and says that the outage continues.
+        admits_outage = OLD_OUTAGE in result.output and not self.evidence.steps[-1].was_served
+        if result.status == 0 and not admits_outage:
             self.evidence.waits.append(Period(began, time.monotonic()))
         return result.status == 0
 

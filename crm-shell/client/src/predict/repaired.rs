@@ -2,7 +2,7 @@
 
 use crm_core::cib::Element;
 use crm_core::model::ownership::DRBD_CONSTRAINT;
-use crm_core::model::status::{self, NodeState, StatusMut};
+use crm_core::model::status::{self, NodeState, Standing, StatusMut};
 use crm_core::scheduler::{self, Input};
 
 use super::load::Load;
@@ -17,6 +17,8 @@ pub(crate) enum Repair<'a> {
     Operations,
     /// Those, and whatever makes an agent refuse a promotion.
     OperationsAndReplicas,
+    /// Those, and the nodes that were lost or fenced.
+    Everything,
 }
 
 impl Predictor<'_> {
@@ -31,19 +33,24 @@ impl Predictor<'_> {
                 Repair::OperationsOn(_) | Repair::Operations => {
                     forget_failures(&mut repaired, state)
                 }
-                Repair::OperationsAndReplicas => {
+                Repair::OperationsAndReplicas | Repair::Everything => {
                     forget_failures(&mut repaired, state);
                     forget_scores(&mut repaired, state);
                 }
             }
         }
-        if let Repair::OperationsAndReplicas = repair
+        if let Repair::OperationsAndReplicas | Repair::Everything = repair
             && let Some(constraints) = repaired.at_mut(&["configuration", "constraints"])
         {
             constraints.retain(|ban| !ban.id().is_some_and(|id| id.starts_with(DRBD_CONSTRAINT)));
         }
 
-        let settled = self.ask(&repaired, &Question::default())?.cib;
+        let nodes_up = match repair {
+            Repair::Everything => failed_members(&whole),
+            _ => Vec::new(),
+        };
+
+        let settled = self.ask(&repaired, &Question { nodes_up, ..Question::default() })?.cib;
         Ok(Load::of(&scheduler::status(&Input::new(&settled, self.settings.now))))
     }
 }
@@ -52,6 +59,18 @@ impl Predictor<'_> {
 pub(crate) fn nodes_with_failures(cib: &Element) -> impl Iterator<Item = &str> {
     let states = status::node_states(cib);
     states.filter(|state| !failed_resources(*state).is_empty()).filter_map(NodeState::name)
+}
+
+/// The members that are absent although nobody has stopped them.
+fn failed_members(cib: &Element) -> Vec<String> {
+    let has_failed = |state: &NodeState<'_>| match state.standing() {
+        Some(Standing::Lost | Standing::Leased) => true,
+        Some(Standing::Left | Standing::Fenced) => state.was_fenced(),
+        Some(Standing::Member | Standing::Pending | Standing::Away) | None => false,
+    };
+
+    let members = status::node_states(cib).filter(|state| state.number().is_some());
+    members.filter(has_failed).filter_map(NodeState::name).map(String::from).collect()
 }
 
 fn failed_resources(state: NodeState<'_>) -> Vec<&str> {

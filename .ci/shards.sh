@@ -195,6 +195,16 @@ shard_seeds() {
     SUITE_LIMIT=45m step "all fixed seeds" cargo_test --lib --test it -- --skip corosync_qnetd:: --skip engine::thirty_two_engines
 }
 
+shard_model_commits() {
+    prepare tests
+    SUITE_LIMIT=60m step "model of a pair with two faults and a commit" pair_model 1 1
+}
+
+shard_model_faults() {
+    prepare tests
+    SUITE_LIMIT=120m step "model of a pair with three faults" pair_model 2 0
+}
+
 shard_ring() {
     prepare tests suites
     SUITE_LIMIT=30m step "planted bugs of the ring" suite it --ignored --nocapture planted::
@@ -314,6 +324,11 @@ shard_programs() {
 shard_replication() {
     prepare executable hosts
     step "replicated databases" system_tests -n 3 --dist=load scenes/programs/test_{tutorial_pair,power_losses,incomplete_replicas}.py
+}
+
+shard_idle() {
+    prepare executable suites hosts published
+    package_under_test=$kept/published.deb step "an idle pair beside Pacemaker" system_tests -rP scenes/programs/test_idle.py
 }
 
 shard_stories() {

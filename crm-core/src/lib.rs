@@ -4,6 +4,7 @@
 //! its arguments, with ordered collections only, so that every node computes the same bytes.
 
 pub mod acl;
+pub mod agents;
 pub mod alerts;
 pub mod cib;
 pub mod devices;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crm_core::Score;
+use crm_core::agents::{Facts, Fencing};
 use crm_core::model::status::failures::Kind;
 use crm_core::scheduler::model::Cluster;
 use crmd_core::controller::rules::Device;
@@ -11,45 +12,32 @@ use crate::{Name, Nodes};
 
 /// Whether an agent waits for an administrator.
 pub fn is_manual(kind: &str) -> bool {
-    matches!(kind, "meatware" | "fence_manual")
+    Facts::of(kind).fencing() == Some(Fencing::Manual)
 }
 
 /// Why an agent does not fence its target, if it does not. A reachable target is still a member of the partition.
 pub fn shortcoming(kind: &str, is_reachable: bool) -> Option<&'static str> {
-    match kind {
-        _ if is_manual(kind) => Some("waits for an administrator"),
-        "ssh" | "external/ssh" if !is_reachable => Some("cannot fence an unresponsive node"),
-        "fence_kdump" | "external/kdumpcheck" => Some("succeeds only after a kernel panic"),
-        "suicide" => Some("cannot fence another node"),
+    match Facts::of(kind).fencing()? {
+        Fencing::Manual => Some("waits for an administrator"),
+        Fencing::Login if !is_reachable => Some("cannot fence an unresponsive node"),
+        Fencing::CrashDump => Some("succeeds only after a kernel panic"),
+        Fencing::OnlyItself => Some("cannot fence another node"),
         _ => None,
     }
 }
 
 /// Whether an agent reports success without acting on its target.
 pub fn fences_nothing(kind: &str) -> bool {
-    matches!(kind, "null" | "fence_dummy" | "fence_heuristics_ping")
+    Facts::of(kind).fencing() == Some(Fencing::Pretended)
 }
 
 /// The parameters that identify the machine of an agent for a management controller, which can fence only that one.
 pub fn machine(device: &Device) -> Option<[Option<&String>; 4]> {
-    const AGENTS: [&str; 12] = [
-        "external/ipmi",
-        "fence_amt",
-        "fence_amt_ws",
-        "fence_idrac",
-        "fence_ilo",
-        "fence_ilo3",
-        "fence_ilo4",
-        "fence_ilo5",
-        "fence_imm",
-        "fence_ipmilan",
-        "fence_ipmilanplus",
-        "fence_redfish",
-    ];
+    let is_controller = Facts::of(&device.kind).fencing() == Some(Fencing::Controller);
     let param = |name: &str| device.params.get(name);
     let address = param("ip").or(param("ipaddr"))?;
     // A host map can replace the address.
-    (AGENTS.contains(&device.kind.as_str()) && param("pcmk_host_map").is_none())
+    (is_controller && param("pcmk_host_map").is_none())
         .then(|| [Some(address), param("ipport"), param("target"), param("systems_uri")])
 }
 

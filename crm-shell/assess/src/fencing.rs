@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
+use crm_core::agents::{self, Facts};
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
@@ -80,7 +81,7 @@ pub struct Success {
 }
 
 fn is_sbd(kind: &str) -> bool {
-    matches!(kind, "external/sbd" | "fence_sbd")
+    Facts::of(kind).fencing() == Some(agents::Fencing::Sbd)
 }
 
 /// Whether a device fences a host; none if only the device can answer that.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crm_core::agents::{Facts, Published};
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scalar::parse_bool;
@@ -63,31 +64,32 @@ impl Parameters {
 fn attribute(cluster: &Cluster, rsc: RscIx, files: &[&str]) -> Option<Attribute> {
     let (agent, id) = (&cluster[rsc].agent, key(&cluster[rsc]));
     let is_built_in = agent.provider.as_deref() == Some("crm");
-    let kind = Some(&*agent.kind).filter(|kind| match *kind {
-        "ping" | "pingd" | "ethmonitor" => true,
-        "vrrp" | "check" => is_built_in,
-        _ => false,
-    })?;
+    let kind = Facts::of(&agent.kind).publishes?;
+    // Other providers use these two names for other agents.
+    if matches!(kind, Published::Priority | Published::CheckResult) && !is_built_in {
+        return None;
+    }
+
     let on = |node: &NodeIx| (cluster[*node].name.clone(), Parameters::of(cluster, rsc, *node));
     let nodes: Vec<_> = cluster.node_order.iter().map(on).collect();
     let first = &nodes.first()?.1;
     let (parameter, default) = match kind {
-        "vrrp" if first.flag("sync_group") == Some(true) => return None,
-        "vrrp" => ("attribute", format!("{id}-score")),
-        "check" => ("name", id.to_string()),
-        "ethmonitor" => {
+        Published::Priority if first.flag("sync_group") == Some(true) => return None,
+        Published::Priority => ("attribute", format!("{id}-score")),
+        Published::CheckResult => ("name", id.to_string()),
+        Published::LinkState => {
             ("name", format!("ethmonitor-{}", first.text("interface").unwrap_or_default()))
         }
-        _ => ("name", "pingd".to_owned()),
+        Published::Connectivity => ("name", "pingd".to_owned()),
     };
     // A router that does not preempt bids less than the stickiness of its addresses.
     let best = nodes.iter().map(|(_, it)| it).max_by_key(|it| it.priority(files));
     let point = if best?.flag("preempt") == Some(false) { 1 } else { POINT };
     let value = |it: &Parameters| match kind {
-        "vrrp" => it.priority(files) * point,
-        "check" => i64::from(it.text("file").is_none()),
-        "ethmonitor" => it.number("multiplier", 1),
-        _ => {
+        Published::Priority => it.priority(files) * point,
+        Published::CheckResult => i64::from(it.text("file").is_none()),
+        Published::LinkState => it.number("multiplier", 1),
+        Published::Connectivity => {
             let hosts = it.text("host_list").unwrap_or_default().split_whitespace().count();
             it.number("multiplier", 1).saturating_mul(hosts as i64)
         }
@@ -108,7 +110,7 @@ pub(crate) fn by_resource(cluster: &Cluster, only_enabled: bool) -> BTreeMap<Nam
     let all: BTreeMap<&Name, RscIx> =
         cluster.all_resources().filter(counts).map(|rsc| (key(&cluster[rsc]), rsc)).collect();
     let reads_file = |rsc: RscIx| {
-        &*cluster[rsc].agent.kind == "check"
+        Facts::of(&cluster[rsc].agent.kind).publishes == Some(Published::CheckResult)
             && cluster.params(rsc, None).iter().any(|(name, _)| name[..] == *"file")
     };
     let files: Vec<&str> =

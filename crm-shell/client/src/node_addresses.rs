@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::cib::attributes::value_of;
 use crm_language::message::Message;
@@ -14,8 +15,9 @@ use crm_messaging::config::ClusterConf;
 fn managed(configuration: &Element) -> BTreeSet<(&str, IpAddr)> {
     let resources = configuration.child("resources").into_iter().flat_map(Element::descendants);
     resources
-        .filter(|it| {
-            it.name() == "primitive" && matches!(it.attr("type"), Some("IPaddr" | "IPaddr2"))
+        .filter(|resource| {
+            resource.name() == "primitive"
+                && Facts::of_element(resource).manages == Manages::Address
         })
         .filter_map(|it| Some((it.id()?, value_of(it, "ip")?.parse().ok()?)))
         .collect()

@@ -3,11 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::{Resources, in_order, resources};
+use crate::agents::{Facts, Manages};
 use crate::cib::Element;
-
-/// Agents of which several resources with equal parameters do not get in each other's way.
-const SHAREABLE: [&str; 9] =
-    ["Dummy", "Stateful", "Delay", "MailTo", "ping", "pingd", "check", "attribute", "SysInfo"];
 
 /// The agent and the parameters of a primitive, with those of its template.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,16 +39,12 @@ impl Identity {
 
     /// Whether two primitives with this identity would start and stop the same thing.
     pub fn is_exclusive(&self) -> bool {
-        match &*self.class {
-            "stonith" => false,
-            "ocf" if SHAREABLE.contains(&&*self.kind) => {
-                self.parameters.iter().any(|(name, _)| name == "state")
-            }
+        match (&*self.class, Facts::of(&self.kind).manages) {
+            ("stonith", _) => false,
+            ("ocf", Manages::Nothing) => self.parameters.iter().any(|(name, _)| name == "state"),
             // Without parameters, an agent of a server has its defaults, and most others use the ID.
-            "ocf" => {
-                !self.parameters.is_empty()
-                    || ["apache", "nginx", "mysql", "pgsql"].contains(&&*self.kind)
-            }
+            ("ocf", Manages::Database(_) | Manages::WebServer) => true,
+            ("ocf", _) => !self.parameters.is_empty(),
             _ => true,
         }
     }

@@ -3,15 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{Identity, in_order, is_resource, primitives, resources};
+use crate::agents::{Facts, IdUse};
 use crate::cib::attributes::value_in;
 use crate::cib::{Element, requests, restart};
 use crate::model::ownership::DRBD_CONSTRAINT;
-
-/// Agents whose state other nodes, resources or commands look up by the ID.
-const BOUND_TO_ID: [&str; 7] =
-    ["addresses", "attribute", "check", "ipvs", "rabbitmq-cluster", "remote", "vrrp"];
-/// The same for databases in a clone, where they replicate.
-const BOUND_IN_CLONE: [&str; 6] = ["galera", "mariadb", "mysql", "pgsql", "pgsqlms", "redis"];
 
 /// A resource that has got another ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,8 +49,12 @@ pub fn recognize(old: &Element, new: &Element) -> Vec<Rename> {
     for (id, element) in &gone {
         let Some(identity) = Identity::of(element, &before) else { continue };
         let Some(heir) = heirs.get_mut(&identity).and_then(VecDeque::pop_front) else { continue };
-        let is_bound = BOUND_TO_ID.contains(&&*identity.kind)
-            || BOUND_IN_CLONE.contains(&&*identity.kind) && cloned.contains(id)
+        let shares_id = match Facts::of(&identity.kind).id_use {
+            IdUse::Local => false,
+            IdUse::SharedInClone => cloned.contains(id),
+            IdUse::Shared => true,
+        };
+        let is_bound = shares_id
             || bundled.contains(id)
             || value_in(element, "meta_attributes", "remote-node").is_some();
         all.push(Rename { old: (*id).into(), new: heir.into(), keeps_running: !is_bound });

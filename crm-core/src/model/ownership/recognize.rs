@@ -1,28 +1,14 @@
 //! The names by which holds and records are recognized.
 
 use super::{Entry, Holder, Kind, PROPERTIES, RENAME, ROLL, conflict};
+use crate::agents::{self, Facts, Place, Record};
 use crate::cib::{Child, Element, requests, restart};
 use crate::model::change::Resources;
 use crate::model::properties::name;
 use crate::scalar::{is_true, parse_bool};
 
-/// What agents store permanently: the agent, and what precedes and follows the resource's ID in the name.
-const AGENT_PROPERTIES: &[(&str, &str, &str)] = &[
-    ("mysql", "", "-primary"),
-    ("mysql", "", "-events"),
-    ("mysql", "", "_REPL_INFO"),
-    ("mariadb", "", "_REPL_INFO"),
-    ("redis", "", "_REPL_INFO"),
-];
-/// The sets in which they store them.
+/// The sets in which agents store their properties.
 const AGENT_SETS: [&str; 2] = ["mysql_replication", "redis_replication"];
-const AGENT_ATTRIBUTES: &[(&str, &str, &str)] = &[
-    ("pgsql", "", "-data-status"),
-    ("pgsqlms", "master-", ""),
-    ("galera", "", "-safe-to-bootstrap"),
-    ("galera", "", "-no-grastate"),
-    ("rabbitmq-cluster", "rmq-node-attr-last-known-", ""),
-];
 /// The agents and hooks of SAP HANA name their properties and attributes after the database, not after a resource.
 const HANA_AGENT: &str = "SAPHana";
 const HANA_NAMES: [&str; 2] = ["hana_", "lpa_"];
@@ -101,7 +87,7 @@ fn of_pair<'a>(
     resources: &Resources<'a>,
 ) -> Option<Class<'a>> {
     let (name, value) = (pair.attr("name")?, pair.attr("value"));
-    let record = |table| Some((Kind::Record, Some(writer(name, table, resources)?), true));
+    let record = |place| Some((Kind::Record, Some(writer(name, place, resources)?), true));
     let is_one_of =
         |words: &[&str]| words.iter().any(|it| value.is_some_and(|v| v.eq_ignore_ascii_case(it)));
     match (holder, set.name(), name) {
@@ -114,11 +100,11 @@ fn of_pair<'a>(
             Some((Kind::Fact, None, name != name::CLUSTER_NAME))
         }
         (Holder::Properties, ..) if outlives_resources(set) => {
-            let id = AGENT_PROPERTIES.iter().find_map(|(_, _, after)| name.strip_suffix(after))?;
+            let id = agents::records(Place::Property).find_map(|record| record.id_in(name))?;
             Some((Kind::Record, Some(id), true))
         }
-        (Holder::Properties, ..) => record(AGENT_PROPERTIES),
-        (Holder::Node(_), "instance_attributes", _) => record(AGENT_ATTRIBUTES),
+        (Holder::Properties, ..) => record(Place::Property),
+        (Holder::Node(_), "instance_attributes", _) => record(Place::NodeAttribute),
         (Holder::Resource(id), "meta_attributes", _) => {
             let is_in_force = match name {
                 "target-role" => is_one_of(&["Stopped", "Slave", "Unpromoted"]),
@@ -144,18 +130,14 @@ fn agent<'a>(id: &str, resources: &Resources<'a>) -> Option<&'a str> {
 }
 
 /// The resource whose agent writes the property or attribute with this name.
-fn writer<'a>(
-    name: &'a str,
-    table: &[(&str, &str, &str)],
-    resources: &Resources<'a>,
-) -> Option<&'a str> {
-    let by_id = |(kind, before, after): &(&str, &str, &str)| {
-        let id = name.strip_prefix(before)?.strip_suffix(after)?;
-        (agent(id, resources) == Some(kind)).then_some(id)
+fn writer<'a>(name: &'a str, place: Place, resources: &Resources<'a>) -> Option<&'a str> {
+    let by_id = |record: &Record| {
+        let id = record.id_in(name)?;
+        Facts::of(agent(id, resources)?).records.contains(record).then_some(id)
     };
     let is_hana = |id: &&str| agent(id, resources).is_some_and(|it| it.starts_with(HANA_AGENT));
     match HANA_NAMES.iter().any(|prefix| name.starts_with(prefix)) {
         true => resources.keys().copied().find(is_hana),
-        false => table.iter().find_map(by_id),
+        false => agents::records(place).find_map(by_id),
     }
 }

@@ -3,11 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::{Entry, Holder, Kind, PROPERTIES, recognize};
+use crate::agents::Facts;
 use crate::cib::Element;
 use crate::model::change::{primitives, resources};
-
-/// The built-in agents whose promoted instance has no data that another could lack.
-const WITHOUT_DATA: [&str; 1] = ["ipvs"];
 
 /// The promotable clones of a `configuration` element, except those that are known to have no data.
 pub fn clones(configuration: &Element) -> Vec<&Element> {
@@ -25,8 +23,7 @@ fn is_promotable(resource: &Element) -> bool {
 
 fn may_have_data(clone: &Element) -> bool {
     let has_no_data = |primitive: &Element| {
-        primitive.attr("provider") == Some("crm")
-            && primitive.attr("type").is_some_and(|kind| WITHOUT_DATA.contains(&kind))
+        primitive.attr("provider") == Some("crm") && !Facts::of_element(primitive).may_have_data()
     };
     !clone.descendants().filter(|part| part.name() == "primitive").all(has_no_data)
 }

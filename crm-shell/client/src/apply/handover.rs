@@ -2,12 +2,13 @@
 
 use std::time::{Duration, Instant};
 
+use crm_core::agents::Facts;
 use crm_core::cib::{Element, upgrade};
 
 use crate::client::Client;
 use crate::error::{Error, Reason, Result};
 use crate::problems::{Assessment, Daemon, require_status};
-use crate::replicas::{AGENTS, Departure, Hindrance, Replicated};
+use crate::replicas::{Departure, Hindrance, Replicated};
 
 const POLL: Duration = Duration::from_millis(500);
 /// The least time between two notes of the progress.
@@ -68,7 +69,7 @@ impl Client<'_> {
     pub(crate) fn replicated_data(&mut self, cib: &Element) -> Option<(Vec<Replicated>, bool)> {
         cib.at(&["configuration", "resources"])?
             .descendants()
-            .find(|it| it.attr("type").is_some_and(|kind| AGENTS.contains(&kind)))?;
+            .find(|resource| Facts::of_element(resource).reports_copies)?;
 
         let daemon = Daemon::ask(self.access)?;
         let is_busy = !daemon.state().filter(|state| state.quorate)?.idle;

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, history::base};
 
@@ -74,7 +75,7 @@ fn placed_by<'a>(cib: &'a Element, attribute: &'a str) -> impl Iterator<Item = &
 fn routers(cib: &Element) -> BTreeMap<String, &str> {
     let is_router = |it: &&Element| {
         it.name() == "primitive"
-            && it.attr("type") == Some("vrrp")
+            && Facts::of_element(it).manages == Manages::Router
             && it.attr("provider") == Some("crm")
     };
     let resources = cib.at(&["configuration", "resources"]).into_iter();

@@ -8,6 +8,7 @@ use std::fmt;
 
 use crm_api::trouble::Trouble;
 use crm_core::Score;
+use crm_core::agents::Facts;
 use crm_core::model::ownership::DRBD_CONSTRAINT;
 use crm_core::model::status::history::base;
 use crm_core::scalar::condition::{Condition, RESYNC, Severity};
@@ -22,9 +23,6 @@ use crate::service::Observed;
 
 pub use handover::{Departure, Hindrance};
 pub use verdict::Verdict;
-
-/// The types of the agents that keep copies.
-pub(crate) const AGENTS: [&str; 2] = [crm_drbd::AGENT, "mysql"];
 
 /// A replicated primitive.
 #[derive(Clone, Debug, Default)]
@@ -239,7 +237,7 @@ pub(crate) fn all(
     let mut all = Vec::new();
     for &top in cluster.top.iter().filter(|&&top| cluster[top].promotable && !cluster[top].orphan) {
         let mut leaves = cluster.leaves(top);
-        leaves.retain(|&leaf| AGENTS.contains(&&*cluster[leaf].agent.kind));
+        leaves.retain(|&leaf| Facts::of(&cluster[leaf].agent.kind).reports_copies);
         leaves.sort_by_key(|&leaf| &cluster[leaf].xml_id);
         for instances in leaves.chunk_by(|&a, &b| cluster[a].xml_id == cluster[b].xml_id) {
             let mut it = Replicated {

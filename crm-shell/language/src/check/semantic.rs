@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
 use crm_core::rules::flaws;
@@ -256,7 +257,8 @@ fn values(id: &str, resolved: &Element, agent: &str, metadata: &Metadata, out: &
     let sets = resolved.children().filter(|c| c.name() == "instance_attributes");
     for pair in sets.flat_map(Element::children) {
         let (Some(name), Some(value)) = (pair.attr("name"), pair.attr("value")) else { continue };
-        let address = name == "ip" && matches!(agent, "IPaddr" | "IPaddr2" | "IPsrcaddr");
+        let address = name == "ip"
+            && matches!(Facts::of(agent).manages, Manages::Address | Manages::SourceAddress);
         if address && value.parse::<IpAddr>().is_err() {
             let text = format!("{id}: {name}: '{value}' is not an IP address");
             out.push(

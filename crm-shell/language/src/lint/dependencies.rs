@@ -1,5 +1,6 @@
 //! Dependencies that are missing, or only half stated.
 
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 
 use super::relations::{Ties, colocated};
@@ -33,8 +34,8 @@ struct Primitive<'a> {
 }
 
 impl Primitive<'_> {
-    fn agent(&self) -> &str {
-        self.resolved.attr("type").unwrap_or_default()
+    fn manages(&self) -> Manages {
+        Facts::of_element(&self.resolved).manages
     }
 
     fn parameter(&self, name: &str) -> Option<&str> {
@@ -45,12 +46,12 @@ impl Primitive<'_> {
     /// Whether it may provide a block device. Only DRBD's own configuration says which resource has which number.
     fn may_provide(&self, device: &str) -> bool {
         let Some(path) = device.strip_prefix("/dev/") else { return false };
-        match self.agent() {
-            "drbd" => match path.strip_prefix("drbd/by-res/") {
+        match self.manages() {
+            Manages::Drbd => match path.strip_prefix("drbd/by-res/") {
                 Some(rest) => rest.split('/').next() == self.parameter("drbd_resource"),
                 None => path.starts_with("drbd"),
             },
-            "LVM" | "LVM-activate" => {
+            Manages::VolumeGroup => {
                 let Some(group) = self.parameter("vgname").or(self.parameter("volgrpname")) else {
                     return false;
                 };
@@ -79,9 +80,10 @@ impl<'a> Dependencies<'a> {
 
     /// A file system must be mounted where, and after, its device has become usable.
     fn file_system(&self, mount: &Primitive<'a>) -> Option<Finding> {
-        let device = mount.parameter("device").filter(|_| mount.agent() == "Filesystem")?;
+        let device =
+            mount.parameter("device").filter(|_| mount.manages() == Manages::FileSystem)?;
         let missing = |provider: &Primitive<'a>| {
-            let party = (provider.id, provider.agent() == "drbd");
+            let party = (provider.id, provider.manages() == Manages::Drbd);
             let (own, other) = (self.whole(mount.id), self.whole(provider.id));
             let (role, action) = if party.1 { (":Promoted", ":promote") } else { ("", "") };
             let mut statements = Vec::new();
@@ -134,7 +136,10 @@ impl<'a> Dependencies<'a> {
     }
 
     fn booths(&self) -> impl Iterator<Item = &'a str> {
-        self.primitives.iter().filter(|it| it.agent() == "booth-site").map(|it| self.whole(it.id))
+        self.primitives
+            .iter()
+            .filter(|it| it.manages() == Manages::Booth)
+            .map(|it| self.whole(it.id))
     }
 
     /// Only a running boothd revokes a ticket.

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use crm_api::observation::{Need, Order, Outcome, Output};
 use crm_client::notifications;
 use crm_client::predict::as_it_is;
+use crm_core::agents::{Facts, Manages};
 use crm_core::alerts;
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, Role, RscIx};
@@ -124,10 +125,11 @@ fn exemption(cluster: &Cluster, rsc: RscIx) -> Option<&'static str> {
 
 /// The directory that a resource mounts, or the link that it creates.
 fn managed_path(cluster: &Cluster, rsc: RscIx, params: &Params) -> Option<PathBuf> {
-    let path = match &*cluster[rsc].agent.kind {
-        "Filesystem" => params.get("directory")?.into(),
-        "symlink" => params.get("link")?.into(),
-        unit => mount_point(unit)?,
+    let kind = &*cluster[rsc].agent.kind;
+    let path = match Facts::of(kind).manages {
+        Manages::FileSystem => params.get("directory")?.into(),
+        Manages::Link => params.get("link")?.into(),
+        _ => mount_point(kind)?,
     };
     Some(path).filter(|path: &PathBuf| path.is_absolute())
 }

@@ -9,6 +9,7 @@ use crm_client::describe::agent_name;
 use crm_client::notifications::is_executable;
 use crm_client::paths;
 use crm_core::acl::{READINESS_COMMAND, readiness_commands};
+use crm_core::agents::{Check, Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, RscIx, View as _};
 use crm_lrm::operation::AgentName;
@@ -30,9 +31,6 @@ const FILES: [&str; 7] =
     ["config", "configfile", "config_file", "conffile", "conf", "cfgfile", "configuration"];
 const PROGRAMS: [&str; 5] = ["binary", "binfile", "binpath", "httpd", "pgctl"];
 const USERS: [&str; 2] = ["user", "pgdba"];
-/// Agents that create no interface or file for a later resource, other than the directory that `Filesystem` names.
-const WITHOUT_PREPARATIONS: [&str; 9] =
-    ["IPaddr2", "IPaddr", "Filesystem", "drbd", "mysql", "mariadb", "nginx", "apache", "ipvs"];
 
 pub struct Survey<'a> {
     cluster: &'a Cluster,
@@ -80,11 +78,11 @@ impl<'a> Survey<'a> {
 
     /// Whether a resource follows one that may create interfaces, mounts or files for it.
     pub fn may_be_prepared(&self, rsc: RscIx) -> bool {
-        self.predecessors(rsc).iter().any(|kind| !WITHOUT_PREPARATIONS.contains(kind))
+        self.predecessors(rsc).iter().any(|agent| agent.may_prepare)
     }
 
-    /// The agent types of the resources that start before this one.
-    fn predecessors(&self, rsc: RscIx) -> Vec<&'a str> {
+    /// The agents of the resources that start before this one.
+    fn predecessors(&self, rsc: RscIx) -> Vec<&'static Facts> {
         let cluster = self.cluster;
         let group = cluster[rsc].parent.filter(|&parent| cluster[parent].group_data().is_some());
         let members = group.into_iter().flat_map(|group| &cluster[group].children);
@@ -94,7 +92,7 @@ impl<'a> Survey<'a> {
         let ids = owners.filter_map(|owner| self.orders.get(&*cluster[owner].xml_id)).flatten();
         let ordered =
             ids.filter_map(|id| cluster.resource(id)).flat_map(|first| cluster.leaves(first));
-        earlier.chain(ordered).map(|leaf| &*cluster[leaf].agent.kind).collect()
+        earlier.chain(ordered).map(|leaf| Facts::of(&cluster[leaf].agent.kind)).collect()
     }
 
     fn is_cloned(&self, rsc: RscIx) -> bool {
@@ -164,10 +162,10 @@ impl<'a> Survey<'a> {
         let is_standard =
             matches!(self.cluster[rsc].agent.provider.as_deref(), Some("crm" | "heartbeat"));
 
-        match &*self.cluster[rsc].agent.kind {
-            "IPaddr2" | "IPaddr" => vec![address(id, params)],
-            "Filesystem" => self.file_system(rsc, params),
-            "drbd" => {
+        match Facts::of(&self.cluster[rsc].agent.kind).check {
+            Check::Interface => vec![address(id, params)],
+            Check::Mount => self.file_system(rsc, params),
+            Check::Drbd => {
                 let config = PathBuf::from(get("drbdconf").unwrap_or("/etc/drbd.conf"));
                 let subject = format!("the configuration {}", config.display());
                 let files = Job::new(Need::Resource, &subject, move |host| {
@@ -175,9 +173,9 @@ impl<'a> Survey<'a> {
                 });
                 vec![Job::program("drbdadm"), files]
             }
-            "nginx" if is_standard => vec![web_server(id, Kind::Nginx, params)],
-            "apache" if is_standard => vec![web_server(id, Kind::Apache, params)],
-            "mysql" | "mariadb" => {
+            Check::Nginx if is_standard => vec![web_server(id, Kind::Nginx, params)],
+            Check::Apache if is_standard => vec![web_server(id, Kind::Apache, params)],
+            Check::MySql => {
                 let user = get("user").unwrap_or("mysql");
                 let data = get("datadir").unwrap_or("/var/lib/mysql");
                 let additional = get("additional_parameters").unwrap_or_default();
@@ -190,7 +188,7 @@ impl<'a> Survey<'a> {
                 };
                 vec![Job::user(user), Job::owner(id, user, vec![data.into()]), Job::mysql(database)]
             }
-            _ => usual_parameters(id, params),
+            Check::Nginx | Check::Apache | Check::UsualParameters => usual_parameters(id, params),
         }
     }
 
@@ -198,7 +196,8 @@ impl<'a> Survey<'a> {
         let mut jobs = Vec::new();
         if let Some(device) = parameter(params, "device") {
             // A logical volume or a DRBD device appears only when its own resource starts.
-            let is_made = self.may_be_prepared(rsc) || self.predecessors(rsc).contains(&"drbd");
+            let may_make = |agent: &&Facts| agent.may_prepare || agent.manages == Manages::Drbd;
+            let is_made = self.predecessors(rsc).iter().any(may_make);
             jobs.push(block_device(device, is_made));
         }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 
@@ -21,7 +22,9 @@ pub(super) fn check(
         return Ok(());
     };
     let configuration = open(session)?.now.root().clone();
-    let filesystems = configuration.descendants().filter(|e| e.attr("type") == Some("Filesystem"));
+    let filesystems = configuration
+        .descendants()
+        .filter(|resource| Facts::of_element(resource).manages == Manages::FileSystem);
     let names_it =
         |e: &Element| e.attr("name") == Some("device") && e.attr("value") == Some(device);
     for other in filesystems.filter(|resource| resource.descendants().any(names_it)) {

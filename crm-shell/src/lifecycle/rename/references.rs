@@ -1,5 +1,6 @@
 //! The places in a configuration that name a node.
 
+use crm_core::agents::{Facts, Fencing};
 use crm_core::cib::Element;
 use crm_core::model::properties::name::CLUSTER_NAME;
 
@@ -8,8 +9,6 @@ const HOST_LISTS: &[&str] = &["pcmk_host_list", "hostlist", "hostname", "nodenam
 /// Parameters of fence devices with entries `NODE:VALUE` or `NODE=VALUE`.
 const HOST_MAPS: &[&str] = &[HOST_MAP, "pcmk_delay_base"];
 const HOST_MAP: &str = "pcmk_host_map";
-/// Fence agents that identify their target by its node name, and not by a port of a device.
-const BY_NODE_NAME: &[&str] = &["fence_kdump", "fence_sbd", "fence_scsi", "fence_watchdog"];
 
 fn is_separator(c: char) -> bool {
     c.is_whitespace() || matches!(c, ',' | ';')
@@ -65,7 +64,11 @@ fn rename_in(element: &mut Element, configuration: &Element, old: &str, new: &st
     let agent = template.unwrap_or(element);
     if agent.attr("class") == Some("stonith") {
         let kind = agent.attr("type").unwrap_or_default();
-        let uses_ports = kind.starts_with("fence_") && !BY_NODE_NAME.contains(&kind);
+        let uses_node_names = matches!(
+            Facts::of(kind).fencing(),
+            Some(Fencing::ByNodeName | Fencing::CrashDump | Fencing::Sbd)
+        );
+        let uses_ports = kind.starts_with("fence_") && !uses_node_names;
         rename_in_device(element, uses_ports, old, new);
     }
     element.children_mut().for_each(|child| rename_in(child, configuration, old, new));

@@ -14,6 +14,7 @@ use crm_api::task::database::{DatabaseFacts, DatabaseTask};
 use crm_api::task::drbd::{DrbdFacts, DrbdTask};
 use crm_api::task::host::{DiskFacts, HostTask};
 use crm_client::problems::{Assessment, Code};
+use crm_core::agents::{self, Facts, Manages};
 use crm_core::model::properties::Properties;
 use crm_language::wizard::Expanded;
 
@@ -92,7 +93,8 @@ fn require_cluster(it: &Assessment, resource: &str) -> Result<(), String> {
         return Err(format!("{} manages the DRBD resource {resource} already", user.id));
     }
     let is_server = |kind: &str| {
-        matches!(kind.trim_end_matches(".service"), "mysql" | "mysqld" | "mariadb" | "galera")
+        let name = kind.trim_end_matches(".service");
+        name == "mysqld" || Facts::of(name).manages == Manages::Database(agents::Database::MySql)
     };
     match cluster.resources.iter().find(|it| !it.orphan && is_server(&it.agent.kind)) {
         Some(other) => Err(format!(

@@ -1,6 +1,7 @@
 //! LVS and DRBD. Their state is in each node's kernel, not in the CIB.
 
 use crm_api::topic::Topic;
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input};
@@ -88,13 +89,12 @@ pub struct StackRequest {
     nodes: Vec<String>,
 }
 
-/// The ids of the primitives with one of these agent types.
-fn primitives(configuration: &Configuration, types: &[&str]) -> Vec<String> {
+/// The ids of the primitives whose agents manage such a thing.
+fn primitives(configuration: &Configuration, subject: Manages) -> Vec<String> {
     let objects =
         configuration.objects().into_iter().filter(|o| o.kind == crm_language::Kind::Primitive);
     let resolved = objects.filter_map(|object| configuration.resolved(object.element));
-    let wanted = resolved
-        .filter(|primitive| primitive.attr("type").is_some_and(|kind| types.contains(&kind)));
+    let wanted = resolved.filter(|primitive| Facts::of_element(primitive).manages == subject);
     wanted.filter_map(|primitive| primitive.id().map(str::to_string)).collect()
 }
 
@@ -111,8 +111,8 @@ pub fn local(call: &Call) -> Result<Stacks> {
     let mut connection = call.connect();
     let cib = connection.cib()?.0;
     let configuration = Configuration::new(&cib);
-    let directors = primitives(&configuration, &["ipvs", "ldirectord"]);
-    let disks = primitives(&configuration, &["drbd"]);
+    let directors = primitives(&configuration, Manages::VirtualServices);
+    let disks = primitives(&configuration, Manages::Drbd);
     let mut report = None;
     if matches!(call.app.cluster, Cluster::Daemon(_)) {
         let mut errors = Vec::new();

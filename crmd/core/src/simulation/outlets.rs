@@ -52,6 +52,20 @@ fn such_a_device_fences_only_after_it_has_seen_the_node_on() {
 }
 
 #[test]
+fn a_stand_in_for_tests_fences_whatever_its_status_says() {
+    let mut w = pair(Quorum::TwoNode, Fencing::Power, N2).w;
+    w.change(N1, |configuration| {
+        let device = configuration.child_or_insert("resources").find_id_mut("fence");
+        device.unwrap().set_attr("type", "fence_dummy");
+    });
+    w.power.status = Status::AlwaysOff;
+    w.run_for(3_700_000);
+
+    w.crash(N2);
+    w.run_to("the service is recovered", |w| w.runs_where("a") == [N1]);
+}
+
+#[test]
 fn a_node_that_loses_power_just_before_a_query_is_still_fenced() {
     for lead_ms in (0..600).step_by(100) {
         let mut w = pair(Quorum::TwoNode, Fencing::Power, N2).w;

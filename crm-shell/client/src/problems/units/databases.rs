@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use crm_api::unit_query::Units;
+use crm_core::agents::{Database, Facts, Manages};
 use crm_core::scheduler::model::RscIx;
 use crm_language::units::Unit;
 
@@ -16,7 +17,7 @@ const DIRECTORIES: [&str; 4] = ["lib/mysql", "run/mysqld", "run/mysql", "run/mar
 
 pub(super) fn is_server(it: &Assessment, rsc: RscIx) -> bool {
     let agent = &it.cluster[rsc].agent;
-    &*agent.class == "ocf" && matches!(&*agent.kind, "mysql" | "mariadb" | "galera")
+    &*agent.class == "ocf" && Facts::of(&agent.kind).manages == Manages::Database(Database::MySql)
 }
 
 /// Whether a resource shares no file with the distribution's server, so that it may be meant to run beside it.

@@ -1,5 +1,6 @@
 //! Node attributes (O-127).
 
+use crm_core::agents::{Facts, Published};
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, NodeIx};
 
@@ -31,7 +32,7 @@ fn shown(cluster: &Cluster, ix: NodeIx) -> Vec<Shown<'_>> {
 fn expected(cluster: &Cluster, ix: NodeIx, name: &str) -> Option<i64> {
     cluster[ix].running.iter().find_map(|&rsc| {
         let resource = &cluster[rsc];
-        if !matches!(&*resource.agent.kind, "ping" | "pingd") {
+        if Facts::of(&resource.agent.kind).publishes != Some(Published::Connectivity) {
             return None;
         }
         let params = cluster.params(rsc, Some(ix));

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crm_core::agents::{Facts, Fencing};
 use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{NodeId, RingId, View};
 
@@ -87,7 +88,10 @@ impl Sightings {
     pub(super) fn refuses(&mut self, cx: &Context, node: NodeId, device: &str) -> bool {
         let outlet = self.outlets.get_mut(&(node, device.to_string()));
         let Some(outlet) = outlet.filter(|outlet| outlet.is_wrong) else { return false };
-        if !power_devices(cx, &cx.name_of(node)).contains(&outlet.device) {
+        // A stand-in for tests watches no machine, and is reported as such.
+        let is_pretended =
+            Facts::of(&outlet.device.agent.kind).fencing() == Some(Fencing::Pretended);
+        if is_pretended || !power_devices(cx, &cx.name_of(node)).contains(&outlet.device) {
             return false;
         }
 

@@ -1,0 +1,229 @@
+//! What is known about agents, by their type. An agent that is not in the table gets the cautious answer to every question.
+
+mod table;
+
+use crate::cib::Element;
+
+/// What is known about one type of agent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Facts {
+    /// What it starts and stops.
+    pub manages: Manages,
+    /// Who depends on the ID of its resource.
+    pub id_use: IdUse,
+    /// How a node finds out whether it could start the resource.
+    pub check: Check,
+    /// Its start may create an interface, a device or a file that a later resource needs. The directory of a file system
+    /// and the device of DRBD do not count, because their checks know of them.
+    pub may_prepare: bool,
+    /// The transient node attribute that it sets while it runs.
+    pub publishes: Option<Published>,
+    /// What it stores in the configuration.
+    pub records: &'static [Record],
+    /// Its instances report the state of their copies of the data, from which a handover can be judged.
+    pub reports_copies: bool,
+}
+
+/// What an agent starts and stops.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Manages {
+    /// It may be anything, including data and things that can exist only once.
+    Unknown,
+    /// Nothing but its own state: several equal resources do not get in each other's way.
+    Nothing,
+    /// The IP address in its parameter `ip`.
+    Address,
+    /// The preferred source address in its parameter `ip`.
+    SourceAddress,
+    /// A mounted file system.
+    FileSystem,
+    /// A symbolic link.
+    Link,
+    /// A DRBD resource.
+    Drbd,
+    /// An LVM volume group.
+    VolumeGroup,
+    /// A database server.
+    Database(Database),
+    /// A web server.
+    WebServer,
+    /// The kernel's table of virtual services.
+    VirtualServices,
+    /// A VRRP router.
+    Router,
+    /// The ticket manager of a site.
+    Booth,
+    /// Nothing: it is a fence agent.
+    Fencing(Fencing),
+}
+
+/// The kinds of database servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Database {
+    /// MySQL or MariaDB, also with Galera.
+    MySql,
+    /// PostgreSQL.
+    PostgreSql,
+    /// Redis.
+    Redis,
+}
+
+/// The fence agents that differ from a power switch with numbered ports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fencing {
+    /// It uses a management controller, which can fence only its own machine.
+    Controller,
+    /// It writes a message to a shared disk, which the target's watchdog enforces.
+    Sbd,
+    /// It identifies its target by the node's name, and has no other peculiarity.
+    ByNodeName,
+    /// It waits for an administrator.
+    Manual,
+    /// It logs in to its target.
+    Login,
+    /// It waits for the message of a kernel that writes a crash dump.
+    CrashDump,
+    /// It can reset only the node on which it runs.
+    OnlyItself,
+    /// It reports success without acting on its target.
+    Pretended,
+}
+
+/// Who depends on the ID of a resource.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IdUse {
+    /// At most the agent on its own node, as for the name of a state file.
+    Local,
+    /// Other nodes look its state up by the ID if it is cloned, because it then replicates.
+    SharedInClone,
+    /// Other nodes, resources or commands look its state up by the ID.
+    Shared,
+}
+
+/// The readiness check of an agent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Check {
+    /// The files, programs and users that parameters with the usual names refer to exist.
+    UsualParameters,
+    /// An interface can carry the address.
+    Interface,
+    /// The device exists, and the host does not mount the directory itself.
+    Mount,
+    /// DRBD's programs and configuration exist.
+    Drbd,
+    /// nginx accepts its configuration.
+    Nginx,
+    /// Apache accepts its configuration.
+    Apache,
+    /// MySQL or MariaDB accepts its configuration, and its user owns the data.
+    MySql,
+}
+
+/// The value of the transient attribute that an agent sets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Published {
+    /// The number of hosts that answer, times a multiplier.
+    Connectivity,
+    /// A multiplier while an interface works.
+    LinkState,
+    /// The result of a command, or the number in a file.
+    CheckResult,
+    /// The priority of a VRRP router.
+    Priority,
+}
+
+/// A permanent entry of an agent, whose name contains the ID of the resource.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Record {
+    /// Where it is stored.
+    pub place: Place,
+    /// What precedes the ID in its name.
+    pub prefix: &'static str,
+    /// What follows the ID.
+    pub suffix: &'static str,
+}
+
+/// Where an agent stores a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    /// Among the cluster's properties.
+    Property,
+    /// Among the permanent attributes of a node.
+    NodeAttribute,
+}
+
+impl Record {
+    /// The ID in the name of an entry, if the name has this record's form.
+    pub fn id_in<'a>(&self, name: &'a str) -> Option<&'a str> {
+        name.strip_prefix(self.prefix)?.strip_suffix(self.suffix)
+    }
+}
+
+impl Facts {
+    /// The facts about a type of agent, such as `IPaddr2`.
+    pub fn of(kind: &str) -> &'static Facts {
+        let row = table::AGENTS.iter().find(|(kinds, _)| kinds.contains(&kind));
+        row.map_or(&table::UNKNOWN, |(_, facts)| facts)
+    }
+
+    /// The facts about the agent that an element names. A primitive with a template must have been resolved.
+    pub fn of_element(primitive: &Element) -> &'static Facts {
+        Facts::of(primitive.attr("type").unwrap_or_default())
+    }
+
+    /// How a fence agent differs from a power switch, if it does.
+    pub fn fencing(&self) -> Option<Fencing> {
+        match self.manages {
+            Manages::Fencing(fencing) => Some(fencing),
+            _ => None,
+        }
+    }
+
+    /// Whether a promoted instance may have data that another instance lacks.
+    pub fn may_have_data(&self) -> bool {
+        self.manages != Manages::VirtualServices
+    }
+}
+
+/// The records that any known agent stores in a place.
+pub fn records(place: Place) -> impl Iterator<Item = &'static Record> {
+    let all = table::AGENTS.iter().flat_map(|(_, facts)| facts.records);
+    all.filter(move |record| record.place == place)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn an_agent_has_one_row() {
+        let mut seen = BTreeSet::new();
+        for kind in table::AGENTS.iter().flat_map(|(kinds, _)| *kinds) {
+            assert!(seen.insert(kind), "{kind} is listed twice");
+        }
+    }
+
+    #[test]
+    fn an_unknown_agent_gets_the_cautious_answers() {
+        let facts = Facts::of("site-specific");
+
+        assert_eq!(facts.manages, Manages::Unknown);
+        assert_eq!(facts.check, Check::UsualParameters);
+        assert!(facts.may_have_data());
+        assert!(facts.may_prepare);
+        assert!(!facts.reports_copies);
+    }
+
+    #[test]
+    fn the_name_of_a_record_contains_the_id() {
+        let ids = |kind, name| -> Vec<&str> {
+            Facts::of(kind).records.iter().filter_map(|record| record.id_in(name)).collect()
+        };
+
+        assert_eq!(ids("mysql", "db-primary"), ["db"]);
+        assert_eq!(ids("pgsqlms", "master-pg"), ["pg"]);
+        assert!(ids("redis", "db-primary").is_empty());
+    }
+}

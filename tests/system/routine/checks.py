@@ -1,10 +1,14 @@
 """What must hold after every action. Each function returns the faults that it finds in its evidence."""
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from lab import Result, Writer
+
+# What a command says if it expects an outage, or cannot rule one out.
+OUTAGE_WARNING = re.compile(r"would stay down|would not start again|may not be able to continue|not known whether|as before the change")
 
 
 @dataclass(frozen=True)
@@ -60,6 +64,12 @@ def restarts(events: Sequence[Event], moves: Mapping[str, int]) -> list[str]:
 def lost_rows(writer: Writer) -> list[str]:
     lost = writer.lost()
     return [f"lost {len(lost)} acknowledged rows"] if lost else []
+
+
+def false_warnings(outputs: Iterable[str]) -> list[str]:
+    """Takes the outputs of commands that have left every service a node."""
+    lines = (line for output in outputs for line in output.splitlines())
+    return [f"false warning: {line}" for line in lines if OUTAGE_WARNING.search(line)]
 
 
 def drift(result: Result) -> list[str]:

@@ -80,6 +80,7 @@ class Soak:
         self.removed_addresses = set[str]()
         # What the current action has run, for the progress report.
         self.commands: list[str] = []
+        self.outputs: list[str] = []
 
         package = FOR_COROSYNC if isinstance(cluster, CrmOnCorosync) else CURRENT
         self.versions = Versions(self.lab, package.path())
@@ -124,7 +125,12 @@ class Soak:
         """Runs a command that must succeed, by default on a random host."""
         host = host or self.any_host()
         self.note(host, command)
-        return host.run(command)
+
+        result = host.attempt(f"set -e; {command}")
+        if result.status != 0:
+            raise AssertionError(f"{host}: '{command}' exited with {result.status}:\n{result.output}")
+        self.outputs.append(result.output)
+        return result.stdout.strip()
 
     def note(self, host: Host, command: str) -> None:
         self.commands.append(f"{host}# {command}")
@@ -187,6 +193,7 @@ class Soak:
         self.moves.clear()
         self.removed_addresses.clear()
         self.commands.clear()
+        self.outputs.clear()
 
         faults = []
         try:
@@ -205,6 +212,7 @@ class Soak:
         units, addresses = self.checked
         faults += checks.fencing(self.lab.power_log())
         faults += [f"false alarm: {subject}" for subject in self.inbox.failures()]
+        faults += checks.false_warnings(self.outputs)
         faults += checks.ran_twice(units + addresses)
         by_cluster = [event for event in addresses[len(earlier_addresses) :] if event.subject not in self.removed_addresses]
         faults += checks.restarts(units[len(earlier_units) :] + by_cluster, self.moves)

@@ -54,6 +54,11 @@ class Routine(LabTest):
         def fence(_: Soak) -> None:
             host.run("fence_hosts", f"action=on\nport={host.name}\n")
 
+        def leave_no_node(_: Soak) -> None:
+            soak.run(f"crm node standby {' '.join(soak.node_names.values())}")
+            soak.run(f"crm -w node online {' '.join(soak.node_names.values())}")
+
+        self.assert_found(leave_no_node, "false warning: ")
         self.assert_found(drift, "the unchanged files changed something", "batch-limit=7")
         self.assert_found(restart, "needless restart: nginx", f"needless restart: {WEB.address}")
         # The cluster stays in maintenance mode, which is not healthy.

@@ -6,6 +6,7 @@ use crm_core::model::ownership::DRBD_CONSTRAINT;
 use crm_core::model::status::{self, StatusMut};
 use crm_core::scheduler::model::{Cluster, View as _};
 
+use crate::locations::{attributes_read, locations, subjects};
 use crate::rules::Settings;
 
 /// The node attributes with which an administrator holds a node.
@@ -69,27 +70,6 @@ fn working_attributes<'a>(cib: &'a Element, actual: &Cluster) -> Vec<(&'a str, &
         }
     }
     all
-}
-
-/// The location constraints.
-pub fn locations(cib: &Element) -> impl Iterator<Item = &Element> {
-    let section = cib.at(&["configuration", "constraints"]);
-    section.into_iter().flat_map(|section| section.children_named("rsc_location"))
-}
-
-/// The node attributes in the rules of a constraint.
-pub fn attributes_read(constraint: &Element) -> impl Iterator<Item = &str> {
-    constraint.descendants().filter_map(|element| match element.name() {
-        "expression" => element.attr("attribute"),
-        "rule" => element.attr("score-attribute"),
-        _ => None,
-    })
-}
-
-/// The IDs that a location constraint names as its resources.
-pub fn subjects(constraint: &Element) -> impl Iterator<Item = &str> {
-    let references = constraint.descendants().filter(|element| element.name() == "resource_ref");
-    constraint.attr("rsc").into_iter().chain(references.filter_map(Element::id))
 }
 
 /// The node on which the resources of a constraint run in their highest role. For a pattern, a tag or a template, any

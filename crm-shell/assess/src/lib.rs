@@ -15,6 +15,7 @@ mod fault;
 mod fencing;
 mod hazards;
 mod intact;
+mod locations;
 mod obstacles;
 mod outcome;
 mod prediction;

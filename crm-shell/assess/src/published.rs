@@ -9,8 +9,9 @@ use crm_core::scalar::parse_bool;
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx};
 use crm_core::scheduler::{self, Input};
 
+use crate::Name;
+use crate::locations::{attributes_read, locations, subjects};
 use crate::services::key;
-use crate::{Name, intact};
 
 /// The score of `ocf:crm:vrrp` for each point of priority.
 const POINT: i64 = 1000;
@@ -129,8 +130,7 @@ pub fn healthy_attributes(cib: &Element, now: Moment) -> Vec<Attribute> {
 pub fn followers<'a>(cib: &'a Element, cluster: &Cluster, publisher: &str) -> Vec<&'a str> {
     let Some(attribute) = by_resource(cluster, false).remove(publisher) else { return Vec::new() };
 
-    let reads_it = |constraint: &&Element| {
-        intact::attributes_read(constraint).any(|name| name == attribute.name)
-    };
-    intact::locations(cib).filter(reads_it).flat_map(intact::subjects).collect()
+    let reads_it =
+        |constraint: &&Element| attributes_read(constraint).any(|name| name == attribute.name);
+    locations(cib).filter(reads_it).flat_map(subjects).collect()
 }

@@ -436,8 +436,8 @@ fn nodes(stage: &Stage) -> Result<(), Failed> {
     stage.sh("m2", "crm -F cluster restart")?;
     // All that is left to say is that nothing keeps a service from running twice.
     let said = stage.sh("m2", "crm node show && ! crm cluster health --fail-on notice 2>&1")?;
-    let warnings = said.matches("WARNING").count();
-    check(!said.contains("m3") && said.contains("fencing is off") && warnings == 1, &said)?;
+    let problems = said.matches("[notice: ").count() + said.matches("WARNING").count();
+    check(!said.contains("m3") && said.contains("fencing is off") && problems == 1, &said)?;
     // The one that was taken out begins a cluster of its own.
     let said = stage.sh("m3", "! crm cluster init 2>&1 && rm -r /etc/crm /var/lib/crm/*")?;
     check(said.contains("nothing was changed"), &said)?;

@@ -15,6 +15,7 @@ const CRATES: [(&str, Layers); 5] = [
         &[
             &["score", "interner"],
             &["scalar", "rules", "cib"],
+            &["agents"],
             &["scheduler::digest", "scheduler::model", "model"],
             &["transition"],
             &["scheduler::input"],

@@ -146,7 +146,7 @@ fn nginx_rejects_mistakes() {
     let site = nginx();
     for name in ["a", "b"] {
         let line = format!(
-            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=a -keyout DIR/{name}.key -out DIR/{name}.pem"
+            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=a -keyout DIR/{name}.key -out DIR/{name}.pem"
         );
         let output = Command::new(OPENSSL).args(site.fill_in(&line).split(' ')).output().unwrap();
         assert!(output.status.success(), "{output:?}");

@@ -139,6 +139,8 @@ fn strays(layout: &Layout, last_call: u64) -> Vec<String> {
 #[test]
 fn a_unit_that_was_started_by_hand_is_a_problem_without_a_health_check() {
     let mut layout = Layout::web();
+    layout.constraints = "<rsc_location id='home' rsc='web' node='n1' score='100'/>".into();
+
     assert_eq!(
         strays(&layout, 5),
         ["nginx.service is active on n2, where the cluster does not run nginx"]

@@ -184,7 +184,9 @@ fn a_node_that_no_device_lists_is_named() {
 fn a_node_with_another_name_in_the_node_list_is_reported() {
     let mut cluster = Layout::web().cluster();
     cluster.state().members[2].name = "db1".into();
-    assert_eq!(codes(&cluster), ["node-not-listed n3"]);
+    // The node that would take over has no report under its name.
+    assert_eq!(codes(&cluster), ["node-not-listed n3", "protection-unknown"]);
+
     cluster.state().members[2].online = false;
     assert_eq!(codes(&cluster), ["node-not-listed n3", "node-offline db1"]);
 }

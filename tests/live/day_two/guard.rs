@@ -44,7 +44,7 @@ pub fn warnings(stage: &Stage) -> Result<(), Failed> {
         terminal.line(command)?;
         has(&terminal.before("Continue anyway (y/n)? ")?, "web would stay down")?;
 
-        terminal.line("n")?;
+        terminal.press("n\r")?;
         terminal.prompt("# ")?;
         terminal.line("quit")?;
         terminal.leave()?;
@@ -70,19 +70,28 @@ pub fn broken_replica(stage: &Stage) -> Result<(), Failed> {
     stage.sh("w1", "crm -w node online w1 && test -e /run/state-web").map(drop)
 }
 
+/// w3 only provides the quorum.
 pub fn absent_peer(stage: &Stage) -> Result<(), Failed> {
-    stack(stage)?;
+    const ALL: &[&str] = &["w1", "w2", "w3"];
+    stage.up(ALL)?;
+    stage.configure(
+        "w1",
+        "property stonith-enabled=false\nprimitive web ocf:test:Recorded\nlocation home web 100: w1\n\
+         location never web -inf: w3",
+    )?;
+    actions(stage, ALL)?;
+
     stage.sh("w2", "touch /run/halt && crm cluster stop")?;
-    stage.rest(&["w1"])?;
+    stage.rest(&["w1", "w3"])?;
     prints(stage, "w1", "crm -w node standby w1 2>&1", "web would stay down")?;
     stage.sh("w1", "crm -w node online w1")?;
 
     // The same absence, but after a failure.
     stage.lab.power_off("w2")?;
     stage.lab.power_on("w2")?;
-    stage.rest(HOSTS)?;
+    stage.rest(ALL)?;
     stage.lab.power_off("w2")?;
-    stage.rest(&["w1"])?;
+    stage.rest(&["w1", "w3"])?;
 
     refuses(stage, "w1", "crm -w node standby w1", "'crm node online w1' ends the standby")?;
     stage.sh("w1", "crm -w node online w1 && test -e /run/state-web").map(drop)

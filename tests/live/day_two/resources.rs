@@ -287,7 +287,7 @@ pub fn cleanups(stage: &Stage) -> Result<(), Failed> {
     assert_eq!(actions(stage, hosts)?, [""; 0], "the address stays up");
     // With only the first member's failure gone, the group would move to c2.
     stage.sh("c1", "crm maintenance on && crm resource failcount a set c2 1 && crm resource failcount b set c1 1")?;
-    stage.sh("c1", "crm -w maintenance off")?;
+    refuses(stage, "c1", "crm -w maintenance off", "b does not run")?;
     actions(stage, hosts)?;
     stage.sh("c1", "crm resource cleanup g")?;
     assert_eq!(actions(stage, hosts)?, ["start b c1"]);

@@ -30,6 +30,8 @@ pub(crate) struct Cluster {
     local: String,
     /// The nodes that are known to run.
     online: Vec<String>,
+    /// The devices that have called a node off while it ran, each with that node.
+    refused: Vec<(String, String)>,
 }
 
 impl Cluster {
@@ -42,13 +44,14 @@ impl Cluster {
             ignoring_sbd: controller.nodes_ignoring_sbd(),
             local: controller.local_name(),
             online: online.map(|member| member.name).collect(),
+            refused: controller.refused_devices(),
         }
     }
 }
 
 /// Asks all devices at a time. Nothing is switched.
 pub(crate) async fn ask(lrm: &Lrm, cluster: Cluster) -> Surveys {
-    let Cluster { devices, levels, watchdog, ignoring_sbd, local, online } = cluster;
+    let Cluster { devices, levels, watchdog, ignoring_sbd, local, online, refused } = cluster;
     let deadline = Instant::now() + LIMIT;
     let nodes: Arc<Vec<String>> = Arc::new(levels.keys().cloned().collect());
     let asked: Vec<_> = devices
@@ -57,7 +60,9 @@ pub(crate) async fn ask(lrm: &Lrm, cluster: Cluster) -> Surveys {
             let lrm = lrm.clone();
             let nodes = nodes.clone();
             let local = local.clone();
-            let online = online.clone();
+            // "Off" from a device that was wrong before means nothing, even if the node is now absent.
+            let misjudged = refused.iter().filter(|(id, _)| *id == device.id).map(|(_, node)| node);
+            let online: Vec<String> = online.iter().chain(misjudged).cloned().collect();
             let late = Survey {
                 device: device.id.clone(),
                 agent: device.agent.kind.clone(),

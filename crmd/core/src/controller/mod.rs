@@ -343,6 +343,16 @@ impl Controller {
         self.suspicions.sightings(&self.context)
     }
 
+    /// The ID of each device that is known to watch another machine, with the node that it would be used for.
+    pub fn refused_devices(&self) -> Vec<(String, String)> {
+        let cx = &self.context;
+        let of_node = |(node, name): (&NodeId, &String)| {
+            let devices = suspicions::refused(cx, *node);
+            Vec::from_iter(devices.map(|device| (device.id, name.clone())))
+        };
+        cx.nodes().iter().flat_map(of_node).collect()
+    }
+
     /// Whether this member coordinates.
     pub fn is_coordinator(&self) -> bool {
         self.context.is_coordinator()

@@ -52,6 +52,29 @@ fn such_a_device_fences_only_after_it_has_seen_the_node_on() {
 }
 
 #[test]
+fn the_refusal_outlasts_a_restart_of_the_daemon_and_a_new_timeout() {
+    let mut w = pair(Quorum::TwoNode, Fencing::Power, N2).w;
+    use_agent_with_status(&mut w);
+    w.power.status = Status::AlwaysOff;
+    w.run_for(3_700_000);
+
+    w.change(N1, |configuration| {
+        let device = configuration.child_or_insert("resources").find_id_mut("fence").unwrap();
+        let set = "<instance_attributes id='more'>\
+            <nvpair id='more-timeout' name='pcmk_reboot_timeout' value='120s'/></instance_attributes>";
+        device.push(crm_core::cib::parse(set).unwrap());
+    });
+    w.run_for(100);
+    w.crash(N2);
+    w.run_for(20_000);
+    w.restart_daemon(N1);
+    w.run_for(120_000);
+
+    assert_eq!(w.controller_of(N1).refused_devices(), [("fence".to_string(), "n2".to_string())]);
+    assert_eq!((w.fence_calls.len(), w.runs_where("a")), (0, vec![]));
+}
+
+#[test]
 fn a_stand_in_for_tests_fences_whatever_its_status_says() {
     let mut w = pair(Quorum::TwoNode, Fencing::Power, N2).w;
     w.change(N1, |configuration| {

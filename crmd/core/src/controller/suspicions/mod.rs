@@ -6,6 +6,7 @@
 mod devices;
 mod queries;
 mod records;
+mod refusals;
 mod searches;
 mod sightings;
 
@@ -27,7 +28,7 @@ use devices::DeviceUse;
 use records::Record;
 use searches::{Searches, Wait};
 use sightings::Sightings;
-pub use sightings::{Sighting, called_off};
+pub use sightings::{Sighting, called_off, refused};
 
 #[derive(Clone, Debug)]
 struct Suspect {
@@ -217,7 +218,7 @@ impl Suspicions {
         self.searches.resume_idle(cx.now.mono);
         if round == sightings::ROUND {
             let is_heard = |node| cx.is_member(node) && !self.suspects.contains_key(&node);
-            self.sightings.on_status(cx, device, status, is_heard);
+            self.sightings.on_status(cx, device, status, is_heard, out);
             return None;
         }
 

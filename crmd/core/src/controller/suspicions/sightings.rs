@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crm_core::agents::{Facts, Fencing};
 use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{NodeId, RingId, View};
 
 use super::devices::DeviceUse;
+use super::refusals;
 use crate::controller::context::Context;
 use crate::controller::fencing::devices::power_devices;
 use crate::controller::outbox::Outbox;
@@ -48,8 +48,6 @@ struct Outlet {
     has_seen_on: bool,
     /// The first of its consecutive answers "off" for a member.
     off_since: Option<Duration>,
-    /// The node has outlasted that answer by more than a failure timeout, so it had not just lost power.
-    is_wrong: bool,
     /// A fencing waits for the next answer.
     is_urgent: bool,
     failures: usize,
@@ -86,15 +84,14 @@ impl Sightings {
     /// Whether a device is known to watch another machine than this node. If so, it is asked again at once, because a virtual
     /// machine may have moved to its hypervisor since.
     pub(super) fn refuses(&mut self, cx: &Context, node: NodeId, device: &str) -> bool {
-        let outlet = self.outlets.get_mut(&(node, device.to_string()));
-        let Some(outlet) = outlet.filter(|outlet| outlet.is_wrong) else { return false };
-        // A stand-in for tests watches no machine, and is reported as such.
-        let is_pretended =
-            Facts::of(&outlet.device.agent.kind).fencing() == Some(Fencing::Pretended);
-        if is_pretended || !power_devices(cx, &cx.name_of(node)).contains(&outlet.device) {
+        let Some(device) = refused(cx, node).find(|refused| refused.id == device) else {
             return false;
-        }
+        };
 
+        let key = (node, device.id.clone());
+        let known = self.outlets.remove(&key).filter(|outlet| outlet.device == device);
+        let outlet = known.unwrap_or_else(|| Outlet::new(device, cx.now.mono));
+        let outlet = self.outlets.entry(key).or_insert(outlet);
         outlet.is_urgent = true;
         outlet.due = outlet.due.and(Some(cx.now.mono));
         true
@@ -192,17 +189,8 @@ impl Sightings {
             for device in power_devices(cx, name) {
                 let key = (node, device.id.clone());
                 let known = before.remove(&key).filter(|outlet| outlet.device == device);
-                let new = || Outlet {
-                    device,
-                    has_seen_on: false,
-                    off_since: None,
-                    is_wrong: false,
-                    is_urgent: false,
-                    failures: 0,
-                    due: Some(cx.now.mono),
-                    last: None,
-                };
-                self.outlets.entry(key).or_insert(known.unwrap_or_else(new));
+                let outlet = known.unwrap_or_else(|| Outlet::new(device, cx.now.mono));
+                self.outlets.entry(key).or_insert(outlet);
             }
         }
     }
@@ -214,6 +202,7 @@ impl Sightings {
         device: &str,
         status: PowerStatus,
         is_heard: impl Fn(NodeId) -> bool,
+        out: &mut Outbox,
     ) {
         let Some(node) = self.running.remove(device) else { return };
         // An outlet that is due has got other parameters since the query.
@@ -234,7 +223,7 @@ impl Sightings {
             PowerStatus::On => {
                 outlet.has_seen_on = true;
                 outlet.off_since = None;
-                outlet.is_wrong = false;
+                refusals::remove(cx, node, &outlet.device, out);
                 outlet.failures = 0;
                 outlet.last = sighting(None);
                 INTERVAL
@@ -246,7 +235,10 @@ impl Sightings {
                 outlet.last = sighting(Some(called_off(&target)));
 
                 let off_since = *outlet.off_since.get_or_insert(cx.now.mono);
-                outlet.is_wrong |= cx.now.mono > off_since + self.failure_timeout + SETTLING;
+                // A node that has outlasted that answer by more than a failure timeout had not just lost power.
+                if cx.now.mono > off_since + self.failure_timeout + SETTLING {
+                    refusals::add(cx, node, &outlet.device, out);
+                }
                 outlet.count_failure().max(self.failure_timeout + 2 * SETTLING)
             }
             PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
@@ -262,11 +254,29 @@ impl Sightings {
 }
 
 impl Outlet {
+    fn new(device: FenceDevice, now: Duration) -> Outlet {
+        Outlet {
+            device,
+            has_seen_on: false,
+            off_since: None,
+            is_urgent: false,
+            failures: 0,
+            due: Some(now),
+            last: None,
+        }
+    }
+
     /// Returns the wait before the next query.
     fn count_failure(&mut self) -> Duration {
         self.failures = (self.failures + 1).min(RETRIES.len());
         RETRIES[self.failures - 1]
     }
+}
+
+/// The devices with which this member does not fence a node.
+pub fn refused(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevice> {
+    let devices = power_devices(cx, &cx.name_of(node)).into_iter();
+    devices.filter(move |device| refusals::applies(cx, node, device))
 }
 
 /// Why a device that answers "off" for a running node does not count as able to fence it.

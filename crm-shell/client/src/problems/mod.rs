@@ -63,6 +63,7 @@ pub(crate) use fencing::newly_unfenceable;
 pub use order::cause_first;
 pub use remote::Attachment;
 pub use reported::runs_only_corosync;
+pub use settings::NOT_RESET;
 pub use survey::{Survey, renew_readiness};
 
 /// Something that is not as it should be.

@@ -7,7 +7,7 @@ use crm_api::proto::StateReply;
 use crm_api::trouble::Trouble;
 use crm_assess::{FailedTest, LossyInstance, Obstacle, Settings, StaleCopy, Unfit};
 use crm_core::cib::Element;
-use crm_core::model::status::history::base;
+use crm_core::model::status::{self, NodeState, history::base};
 use crm_core::rules::Moment;
 use crm_core::scalar::condition::{
     PEER_UNREACHABLE, REPLICATION_FILTERED, Severity, TABLE_REFUSED,
@@ -105,6 +105,36 @@ fn lossy_instance(cib: &Element, trouble: Trouble) -> Option<LossyInstance> {
 }
 
 /// The quorum settings, and what the daemon and the members have reported. A report names what is assumed instead.
+/// The transient attribute of a node that a real fencing test has failed to reset. Its next boot ends it.
+pub const NOT_RESET: &str = "fence-test-failed";
+
+/// Such a test does not show which device is wrong, so none counts for that node.
+fn failed_resets(cib: &Element) -> Vec<FailedTest> {
+    let resources =
+        cib.at(&["configuration", "resources"]).into_iter().flat_map(Element::descendants);
+    let devices = resources.filter(|resource| resource.attr("class") == Some("stonith"));
+    let devices: Vec<&str> = devices.filter_map(Element::id).collect();
+    let targets = status::node_states(cib).filter(|state| state.attribute(NOT_RESET).is_some());
+
+    let mut failures = Vec::new();
+    for target in targets.filter_map(NodeState::name) {
+        let reason = format!(
+            "a real test has not reset {target}, and 'crm cluster fence-test --for-real {target}' has not passed since"
+        );
+
+        for &device in &devices {
+            let executors = status::node_states(cib).filter_map(NodeState::name);
+            failures.extend(executors.map(|executor| FailedTest {
+                device: device.into(),
+                from: executor.into(),
+                target: Some(target.into()),
+                reason: reason.clone(),
+            }));
+        }
+    }
+    failures
+}
+
 pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
     let state = daemon.and_then(Daemon::state);
     let has_started_alone = |state: &StateReply| {
@@ -148,7 +178,7 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
             .flat_map(Daemon::troubles)
             .filter_map(|trouble| lossy_instance(cib, trouble))
             .collect(),
-        failed_tests: failed_tests.collect(),
+        failed_tests: failed_tests.chain(failed_resets(cib)).collect(),
         is_outdated: state.is_some_and(|state| state.quorate && has_started_alone(state)),
         fence_time: None,
         reported_timeout: state

@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use crm_api::proto::FenceRequest;
+use crm_api::proto::{AttributeUpdate, FenceRequest};
 use crm_client::fence_test::{FenceTest, Verdict};
+use crm_client::problems::NOT_RESET;
 use crm_core::model::status;
 use crm_language::message::Message;
 
@@ -127,6 +128,13 @@ fn await_new_boot(session: &mut Session, node: &str, old_boot: Option<&str>) -> 
             None => unchanged_since = None,
             Some(boot) if boot.is_empty() || old_boot != Some(&boot) => return Ok(()),
             Some(_) if unchanged_since.get_or_insert_with(Instant::now).elapsed() > UNCHANGED => {
+                session.access.update_attribute(&AttributeUpdate {
+                    node: node.into(),
+                    name: NOT_RESET.into(),
+                    value: Some("true".into()),
+                    ..AttributeUpdate::default()
+                })?;
+
                 return Err(Failure::from(format!(
                     "{node} was not reset, although the fence device has confirmed that: it has the same boot ID as before. \
                      The device may have reset another machine; correct the outlet or machine name that it has for {node}"

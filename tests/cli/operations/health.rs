@@ -2,7 +2,9 @@
 
 use crm_api::proto::{LinkState, PeerState, RingState};
 use crm_api::trouble::Trouble;
+use crm_client::problems::NOT_RESET;
 use crm_client::problems::{Code, Severity};
+use crm_core::model::status::StatusMut;
 use crm_tools::compat::console::Collected;
 
 use super::cluster::Found::{MonitorFailed, NotProbed, Promoted, StartFailed, Started, Stopped};
@@ -178,6 +180,28 @@ fn a_node_that_no_device_lists_is_named() {
         ["node-not-fenceable n1", "service-unprotected web"]
     );
     assert_eq!(with("fence_x", "ip", "192.0.2.1"), [""; 0], "the device has to be asked");
+}
+
+#[test]
+fn a_node_that_a_real_test_has_not_reset_cannot_be_fenced() {
+    let mut cluster = Layout::web().cluster();
+    StatusMut::new(&mut cluster.cib).set_transient("n1", NOT_RESET, Some("true"));
+
+    let found = codes(&cluster);
+    assert!(found.contains(&"node-not-fenceable n1".to_string()), "{found:?}");
+}
+
+#[test]
+fn a_service_on_a_node_whose_disk_has_failed_is_not_called_up() {
+    let serving = |node: &str| {
+        let mut cluster = Layout::web().cluster();
+        let error = "it has not answered for 10 s".into();
+        cluster.state().add_trouble(&Trouble::Disk { node: node.into(), error });
+        cluster.run("status --json").json()["services"][0]["serving"].clone()
+    };
+
+    assert_eq!(serving("n1"), "unknown");
+    assert_eq!(serving("n3"), "up");
 }
 
 #[test]

@@ -77,6 +77,16 @@ fn with_users(mut all: Impairments, replicated: &[Replicated]) -> Impairments {
     all
 }
 
+/// The node that a trouble is about, if its disk cannot be written.
+fn failed_disk(trouble: Trouble) -> Option<String> {
+    match trouble {
+        Trouble::OwnDisk { node, .. }
+        | Trouble::Disk { node, .. }
+        | Trouble::SilentDisk { node } => Some(node),
+        _ => None,
+    }
+}
+
 struct Judge<'a> {
     it: &'a Assessment,
     impairments: Impairments,
@@ -85,6 +95,8 @@ struct Judge<'a> {
     histories: BTreeMap<(RscIx, NodeIx), &'a History>,
     /// The nodes whose daemon is restarting.
     away: BTreeSet<&'a str>,
+    /// The nodes whose disk has failed or hangs. A monitor that writes nothing does not notice that.
+    without_disk: BTreeSet<String>,
     subjects: BTreeSet<(Code, &'a str)>,
 }
 
@@ -111,6 +123,11 @@ pub(super) fn all(
         ),
         histories: histories
             .filter(|((rsc, node), _)| cluster[*rsc].active_on.contains(node))
+            .collect(),
+        without_disk: daemon
+            .into_iter()
+            .flat_map(Daemon::troubles)
+            .filter_map(failed_disk)
             .collect(),
         away: status::away(&it.cib).filter_map(NodeState::name).collect(),
         subjects: problems
@@ -252,6 +269,8 @@ impl Judge<'_> {
             )
         } else if let Some(reason) = self.impairments.get(&(id.to_string(), host.to_string())) {
             down(format!("{id} on {host}: {reason}"), None)
+        } else if self.without_disk.contains(host) {
+            State::new(Serving::Unknown, format!("the disk of {host} cannot be written"))
         } else {
             let since = history.and_then(|it| since::of(it)).map(|it| it.at_s);
             if crm_assess::monitor_interval(resource).is_some() {

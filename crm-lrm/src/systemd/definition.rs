@@ -140,7 +140,8 @@ fn service(properties: &mut Properties) -> Reply<Option<ServiceDefinition>> {
         has_own_files |= properties.text(name)?.is_some();
     }
     for name in ["BindPaths", "BindReadOnlyPaths"] {
-        has_own_files |= !properties.take::<Vec<Bind>>(name)?.is_empty();
+        let binds: Vec<Bind> = properties.take(name)?;
+        has_own_files |= binds.iter().any(|(source, ..)| may_hold_files(source));
     }
 
     Ok(Some(ServiceDefinition {
@@ -157,6 +158,11 @@ fn service(properties: &mut Properties) -> Reply<Option<ServiceDefinition>> {
     }))
 }
 
+/// A device or a socket of systemd hides no file that a start reads. Debian's HAProxy binds `/dev/log` into its chroot.
+fn may_hold_files(source: &str) -> bool {
+    !["/dev/", "/run/systemd/"].iter().any(|directory| source.starts_with(directory))
+}
+
 fn working_directory(properties: &mut Properties) -> Reply<Option<PathBuf>> {
     // systemd marks an optional directory with `!`, and the user's home with `~`.
     let directory = PathBuf::from(properties.take::<String>("WorkingDirectory")?);
@@ -171,4 +177,15 @@ fn working_directory(properties: &mut Properties) -> Reply<Option<PathBuf>> {
         }
     }
     Ok(Some(directory))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bound_socket_hides_no_files() {
+        assert!(!may_hold_files("/dev/log"));
+        assert!(may_hold_files("/srv/app"));
+    }
 }

@@ -128,6 +128,9 @@ impl<'a> Readiness<'a> {
                 {
                     reason.clone()
                 }
+                (Outcome::Missing(reason), _) if self.is_unknown_to_active_node(check) => {
+                    reason.clone()
+                }
                 (Outcome::Present(ids), Some((active, right))) if ids != right => {
                     format!("the user {} has {ids} there, but {right} on {active}", check.subject)
                 }
@@ -138,6 +141,22 @@ impl<'a> Readiness<'a> {
         if differs && owner.is_none() {
             self.differences.push(Difference { check: first, variants });
         }
+    }
+
+    /// Whether a node runs a resource without needing what another node lacks for it, as when their units differ.
+    fn is_unknown_to_active_node(&self, check: &Check) -> bool {
+        self.observed.reports.iter().any(|(node, report)| {
+            let checked = report.checks.iter().map(|own| (own.need, &own.subject));
+            let skipped = report.unchecked.iter().map(|own| (own.need, &own.subject));
+            let knows_subject =
+                checked.chain(skipped).any(|key| key == (check.need, &check.subject));
+
+            let names_resource =
+                |own: &Check| own.resources.iter().any(|id| check.resources.contains(id));
+            let is_comparable =
+                report.checked_at.is_some() && report.checks.iter().any(names_resource);
+            is_comparable && !knows_subject && runs_any(self.cib, node, &check.resources)
+        })
     }
 
     /// A node can take a database over only if it finds the files that the active node writes.

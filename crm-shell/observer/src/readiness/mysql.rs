@@ -217,6 +217,9 @@ impl Host<'_> {
         for file in startup_files(&options) {
             self.path(file);
         }
+        for directory in options.path("tmpdir").into_iter().flat_map(|list| list.split(':')) {
+            self.path(Path::new(directory));
+        }
     }
 }
 

@@ -72,3 +72,28 @@ fn a_report_of_release_0_4_is_read_and_does_not_claim_to_be_complete() {
     let released = serde_json::from_str(json).unwrap();
     assert_eq!(results(passing(), Some(released), "web"), [(Passed, false), (CouldNotTell, true)]);
 }
+
+#[test]
+fn a_program_that_only_the_unit_of_the_standby_names_is_missed() {
+    let program = |subject: &str, outcome| {
+        let mut report = report(outcome);
+        report.checks[0].subject = subject.into();
+        report
+    };
+    let mut observed = Observed::default();
+    observed.reports.insert("n1".into(), program("/opt/old", Outcome::Present(String::new())));
+    observed.reports.insert("n2".into(), program("/opt/new", Outcome::Missing("missing".into())));
+
+    let unready_nodes = |history: &str| -> Vec<String> {
+        let cib = parse(&format!(
+            "<cib><status><node_state id='1' uname='n1'><lrm id='1'><lrm_resources>\
+             <lrm_resource id='web'>{history}</lrm_resource></lrm_resources></lrm></node_state></status></cib>"
+        ))
+        .unwrap();
+        Readiness::new(&cib, &observed).defects.iter().map(|defect| defect.node.into()).collect()
+    };
+
+    let started = "<lrm_rsc_op id='web_last_0' operation='start' interval='0' call-id='1' rc-code='0' op-status='0'/>";
+    assert_eq!(unready_nodes(started), ["n2"]);
+    assert!(unready_nodes("").is_empty(), "no node shows what the service needs");
+}

@@ -1,12 +1,13 @@
 //! What a service unit needs, according to systemd.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crm_api::observation::Need;
 use crm_lrm::systemd::ServiceDefinition;
 use nix::unistd::{Uid, User};
 
+use crate::readiness::command;
 use crate::readiness::host::{self, Host};
 use crate::readiness::jobs::Job;
 use crate::readiness::mysql::Database;
@@ -55,8 +56,44 @@ pub fn jobs(id: &str, unit: &str, service: &ServiceDefinition, moves: bool) -> V
         }));
     } else {
         jobs.extend(script(service).map(|path| Job::path(path).required()));
+        jobs.extend(user.filter(|name| *name != "root").map(|name| access(unit, name, service)));
     }
     jobs
+}
+
+/// Has the unit's user try its program, its script and its working directory. The unit may grant further groups or
+/// capabilities, so a refusal counts only if another node has none.
+fn access(unit: &str, user: &str, service: &ServiceDefinition) -> Job {
+    let mut wanted = vec![("-x", PathBuf::from(&service.program))];
+    wanted.extend(service.working_directory.iter().map(|path| ("-x", path.clone())));
+    wanted.extend(script(service).map(|path| ("-r", path.to_path_buf())));
+
+    let subject = format!("the access of {user} to the files of {unit}");
+    let user = user.to_string();
+    let group = service.group.clone();
+
+    Job::new(Need::File, &subject.clone(), move |host| {
+        // A user or a file that is missing or out of reach has a check of its own.
+        let Some((uid, gid)) = account(&user, group.as_deref()) else { return };
+        wanted.retain(|(_, path)| host.storage.obstacle(path).is_none() && path.exists());
+
+        for (mode, path) in &wanted {
+            let path = path.to_string_lossy();
+            let line = ["--init-groups", "--reuid", &uid, "--regid", &gid, "test", mode, &path];
+            match command::run(Path::new("/usr/bin/setpriv"), &line, &[], host.deadline) {
+                Ok(exit) if exit.status == 0 => {}
+                Ok(exit) if exit.stderr.is_empty() => {
+                    let reason = format!("the user {user} may not use {path}");
+                    return host.expect(Need::File, &subject, false, reason);
+                }
+                Ok(exit) => {
+                    return host.skip(Need::File, &subject, &command::shortened(&exit.stderr));
+                }
+                Err(reason) => return host.skip(Need::File, &subject, &reason),
+            }
+        }
+        host.expect(Need::File, &subject, true, String::new());
+    })
 }
 
 fn database(id: &str, service: &ServiceDefinition, moves: bool) -> Option<Database> {
@@ -172,6 +209,8 @@ fn split_quoted(text: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use crm_api::observation::Outcome;
 
     use super::*;
@@ -205,6 +244,30 @@ mod tests {
             Vec::from_iter(missing),
             ["/no-such-api/env", "/no-such-api", "/no-such-api/run.sh"]
         );
+    }
+
+    #[test]
+    fn a_directory_that_the_user_may_not_enter_is_no_all_clear() {
+        let private = tempfile::Builder::new().tempdir_in(".").unwrap();
+        std::fs::set_permissions(&private, std::fs::Permissions::from_mode(0o700)).unwrap();
+        let service = ServiceDefinition {
+            program: "/bin/sh".into(),
+            working_directory: Some(private.path().canonicalize().unwrap()),
+            ..ServiceDefinition::default()
+        };
+        let mut all = Jobs::default();
+        all.add((), vec![access("api.service", "65534", &service)], false);
+
+        let found = all.run(Storage::default(), Vec::new(), jobs::TIMEOUT);
+        let refusals = found.iter().filter(|((), finding)| {
+            matches!(finding, Finding::Result(check) if matches!(check.outcome, Outcome::Absent(_)))
+        });
+
+        // Only root can take on another user's rights. For anybody else the check could not tell.
+        let probe = ["--init-groups", "--reuid", "65534", "--regid", "65534", "true"];
+        let switch = std::process::Command::new("/usr/bin/setpriv").args(probe).output();
+        let can_switch = switch.is_ok_and(|output| output.status.success());
+        assert_eq!(refusals.count(), usize::from(can_switch), "{found:?}");
     }
 
     #[test]

@@ -115,7 +115,7 @@ fn all_clear(s: &Stage) -> Result<(), Failed> {
 fn tested_failover(s: &Stage) -> Result<(), Failed> {
     up(s)?;
     until(s, "n2", "crm status | grep -x 'Services up, failover untested: app'")?;
-    s.sh("n2", "crm status | grep ': crm -w resource move app n2$'")?;
+    s.sh("n2", "crm status | grep ': crm resource move app n2 --wait$'")?;
     expect(s, "")?;
 
     s.sh("n1", "crm -w node standby n1 && crm node online n1 && crm -w resource move app n1")?;

@@ -186,7 +186,8 @@ impl Client<'_> {
         Ok(Predictor::new(self.access, &snapshot)?.cost(work)?)
     }
 
-    fn repeat_checks(&mut self) -> Option<()> {
+    /// Has the members repeat their readiness checks. None if the cluster cannot be read.
+    pub fn repeat_checks(&mut self) -> Option<()> {
         let cib = self.access.cib().ok()?;
         let assessment = problems::assess(&cib, self.access).ok()?;
 

@@ -355,6 +355,11 @@ impl Roll {
         let planned = Planned::Action(&action);
         let is_forced = session.options.force;
 
+        // The command may have broken something on the node that is to take over.
+        if follows_another {
+            with_client(session, |client| Ok(client.repeat_checks()))?;
+        }
+
         let what = format!("a replica that can take over from {node}");
         let objections = wait_for(session, &what, self.timeout, |session| {
             let objections =

@@ -70,31 +70,31 @@ pub fn broken_replica(stage: &Stage) -> Result<(), Failed> {
     stage.sh("w1", "crm -w node online w1 && test -e /run/state-web").map(drop)
 }
 
-/// w3 only provides the quorum.
+/// b3 only provides the quorum.
 pub fn absent_peer(stage: &Stage) -> Result<(), Failed> {
-    const ALL: &[&str] = &["w1", "w2", "w3"];
+    const ALL: &[&str] = &["b1", "b2", "b3"];
     stage.up(ALL)?;
     stage.configure(
-        "w1",
-        "property stonith-enabled=false\nprimitive web ocf:test:Recorded\nlocation home web 100: w1\n\
-         location never web -inf: w3",
+        "b1",
+        "property stonith-enabled=false\nprimitive web ocf:test:Recorded\nlocation home web 100: b1\n\
+         location never web -inf: b3",
     )?;
     actions(stage, ALL)?;
 
-    stage.sh("w2", "touch /run/halt && crm cluster stop")?;
-    stage.rest(&["w1", "w3"])?;
-    prints(stage, "w1", "crm -w node standby w1 2>&1", "web would stay down")?;
-    stage.sh("w1", "crm -w node online w1")?;
+    stage.sh("b2", "touch /run/halt && crm cluster stop")?;
+    stage.rest(&["b1", "b3"])?;
+    prints(stage, "b1", "crm -w node standby b1 2>&1", "web would stay down")?;
+    stage.sh("b1", "crm -w node online b1")?;
 
     // The same absence, but after a failure.
-    stage.lab.power_off("w2")?;
-    stage.lab.power_on("w2")?;
+    stage.lab.power_off("b2")?;
+    stage.lab.power_on("b2")?;
     stage.rest(ALL)?;
-    stage.lab.power_off("w2")?;
-    stage.rest(&["w1", "w3"])?;
+    stage.lab.power_off("b2")?;
+    stage.rest(&["b1", "b3"])?;
 
-    refuses(stage, "w1", "crm -w node standby w1", "'crm node online w1' ends the standby")?;
-    stage.sh("w1", "crm -w node online w1 && test -e /run/state-web").map(drop)
+    refuses(stage, "b1", "crm -w node standby b1", "'crm node online b1' ends the standby")?;
+    stage.sh("b1", "crm -w node online b1 && test -e /run/state-web").map(drop)
 }
 
 pub fn earlier_failures(stage: &Stage) -> Result<(), Failed> {
@@ -107,6 +107,8 @@ pub fn earlier_failures(stage: &Stage) -> Result<(), Failed> {
 
     // The service moves to w2, which is then the last usable node.
     stage.sh("w1", "touch /srv/fail-start-web && crm -w resource restart web")?;
+    refuses(stage, "w1", "crm -w resource move web w1", "web has failed on w1")?;
+    stage.sh("w1", "crm -w resource clear web")?;
     refuses(stage, "w1", "crm -w resource ban web w2", "'crm resource clear web w2' removes")?;
     stage.sh("w1", "crm -w resource clear web")?;
     refuses(stage, "w1", "crm -w node standby w2", "web would stay down")?;

@@ -171,6 +171,9 @@ impl Client<'_> {
             Action::Move { resource, node: Some(node), wait: true, .. } => {
                 self.arrive(before, resource, node, terms)
             }
+            Action::Move { resource, node: Some(node), .. } => {
+                self.require_no_failed_arrival(before, resource, node)
+            }
             _ => Ok(()),
         }
     }

@@ -1,12 +1,14 @@
 //! Moving and banning resources, and clearing the constraints that this leaves.
 
 use crm_core::cib::Element;
+use crm_core::model::status::{self, NodeState, history::base};
 use crm_language::configuration::Configuration;
 use crm_language::{Kind, SchemaVersion, World as _};
 
 use crate::client::{Client, WAIT};
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
+use crate::outcome::{in_force, primitives_of};
 use crate::predict::{Predictor, Snapshot};
 use crate::resources::moves::{Lifetime, constraint, is_leftover, preference_id};
 use crate::resources::names::{
@@ -92,6 +94,35 @@ impl Client<'_> {
             ));
         }
         Ok(())
+    }
+
+    /// A resource that has failed on its target usually returns to its old node, so no outage shows that.
+    pub(super) fn require_no_failed_arrival(
+        &mut self,
+        before: &Element,
+        resource: &str,
+        node: &str,
+    ) -> Result<()> {
+        let configuration = Configuration::new(before);
+        let id = owner(&configuration, resource);
+        let promoted = moves_role(before, &configuration, &id, node);
+
+        let current = self.cib()?;
+        if is_on(&current, &id, node, promoted) {
+            return Ok(());
+        }
+
+        let parts = primitives_of(&current, &relatives(&configuration, &id));
+        let mut failures =
+            status::node_named(&current, node).into_iter().flat_map(NodeState::fail_counts);
+        let failed = failures.find(|(name, _)| parts.contains(base(name.resource)));
+        in_force(failed.map(|(name, _)| {
+            Reason::new(format!(
+                "{id} has not moved, because {} has failed on {node}",
+                name.resource
+            ))
+            .help(format!("'crm why {id} {node}' has the details"))
+        }))
     }
 
     /// Checks that a resource runs on its target, and removes the constraint if it stays there without it.

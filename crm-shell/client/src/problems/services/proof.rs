@@ -60,5 +60,5 @@ pub(super) fn judge_test(service: &mut Service) {
 
     evidence.failover_tested = Some(untested.is_none());
     evidence.test_command =
-        untested.map(|node| format!("crm -w resource move {} {node}", service.name));
+        untested.map(|node| format!("crm resource move {} {node} --wait", service.name));
 }

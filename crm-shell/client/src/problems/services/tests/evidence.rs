@@ -64,7 +64,7 @@ fn a_failover_is_untested_until_the_service_has_run_on_the_other_node() {
 
     let web = pair.assess().services.into_iter().find(|service| service.name == "web").unwrap();
     assert_eq!(web.protected, Some(true));
-    assert_eq!(web.evidence.test_command.unwrap(), "crm -w resource move web n2");
+    assert_eq!(web.evidence.test_command.unwrap(), "crm resource move web n2 --wait");
     assert_eq!(pair.evidence("disks").failover_tested, Some(false), "a replica is no proof");
 
     pair.watch(&switchover());

@@ -11,10 +11,11 @@ use crm_core::scheduler::model::{Cluster, NodeKind, Resource, Role, RscIx, Task}
 use crm_core::scheduler::{self, Input, Recorded};
 use crm_messaging::config::Severity;
 
+use crate::defects::Obstacle;
 use crate::durations::UNRECORDED;
 use crate::fault::Fault;
 use crate::fencing::{DEVICE_TIME, Request};
-use crate::obstacles::{self, Obstacle};
+use crate::obstacles;
 use crate::published::{self, Attribute};
 use crate::recovery::{Transition, Until};
 use crate::report::Cause;

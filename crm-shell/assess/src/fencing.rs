@@ -12,8 +12,8 @@ use crm_lrm::stonith::{HostCheck, host_check, is_static_host, listed, word};
 use crm_messaging::group::NodeId;
 use crmd_core::controller::rules::{Device, fence_levels};
 
+use crate::defects::FailedTest;
 use crate::devices::{failures, fences_nothing, machine, shortcoming};
-use crate::obstacles::FailedTest;
 use crate::quorum::Voting;
 use crate::report::Cause;
 use crate::rules::Settings;

@@ -9,9 +9,9 @@ use crm_core::scheduler::{self, Input, Plan};
 
 use crate::baseline::Baseline;
 use crate::cause::explain;
+use crate::defects::Obstacle;
 use crate::fault::Fault;
 use crate::hazards::Hazard;
-use crate::obstacles::Obstacle;
 use crate::recovery::Until;
 use crate::report::{Cause, Impact, Scenario, Verdict};
 use crate::scenario::{Damage, Failure, Side};

@@ -15,9 +15,9 @@ use crm_messaging::group::NodeId;
 use crmd_core::controller::rules::{self as daemon, Situation};
 
 use crate::agents::Agents;
+use crate::defects::{FailedTest, LossyInstance, Obstacle, StaleCopy, Unfit};
 use crate::durations::Durations;
 use crate::fencing::Fencing;
-use crate::obstacles::{FailedTest, LossyInstance, Obstacle, StaleCopy, Unfit};
 use crate::quorum::Voting;
 use crate::{Error, Ms, Nodes, ms};
 

@@ -134,6 +134,10 @@ fresh_seeds() { # seconds for each test, filter...: a failure prints how to repe
     done
 }
 
+pair_model() { # further faults, commits: the exhaustive model of a pair, in every setup
+    CHECK_MORE=$1 CHECK_COMMITS=$2 cargo_test --lib --bin crm -- pair::tests::a_pair_{with,that} pair::tests::a_primary_in
+}
+
 database_test() { # test: the executable accepts only one filter
     CRM_DATABASE=/usr suite live --exact "$1"
 }
@@ -193,6 +197,11 @@ shard_seeds() {
     prepare tests
     # The 32 engines have no seeds and need the processor in real time. The README's command runs them.
     SUITE_LIMIT=45m step "all fixed seeds" cargo_test --lib --test it -- --skip corosync_qnetd:: --skip engine::thirty_two_engines
+}
+
+shard_model() {
+    prepare tests
+    SUITE_LIMIT=45m step "model of a pair with two faults" pair_model 1 0
 }
 
 shard_model_commits() {

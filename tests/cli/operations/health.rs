@@ -212,7 +212,7 @@ fn a_node_with_another_name_in_the_node_list_is_reported() {
     assert_eq!(codes(&cluster), ["node-not-listed n3", "protection-unknown"]);
 
     cluster.state().members[2].online = false;
-    assert_eq!(codes(&cluster), ["node-not-listed n3", "node-offline db1"]);
+    assert_eq!(codes(&cluster), ["node-not-listed n3", "node-offline db1", "protection-unknown"]);
 }
 
 #[test]

@@ -147,7 +147,7 @@ fn a_standby_whose_disk_has_failed_or_is_full_is_no_protection() {
     let problems =
         Pair::new().with_trouble(&failed("n2")).expect(EXPOSED, "disk-failed protection-lost");
     assert!(problems[1].text.ends_with("fails: the disk of n2 cannot be written"), "{problems:?}");
-    Pair::new().with_trouble(&failed("n1")).expect(UNTESTED, "disk-failed");
+    Pair::new().with_trouble(&failed("n1")).expect("unknown", "disk-failed");
 
     let full = |node| Pair::new().with_trouble(&condition("disk", node, "disk-full"));
     full("n2").expect(EXPOSED, "condition-warning protection-lost");

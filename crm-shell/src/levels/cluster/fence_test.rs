@@ -132,6 +132,7 @@ fn await_new_boot(session: &mut Session, node: &str, old_boot: Option<&str>) -> 
                     node: node.into(),
                     name: NOT_RESET.into(),
                     value: Some("true".into()),
+                    transient: true,
                     ..AttributeUpdate::default()
                 })?;
 

@@ -95,7 +95,7 @@ struct Server<'a> {
 }
 
 fn footprint(context: &Context) -> daemon::Footprint {
-    daemon::Footprint::new(context, AGENT.name)
+    daemon::Footprint::of_configuration(context, AGENT.name)
 }
 
 fn run(context: &Context, action: &str) -> Outcome {

@@ -45,6 +45,17 @@ impl StateFile {
         Self(directory(context).join(name[start..].replace('/', "_")))
     }
 
+    /// The file `name`, which does not depend on the ID of the resource, so that a running one can be renamed. Release 0.4
+    /// and older wrote `former`, which is moved.
+    pub fn succeeding(context: &Context, name: &str, former: &str) -> Self {
+        let file = Self::in_place(context, name);
+        let former = Self::in_place(context, former);
+        match fs::rename(&former.0, &file.0) {
+            Err(_) if former.0.exists() => former,
+            _ => file,
+        }
+    }
+
     /// What it says; `None` if it is not there.
     pub fn read(&self) -> Result<Option<String>, Failure> {
         match fs::read_to_string(&self.0) {

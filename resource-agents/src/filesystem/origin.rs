@@ -17,7 +17,9 @@ pub struct Origin {
 
 fn note(context: &Context) -> StateFile {
     let directory = context.text("directory").unwrap_or_default().trim_end_matches('/');
-    StateFile::in_place(context, &format!("Filesystem{directory}-{}.origin", context.resource()))
+    let device = context.text("device").unwrap_or_default();
+    let former = format!("Filesystem{directory}-{}.origin", context.resource());
+    StateFile::succeeding(context, &format!("Filesystem{device}@{directory}.origin"), &former)
 }
 
 impl Origin {

@@ -472,8 +472,10 @@ fn announce_repeatedly(context: &Context, wanted: &Wanted) -> Outcome {
 
 /// Holds the index of the interface that the last start used. An index survives a renaming.
 fn interface_note(context: &Context, wanted: &Wanted) -> StateFile {
-    let resource = context.instance().split(':').next().unwrap_or_default().to_owned();
-    StateFile::in_place(context, &format!("IPaddr2-{resource}-{}.interface", wanted.ip))
+    let nic = wanted.nic.as_deref().unwrap_or_default();
+    let namespace = context.text("network_namespace").unwrap_or_default();
+    let name = |owner: &str| format!("IPaddr2-{owner}-{}.interface", wanted.ip);
+    StateFile::succeeding(context, &name(&format!("{nic}@{namespace}")), &name(context.resource()))
 }
 
 /// Whether a resource of this agent has added the address to this node, as opposed to having found it there.

@@ -17,7 +17,9 @@ const NAMES: &str = "/run/netns";
 
 /// Holds the [`identity`] of the namespace to which the address was added.
 fn note(context: &Context, wanted: &Wanted) -> StateFile {
-    StateFile::in_place(context, &format!("IPaddr2-{}-{}.namespace", context.resource(), wanted.ip))
+    let namespace = context.text("network_namespace").unwrap_or_default();
+    let name = |owner: &str| format!("IPaddr2-{owner}-{}.namespace", wanted.ip);
+    StateFile::succeeding(context, &name(&format!("@{namespace}")), &name(context.resource()))
 }
 
 fn inode(path: &Path) -> Option<String> {

@@ -132,6 +132,13 @@ impl Footprint {
         Self(StateFile::in_place(context, &format!("{agent}-{}.server", context.instance())))
     }
 
+    /// The footprint of the server that reads the parameter `configfile`, whatever its resource is called.
+    pub fn of_configuration(context: &Context, agent: &str) -> Self {
+        let file = context.text("configfile").unwrap_or_default();
+        let former = format!("{agent}-{}.server", context.instance());
+        Self(StateFile::succeeding(context, &format!("{agent}@{file}.server"), &former))
+    }
+
     /// Records the server that is about to start.
     pub fn record(&self, pid_file: &Path, program: &Path, config: &Path) -> Result<(), Failure> {
         let [pid_file, program, config] = [pid_file, program, config].map(Path::display);

@@ -121,6 +121,22 @@ impl Surroundings {
     }
 }
 
+/// The end of an operation whose agent would act on the instance of `owner`, which runs under the same ID.
+pub(crate) fn id_is_used(operation: &Operation, owner: &str) -> RunEnd {
+    let id = &operation.resource;
+    let (exit, reason) = match operation.action.as_str() {
+        "stop" | "notify" => (ExitCode::OK, String::new()),
+        "monitor" => (ExitCode::NOT_RUNNING, String::new()),
+        _ => (
+            ExitCode::ERROR,
+            format!(
+                "{owner} still runs under its former ID {id}; restart {owner}, and clean up {id}"
+            ),
+        ),
+    };
+    immediate(ExecutionStatus::Done, exit, reason)
+}
+
 /// What OCF 1.1 and Pacemaker promise to an agent.
 fn ocf_environment(
     env: &mut Environment,

@@ -27,7 +27,8 @@ use crate::fencing::{Lists, Purpose, Question, Sessions, Silent};
 use crate::leftover::{self, Leftover, Note};
 use crate::metadata::{self, Metadata, MetadataError};
 use crate::operation::{
-    AgentName, CallId, ExecutionStatus, ExitCode, Implementation, Operation, OperationResult,
+    AgentName, CallId, ExecutionStatus, ExitCode, ID_USED_BY, Implementation, Operation,
+    OperationResult,
 };
 use crate::process::{self, Abort, Command, Limits, Program, Resident};
 use crate::schedule::{self, CallInfo, CallState, Moment, RunEnd, Schedule};
@@ -458,6 +459,9 @@ async fn perform_described(
         shared.state().devices.remove(&operation.resource);
         return calls::immediate(ExecutionStatus::Done, ExitCode::OK, String::new());
     }
+    if let Some(owner) = operation.params.get(ID_USED_BY) {
+        return calls::id_is_used(operation, owner);
+    }
     let Operation { agent: name, resource, action, implementation: demanded, .. } = operation;
     let (agent, implementation) = match shared.catalog.resolve_as(name, *demanded) {
         Ok(found) => found,
@@ -681,6 +685,8 @@ impl Shared {
         match operation.action.as_str() {
             "start" => None,
             "monitor" if state.devices.contains(&operation.resource) => None,
+            // It was started under another ID, or the monitor would not have been ordered.
+            "monitor" if !operation.interval.is_zero() => None,
             "monitor" => done(ExitCode::NOT_RUNNING),
             _ => done(ExitCode::UNIMPLEMENTED),
         }

@@ -9,8 +9,10 @@ pub use crm_scalar::Implementation;
 
 use crate::metadata::Metadata;
 
-/// The parameter with the name under which a renamed resource was started. Its agent gets that name.
+/// The ID with which an instance was started, if release 0.4 has renamed it since. Its agent gets that ID until it stops.
 pub const STARTED_AS: &str = "CRM_meta_started_as";
+/// The resource whose [`STARTED_AS`] is the ID of this operation's resource. The agent is then not called.
+pub const ID_USED_BY: &str = "CRM_meta_id_used_by";
 
 /// An agent's name: `class:[provider:]type`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -340,7 +340,7 @@ pub struct Part {
     pub data: ::prost::bytes::Bytes,
 }
 /// A commit that is remembered, with the way back.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Revision {
     /// The version that it made.
     #[prost(message, optional, tag = "1")]
@@ -410,7 +410,7 @@ pub struct Rejoin {
     pub parts_bytes: u64,
 }
 /// A change of the configuration.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Commit {
     #[prost(uint64, tag = "1")]
     pub request: u64,
@@ -455,6 +455,12 @@ pub struct Commit {
     pub orderly: bool,
     #[prost(uint64, tag = "16")]
     pub reverts_since_ms: u64,
+    /// As in the request of a client. It counts only if every member has feature level 5.
+    #[prost(btree_map = "string, string", tag = "17")]
+    pub renames: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// The sender has this configuration on disk.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -196,7 +196,7 @@ pub fn flush(session: &mut Session) -> Outcome {
     }
     if editor.now.root() != wanted.root() {
         let next = open(session)?;
-        (next.now, next.is_previewed) = (editor.draft.now, editor.is_previewed);
+        (next.now, next.is_previewed) = (editor.draft.now.after(&wanted), editor.is_previewed);
     }
     Ok(with_client(session, |client| client.await_change(&editor.base))?)
 }
@@ -292,7 +292,7 @@ pub fn outlook(session: &mut Session) -> Result<Outlook, Failure> {
         return Ok(Outlook::default());
     };
     let predictor = Predictor::new(access.as_mut(), &editor.base)?;
-    Ok(predictor.commit(editor.now.root())?)
+    Ok(predictor.commit(&editor.now)?)
 }
 
 /// Shows the difference and its consequences; true if something that runs would be touched.

@@ -9,7 +9,7 @@ use crate::cib::Element;
 pub struct Facts {
     /// What it starts and stops.
     pub manages: Manages,
-    /// Who depends on the ID of its resource.
+    /// Whether it depends on the ID of its resource.
     pub id_use: IdUse,
     /// How a node finds out whether it could start the resource.
     pub check: Check,
@@ -89,15 +89,15 @@ pub enum Fencing {
     Pretended,
 }
 
-/// Who depends on the ID of a resource.
+/// Whether an agent depends on the ID of its resource, as for the name of a PID file or of a node attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdUse {
-    /// At most the agent on its own node, as for the name of a state file.
-    Local,
-    /// Other nodes look its state up by the ID if it is cloned, because it then replicates.
-    SharedInClone,
-    /// Other nodes, resources or commands look its state up by the ID.
-    Shared,
+    /// It may, so a running instance has to stop under the ID with which it was started.
+    Possible,
+    /// It does only in a clone, because it then replicates.
+    InClone,
+    /// It finds what it manages by its parameters alone.
+    Ignored,
 }
 
 /// The readiness check of an agent.
@@ -211,6 +211,7 @@ mod tests {
 
         assert_eq!(facts.manages, Manages::Unknown);
         assert_eq!(facts.check, Check::UsualParameters);
+        assert_eq!(facts.id_use, IdUse::Possible);
         assert!(facts.may_have_data());
         assert!(facts.may_prepare);
         assert!(!facts.reports_copies);

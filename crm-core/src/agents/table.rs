@@ -5,13 +5,15 @@ use super::{Check, Database, Facts, Fencing, IdUse, Manages, Place, Published, R
 /// The cautious answers, from which each row departs.
 pub(super) const UNKNOWN: Facts = Facts {
     manages: Manages::Unknown,
-    id_use: IdUse::Local,
+    id_use: IdUse::Possible,
     check: Check::UsualParameters,
     may_prepare: true,
     publishes: None,
     records: &[],
     reports_copies: false,
 };
+
+const IGNORES_ID: Facts = Facts { id_use: IdUse::Ignored, ..UNKNOWN };
 
 const STATELESS: Facts = Facts { manages: Manages::Nothing, ..UNKNOWN };
 
@@ -24,36 +26,32 @@ pub(super) static AGENTS: &[(&[&str], Facts)] = &[
     // Network.
     (
         &["IPaddr", "IPaddr2"],
-        Facts { manages: Manages::Address, check: Check::Interface, may_prepare: false, ..UNKNOWN },
-    ),
-    (&["IPsrcaddr"], Facts { manages: Manages::SourceAddress, ..UNKNOWN }),
-    (&["addresses"], Facts { id_use: IdUse::Shared, ..UNKNOWN }),
-    (
-        &["ipvs"],
         Facts {
-            manages: Manages::VirtualServices,
-            id_use: IdUse::Shared,
+            manages: Manages::Address,
+            check: Check::Interface,
             may_prepare: false,
-            ..UNKNOWN
+            ..IGNORES_ID
         },
     ),
+    (&["IPsrcaddr"], Facts { manages: Manages::SourceAddress, ..IGNORES_ID }),
+    (&["ipvs"], Facts { manages: Manages::VirtualServices, may_prepare: false, ..UNKNOWN }),
     (&["ldirectord"], Facts { manages: Manages::VirtualServices, ..UNKNOWN }),
     (
         &["vrrp"],
-        Facts {
-            manages: Manages::Router,
-            id_use: IdUse::Shared,
-            publishes: Some(Published::Priority),
-            ..UNKNOWN
-        },
+        Facts { manages: Manages::Router, publishes: Some(Published::Priority), ..UNKNOWN },
     ),
     // Storage.
     (
         &["Filesystem"],
-        Facts { manages: Manages::FileSystem, check: Check::Mount, may_prepare: false, ..UNKNOWN },
+        Facts {
+            manages: Manages::FileSystem,
+            check: Check::Mount,
+            may_prepare: false,
+            ..IGNORES_ID
+        },
     ),
-    (&["symlink"], Facts { manages: Manages::Link, ..UNKNOWN }),
-    (&["LVM", "LVM-activate"], Facts { manages: Manages::VolumeGroup, ..UNKNOWN }),
+    (&["symlink"], Facts { manages: Manages::Link, ..IGNORES_ID }),
+    (&["LVM", "LVM-activate"], Facts { manages: Manages::VolumeGroup, ..IGNORES_ID }),
     (
         &["drbd"],
         Facts {
@@ -61,11 +59,12 @@ pub(super) static AGENTS: &[(&[&str], Facts)] = &[
             check: Check::Drbd,
             may_prepare: false,
             reports_copies: true,
-            ..UNKNOWN
+            ..IGNORES_ID
         },
     ),
     // Servers.
-    (&["nginx"], web_server(Check::Nginx)),
+    (&["nginx"], Facts { id_use: IdUse::Ignored, ..web_server(Check::Nginx) }),
+    // Its PID file is named after the resource, unless the configuration names one.
     (&["apache"], web_server(Check::Apache)),
     (
         &["mysql"],
@@ -94,23 +93,14 @@ pub(super) static AGENTS: &[(&[&str], Facts)] = &[
     (&["redis"], Facts { records: &[REPLICATION_INFO], ..database(Database::Redis) }),
     (
         &["rabbitmq-cluster"],
-        Facts {
-            id_use: IdUse::Shared,
-            records: &[attribute("rmq-node-attr-last-known-", "")],
-            ..UNKNOWN
-        },
+        Facts { records: &[attribute("rmq-node-attr-last-known-", "")], ..UNKNOWN },
     ),
     (&["booth-site"], Facts { manages: Manages::Booth, ..UNKNOWN }),
-    (&["remote"], Facts { id_use: IdUse::Shared, ..UNKNOWN }),
     // Observers and stand-ins.
     (&["ping", "pingd"], Facts { publishes: Some(Published::Connectivity), ..STATELESS }),
     (&["ethmonitor"], Facts { publishes: Some(Published::LinkState), ..UNKNOWN }),
-    (
-        &["check"],
-        Facts { id_use: IdUse::Shared, publishes: Some(Published::CheckResult), ..STATELESS },
-    ),
-    (&["attribute"], Facts { id_use: IdUse::Shared, ..STATELESS }),
-    (&["Delay", "Dummy", "MailTo", "Stateful", "SysInfo"], STATELESS),
+    (&["check"], Facts { publishes: Some(Published::CheckResult), ..STATELESS }),
+    (&["attribute", "Delay", "Dummy", "MailTo", "Stateful", "SysInfo"], STATELESS),
     // Fence agents.
     (
         &[
@@ -143,7 +133,7 @@ const fn web_server(check: Check) -> Facts {
 }
 
 const fn database(kind: Database) -> Facts {
-    Facts { manages: Manages::Database(kind), id_use: IdUse::SharedInClone, ..UNKNOWN }
+    Facts { manages: Manages::Database(kind), id_use: IdUse::InClone, ..UNKNOWN }
 }
 
 const fn fence_agent(fencing: Fencing) -> Facts {

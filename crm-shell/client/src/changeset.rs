@@ -116,7 +116,7 @@ impl Client<'_> {
             })?;
             let mut document = cib.clone();
             *document.child_or_insert("configuration") = merged;
-            draft.now = Configuration::new(&document);
+            draft.now = Configuration::new(&document).with_renames(draft.now.renames());
         }
         draft.start = theirs;
         Ok(changeset)
@@ -141,12 +141,13 @@ impl Client<'_> {
         if start.root() == now.root() {
             return Vec::new();
         }
-        let records = keep_records(start.root(), &mut now.root().clone());
+        let current = now.renames().applied_to(start.root());
+        let records = keep_records(&current, &mut now.root().clone());
         draft::kept_records(&records).into_iter().for_each(|note| self.report(note));
         if holds {
-            return now.edit(|now| keep_holds_and_records(start.root(), now));
+            return now.edit(|now| keep_holds_and_records(&current, now));
         }
-        now.edit(|now| keep_records(start.root(), now));
+        now.edit(|now| keep_records(&current, now));
         Vec::new()
     }
 

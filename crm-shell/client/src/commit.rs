@@ -4,13 +4,14 @@ use crm_core::cib::Element;
 use crm_core::model::change;
 use crm_core::model::properties::name;
 use crm_language::configuration::{Configuration, merge};
-use crm_language::diff;
+use crm_language::{Kind, diff};
 
-use crate::access::{AccessError, Note};
+use crate::access::{AccessError, Note, shadow};
 use crate::client::Client;
 use crate::conflict;
 use crate::describe::duration;
 use crate::error::{Error, Reason, Result};
+use crate::handling::Handling;
 use crate::node_addresses;
 use crate::predict::environment::local_conf;
 use crate::problems::{Daemon, failover_advice, manages_nothing, newly_unfenceable};
@@ -61,8 +62,20 @@ impl Client<'_> {
         let Commit { start, wanted, .. } = commit;
         if differ(start, wanted) {
             self.confirm_node_addresses(start, wanted)?;
-            self.write(commit, terms)?;
-            self.warn_of_orphans(commit);
+            let renames = wanted.renames().between(start.root(), wanted.root());
+            let state = self.removes(start, wanted).then(|| self.access.state(None).ok()).flatten();
+            let handling = Handling::of(state.as_ref(), start.root(), wanted.root(), &renames);
+
+            let mut terms = terms.clone();
+            terms.note.renames = renames;
+            terms.note.is_plain |= handling == Handling::Orphans;
+            self.write(commit, &terms)?;
+            if handling == Handling::Orphans {
+                self.warn_of_orphans(commit);
+            }
+            for warning in handling.lost_secrets(start.root(), wanted.root(), &terms.note.renames) {
+                self.report(warning);
+            }
             self.advise_on_fencing(start, wanted);
             self.warn_of_alerts(start, wanted);
         }
@@ -78,18 +91,16 @@ impl Client<'_> {
         Ok(())
     }
 
-    /// Whether the cluster takes over renamed resources, and stops removed ones in their order.
-    pub(crate) fn has_orderly_changes(&mut self) -> bool {
-        self.access.state(None).is_ok_and(|state| state.orderly_changes)
+    /// Whether a change removes or renames a primitive of a cluster.
+    fn removes(&self, start: &Configuration, wanted: &Configuration) -> bool {
+        let kept = change::resources(wanted.root());
+        self.access.is_live() && change::primitives(start.root()).any(|id| !kept.contains_key(id))
     }
 
     fn warn_of_orphans(&mut self, Commit { base, start, wanted, .. }: Commit<'_>) {
         let kept = change::resources(wanted.root());
         let mut removed =
             Vec::from_iter(change::primitives(start.root()).filter(|id| !kept.contains_key(id)));
-        if removed.is_empty() || !self.access.is_live() || self.has_orderly_changes() {
-            return;
-        }
         let places = Places::of(base);
         removed.retain(|id| places.is_running(id));
         if !removed.is_empty() {
@@ -101,17 +112,35 @@ impl Client<'_> {
         }
     }
 
-    /// Refuses the rename of a running resource, unless the cluster can take it over.
+    /// Refuses the rename of a running resource that the cluster could not follow, and warns if it needs a restart.
     ///
     /// # Errors
-    /// This is a file, or a node has an older release.
+    /// This is a file other than a copy of the cluster's CIB, or a node has release 0.3 or older.
     pub fn check_rename(&mut self, cib: &Element, id: &str) -> Result<()> {
-        match self.has_orderly_changes() || !Places::of(cib).is_running(id) {
-            true => Ok(()),
-            false => {
-                Err(Error::invalid(format!("cannot rename {id}: it is running; stop it first")))
-            }
+        if !Places::of(cib).is_running(id) {
+            return Ok(());
         }
+        let state = self.access.state(None).ok();
+        let is_copy = shadow::revision_of(cib).is_some();
+        if !is_copy && !state.as_ref().is_some_and(|state| state.orderly_changes) {
+            return Err(Error::invalid(format!(
+                "cannot rename {id}: it is running; stop it first"
+            )));
+        }
+
+        let configuration = Configuration::new(cib);
+        let is_primitive =
+            configuration.find(id).is_some_and(|object| object.kind == Kind::Primitive);
+        let is_stated = is_copy || state.is_some_and(|state| state.stated_renames);
+        if is_primitive
+            && is_stated
+            && !change::ignoring_their_ids(configuration.root()).contains(id)
+        {
+            self.warn(format!(
+                "renaming {id} restarts it, and what depends on it, because its agent may keep its state under the ID"
+            ));
+        }
+        Ok(())
     }
 
     fn confirm_node_addresses(

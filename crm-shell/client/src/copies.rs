@@ -1,10 +1,12 @@
 //! Commits of shadow copies.
 
 use crm_core::cib::{Element, impose};
+use crm_core::model::change::with_resembling;
 use crm_core::model::ownership::{follow_holds, keep_records};
 use crm_language::configuration::Configuration;
 use crm_language::draft::kept_records;
 
+use crate::access::shadow;
 use crate::changeset::Changeset;
 use crate::client::Client;
 use crate::error::{Error, Reason, Result};
@@ -47,8 +49,10 @@ impl Client<'_> {
             ),
             None => {}
         }
-        kept_records(&keep_records(current, wanted)).into_iter().for_each(|note| self.report(note));
-        changeset.draft.now = Configuration::new(&document);
+        let renames = with_resembling(&shadow::renames_in(copy), current, wanted);
+        let kept = keep_records(&renames.applied_to(current), wanted);
+        kept_records(&kept).into_iter().for_each(|note| self.report(note));
+        changeset.draft.now = Configuration::new(&document).with_renames(renames);
         Ok(changeset)
     }
 }

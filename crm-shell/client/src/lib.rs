@@ -53,6 +53,7 @@ mod execute;
 pub mod fence_test;
 pub mod files;
 mod guard;
+mod handling;
 pub mod history;
 pub mod import;
 pub mod incident;

@@ -8,6 +8,7 @@ use crm_language::message::Message;
 
 use crate::access::{Access as _, FileAccess};
 use crate::action::Action;
+use crate::apply::Reversion;
 use crate::changeset::Changeset;
 use crate::client::{Client, Settings};
 use crate::commit::Terms;
@@ -47,13 +48,19 @@ impl Client<'_> {
     /// The action would fail for a reason that can be seen in the CIB.
     pub fn preview(&mut self, cib: &Element, action: &Action) -> Result<Preview> {
         let before = Configuration::new(cib);
+        let reversion = self.reversion(cib, action).transpose()?;
+        let renames = reversion.as_ref().map(|earlier| earlier.configuration.renames());
         let mut written = match action {
             Action::Fence(node) | Action::ConfirmFencing(node) => {
                 require_node(&before, node).map(|()| cib.clone())?
             }
             Action::Confirm => cib.clone(),
             Action::Restart(ids) => self.rehearse(cib, &Action::Stop(ids.clone()))?,
-            _ => self.rehearse(cib, action)?,
+            _ => {
+                let (written, messages) = self.rehearse_on_copy(cib, action, reversion);
+                messages.into_iter().for_each(|message| self.report(message));
+                written?
+            }
         };
         let (snapshot, mut changed) = (Snapshot::new(cib.clone()), written.clone());
         let predictor = Predictor::new(self.access, &snapshot)?;
@@ -78,9 +85,8 @@ impl Client<'_> {
                 assume_probes(&mut changed, cib);
                 predictor.change(&changed, &[])?
             }
-            Action::Undo(_) | Action::Rollback(_) => {
-                predictor.commit(changed.child_or_insert("configuration"))?
-            }
+            Action::Undo(_) | Action::Rollback(_) => predictor
+                .commit(&Configuration::new(&changed).with_renames(renames.unwrap_or_default()))?,
             _ => predictor.change(&changed, &[])?,
         };
         let changes = diff::changes(&before, &Configuration::new(&changed), &self.settings.hidden);
@@ -96,7 +102,7 @@ impl Client<'_> {
         let written = document(cib, draft.now.root())?;
         let snapshot = Snapshot::new(cib.clone());
         let predictor = Predictor::new(self.access, &snapshot)?;
-        let outlook = predictor.commit(draft.now.root())?;
+        let outlook = predictor.commit(&draft.now)?;
         let changes = diff::changes(&draft.start, &draft.now, &self.settings.hidden);
         Ok(Preview { written, changes, outlook })
     }
@@ -114,12 +120,27 @@ impl Client<'_> {
         cib: &Element,
         action: &Action,
     ) -> (Result<Element>, Vec<Message>) {
-        // The copy has no revision history.
-        let reversion = match action {
+        match self.reversion(cib, action).transpose() {
+            Ok(reversion) => self.rehearse_on_copy(cib, action, reversion),
+            Err(error) => (Err(error), Vec::new()),
+        }
+    }
+
+    /// What an undo or a rollback leads to. A copy has no revision history, and cannot compute that.
+    fn reversion(&mut self, cib: &Element, action: &Action) -> Option<Result<Reversion>> {
+        match action {
             Action::Undo(version) => Some(self.undo(cib, *version)),
             Action::Rollback(version) => Some(self.rollback(cib, *version)),
             _ => None,
-        };
+        }
+    }
+
+    fn rehearse_on_copy(
+        &mut self,
+        cib: &Element,
+        action: &Action,
+        reversion: Option<Reversion>,
+    ) -> (Result<Element>, Vec<Message>) {
         let mut copy = FileAccess::in_memory(cib.clone());
         let mut scratch = Client::new(&mut copy);
         scratch.settings = Settings { wait: false, ..self.settings.clone() };
@@ -129,9 +150,7 @@ impl Client<'_> {
             scratch = scratch.with_agents(&mut **agents);
         }
         let outcome = match reversion {
-            Some(reversion) => reversion.and_then(|reversion| {
-                scratch.revert(cib.clone(), reversion, &mut Terms::default())
-            }),
+            Some(reversion) => scratch.revert(cib.clone(), reversion, &mut Terms::default()),
             None => scratch.apply(action, Terms::default()).map(drop),
         };
         let messages = scratch.take_messages();

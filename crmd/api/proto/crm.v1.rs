@@ -35,7 +35,7 @@ pub struct CibReply {
     #[prost(bool, tag = "100")]
     pub partial: bool,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CommitRequest {
     /// The version the change was made from; absent: whatever is current.
     #[prost(message, optional, tag = "1")]
@@ -70,12 +70,18 @@ pub struct CommitRequest {
     /// The client was started by a resource agent, so the change counts as a record.
     #[prost(bool, tag = "13")]
     pub by_agent: bool,
-    /// Renames are recognized, and removed resources stop with their timeouts and in their order. Otherwise they become orphans.
+    /// Removed resources stop with their timeouts and in their order, and `renames` count. Otherwise they become orphans.
     #[prost(bool, tag = "14")]
     pub orderly: bool,
     /// It reverts what was committed at this time, in milliseconds of the epoch. The failures since then are cleared.
     #[prost(uint64, tag = "15")]
     pub reverts_since_ms: u64,
+    /// The new IDs of the resources that it renames, by their old IDs.
+    #[prost(btree_map = "string, string", tag = "16")]
+    pub renames: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
     #[prost(oneof = "commit_request::Change", tags = "2, 3")]
     pub change: ::core::option::Option<commit_request::Change>,
 }
@@ -92,7 +98,7 @@ pub mod commit_request {
     }
 }
 /// A commit that is remembered. Its version names it.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Revision {
     #[prost(message, optional, tag = "1")]
     pub version: ::core::option::Option<Version>,
@@ -115,6 +121,11 @@ pub struct Revision {
     pub trial_s: u32,
     #[prost(message, optional, tag = "9")]
     pub settles: ::core::option::Option<Version>,
+    #[prost(btree_map = "string, string", tag = "10")]
+    pub renames: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevisionQuery {
@@ -425,6 +436,9 @@ pub struct StateReply {
     /// The offset with which the coordinator, or else this daemon, evaluates date rules, in seconds east of UTC.
     #[prost(int32, optional, tag = "83")]
     pub utc_offset_s: ::core::option::Option<i32>,
+    /// All members honor `renames` of a commit. Otherwise, with `orderly_changes`, they guess renames from equal parameters.
+    #[prost(bool, tag = "84")]
+    pub stated_renames: bool,
 }
 /// A problem that a daemon reports. src/trouble.rs lists the kinds and their fields.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -305,6 +305,7 @@ fn shown(revision: &Revision) -> proto::Revision {
         objects: revision.objects.clone(),
         trial_s: commit.trial_s,
         settles: commit.settles.as_ref().map(|link| wire_version(version_of(Some(link)))),
+        renames: commit.renames,
     }
 }
 

@@ -1,10 +1,14 @@
 //! What the scheduler needs of a removed resource in order to stop it.
 
-use super::{Identity, REMOVED, Resources, is_resource, primitives};
+use super::identity::Identity;
+use super::tree::{Resources, is_resource, primitives};
 use crate::cib::attributes::value_in;
 use crate::cib::remote::is_connection_agent;
 use crate::cib::{Element, References};
 use crate::scalar::milliseconds;
+
+/// The meta attribute that marks a removed resource in the scheduler's input.
+pub const REMOVED: &str = "crm-removed";
 
 /// Meta attributes that would keep a resource from stopping, or would imply a node.
 const DROPPED: [&str; 5] =

@@ -1,9 +1,8 @@
-//! What a primitive manages, whatever its ID is.
+//! The agent and the parameters of a primitive, whatever its ID is.
 
 use std::collections::BTreeMap;
 
-use super::{Resources, in_order, resources};
-use crate::agents::{Facts, Manages};
+use super::tree::Resources;
 use crate::cib::Element;
 
 /// The agent and the parameters of a primitive, with those of its template.
@@ -37,16 +36,9 @@ impl Identity {
         (primitive.name() == "primitive").then_some(Identity { class, provider, kind, parameters })
     }
 
-    /// Whether two primitives with this identity would start and stop the same thing.
-    pub fn is_exclusive(&self) -> bool {
-        match (&*self.class, Facts::of(&self.kind).manages) {
-            ("stonith", _) => false,
-            ("ocf", Manages::Nothing) => self.parameters.iter().any(|(name, _)| name == "state"),
-            // Without parameters, an agent of a server has its defaults, and most others use the ID.
-            ("ocf", Manages::Database(_) | Manages::WebServer) => true,
-            ("ocf", _) => !self.parameters.is_empty(),
-            _ => true,
-        }
+    /// Whether two primitives have the same agent.
+    pub fn has_agent_of(&self, other: &Identity) -> bool {
+        self.class == other.class && self.provider == other.provider && self.kind == other.kind
     }
 }
 
@@ -60,24 +52,4 @@ fn content(element: &Element) -> String {
         )
     };
     element.descendants().map(own).collect()
-}
-
-/// The pairs of primitives that manage the same thing in `new`, and did not in `old`. The second of each is new or changed.
-pub fn twins<'a>(old: &Element, new: &'a Element) -> Vec<(&'a str, &'a str)> {
-    let (before, after) = (resources(old), resources(new));
-    let mut users: BTreeMap<Identity, Vec<&str>> = BTreeMap::new();
-    for (id, element) in in_order(new) {
-        if let Some(identity) = Identity::of(element, &after).filter(Identity::is_exclusive) {
-            users.entry(identity).or_default().push(id);
-        }
-    }
-    let mut pairs = Vec::new();
-    for (identity, mut ids) in users.into_iter().filter(|(_, ids)| ids.len() > 1) {
-        let is_new = |id: &&str| {
-            before.get(id).and_then(|it| Identity::of(it, &before)).as_ref() != Some(&identity)
-        };
-        ids.sort_by_cached_key(is_new);
-        pairs.extend(ids.last().filter(|id| is_new(id)).map(|id| (ids[0], *id)));
-    }
-    pairs
 }

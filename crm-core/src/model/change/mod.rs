@@ -5,93 +5,101 @@
 //! commit, and the predictor calls it for a preview.
 
 mod definition;
-mod identity;
+pub(crate) mod identity;
 mod order;
-pub mod rename;
+pub mod release_04;
+pub(crate) mod removal;
+pub(crate) mod rename;
+pub(crate) mod resemblance;
+mod successors;
+mod takeover;
 #[cfg(test)]
 mod tests;
+mod thing;
+pub(crate) mod tree;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-pub use identity::{Identity, twins};
-pub use rename::Rename;
+pub use definition::REMOVED;
+pub use identity::Identity;
+pub use rename::{Renames, Trail};
+pub use resemblance::{possible_rename, resembling, with_resembling};
+pub use takeover::ignoring_their_ids;
+pub use thing::{Thing, Twins, new_twins, twins};
+pub use tree::{Resources, primitives, resources};
 
+use self::removal::Removal;
 use super::properties::Properties;
-use super::status::changes::{self, Removal};
-use super::status::history::base;
-use super::status::{self, Standing, StatusMut};
+use super::status::StatusMut;
+use super::status::changes::AgentSees;
 use crate::cib::Element;
 
-/// The meta attribute that marks a removed resource in the scheduler's input.
-pub const REMOVED: &str = "crm-removed";
-
-/// The resources and templates of a configuration, by ID.
-pub type Resources<'a> = BTreeMap<&'a str, &'a Element>;
-
-/// See [`Resources`].
-pub fn resources(configuration: &Element) -> Resources<'_> {
-    in_order(configuration).collect()
-}
-
-fn in_order(configuration: &Element) -> impl Iterator<Item = (&str, &Element)> {
-    let all = configuration.child("resources").into_iter().flat_map(Element::descendants);
-    all.filter(|it| is_resource(it)).filter_map(|it| Some((it.id()?, it)))
-}
-
-fn is_resource(element: &Element) -> bool {
-    matches!(element.name(), "primitive" | "template" | "group" | "clone" | "master" | "bundle")
-}
-
-/// The IDs of the primitives at or below an element, in document order.
-pub fn primitives(element: &Element) -> impl Iterator<Item = &str> {
-    element.descendants().filter(|it| it.name() == "primitive").filter_map(Element::id)
-}
-
-/// Updates the status of a document whose configuration has replaced `old`. Returns the renames.
-pub fn carry_out(status: &mut StatusMut<'_>, old: &Element) -> Vec<Rename> {
+/// Updates the status of a document whose configuration has replaced `old`. Returns those of the `stated` renames that
+/// describe this change.
+pub fn carry_out(status: &mut StatusMut<'_>, old: &Element, stated: &Renames) -> Renames {
     let new = status.document().child("configuration").cloned();
     let Some(new) = new.filter(|new| new.child("resources") != old.child("resources")) else {
-        return Vec::new();
+        return Renames::default();
     };
-    let (renames, mut old) = (rename::recognize(old, &new), old.clone());
-    let mut in_place = renames.clone();
-    in_place.retain(|it| it.keeps_running && is_at_rest(status.document(), it));
-    in_place.iter().for_each(|it| status.rename_resource(&it.old, &it.new));
-    rename::apply(&mut old, &in_place);
-    let stops_removed = Properties::in_force(status.document()).is_on("stop-orphan-resources");
-    if stops_removed && let Some(removal) = removal(&old, &new, &renames) {
+    let renames = stated.between(old, &new);
+
+    let in_place = in_place(status.document(), old, &new, &renames);
+    for (id, heir) in in_place.iter() {
+        status.rename_resource(id, heir, AgentSees::NewId);
+    }
+
+    let old = in_place.applied_to(old);
+    let restarting = renames.iter().filter(|(id, _)| !in_place.contains(id)).collect();
+    if Properties::in_force(status.document()).is_on("stop-orphan-resources")
+        && let Some(removal) = removal(&old, &new, &restarting)
+    {
         status.begin_removal(&removal);
     }
     renames
 }
 
-/// Whether every node that runs the resource can follow a rename at once.
-fn is_at_rest(cib: &Element, Rename { old, new, .. }: &Rename) -> bool {
-    status::node_states(cib).all(|state| {
-        let is_member = state.number().is_some() && state.standing() == Some(Standing::Member);
-        state.resources().filter(|it| changes::may_run(*it)).all(|it| match base(it.id()) {
-            id if id == old => is_member && !it.is_busy(),
-            id => id != new,
-        })
-    })
+/// The renamed primitives whose histories, and running instances if they have any, pass to their new IDs.
+fn in_place(cib: &Element, old: &Element, new: &Element, renames: &Renames) -> Renames {
+    if renames.is_empty() {
+        return Renames::default();
+    }
+    let before = resources(old);
+    let after = resources(new);
+    let free = ignoring_their_ids(old);
+
+    let passes = |&(id, heir): &(&str, &str)| {
+        // An ID that stands for two resources in this commit would mix their histories.
+        let is_unambiguous = !after.contains_key(id) && !before.contains_key(heir);
+        let is_movable = free.contains(id) || takeover::runs_nowhere(cib, id);
+        before[id].name() == "primitive"
+            && is_unambiguous
+            && is_movable
+            && takeover::is_at_rest(cib, id, heir)
+    };
+    renames.iter().filter(passes).collect()
 }
 
-fn removal(old: &Element, new: &Element, renames: &[Rename]) -> Option<Removal> {
-    let (before, after) = (resources(old), resources(new));
+/// `renames` are those that need a restart.
+fn removal(old: &Element, new: &Element, renames: &Renames) -> Option<Removal> {
+    let before = resources(old);
+    let after = resources(new);
     let definitions = definition::of_removed(old, new, &before, &after);
     let removed: BTreeSet<&str> = primitives(&definitions).collect();
-    if removed.is_empty() {
+
+    let identity = |all: &Resources<'_>, id: &str| Identity::of(all.get(id)?, all);
+    let is_replaced = |id: &&str| {
+        let identities = identity(&before, id).zip(identity(&after, id));
+        identities.is_some_and(|(former, present)| former != present)
+    };
+    let replaced = BTreeSet::from_iter(renames.iter().map(|(id, _)| id).filter(is_replaced));
+    if removed.is_empty() && replaced.is_empty() {
         return None;
     }
-    let identity = |all: &Resources<'_>, id: &str| Identity::of(all.get(id)?, all);
-    let is_changed = |id: &&str| identity(&before, id) != identity(&after, id);
-    let is_twin = |id: &str| renames.iter().any(|it| it.new == id && removed.contains(&*it.old));
-    let successors = primitives(new)
-        .filter(is_changed)
-        .filter(|id| after.get(id).is_some_and(|it| definition::is_service(it, &after)));
+
     Some(Removal {
-        successors: successors.map(|id| (id.into(), is_twin(id))).collect(),
+        successors: successors::of(old, new, &(&removed | &replaced), renames),
         order: order::around(old, &before, &removed),
+        replaced: replaced.into_iter().map(String::from).collect(),
         definitions,
     })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Resources, primitives};
+use super::tree::{Resources, primitives};
 use crate::cib::Element;
 
 /// Pairs of what starts first and what then, as far as they lead to or from `some`. Beside primitives they have
@@ -28,7 +28,8 @@ pub(super) fn around(
     kept.into_iter().map(|pair| pair.clone().into()).collect()
 }
 
-fn pairs(configuration: &Element, all: &Resources<'_>) -> Vec<[String; 2]> {
+/// All pairs of what starts first and what then. The names of junctions begin with `#`.
+pub(super) fn pairs(configuration: &Element, all: &Resources<'_>) -> Vec<[String; 2]> {
     let section = |name| configuration.child(name).into_iter().flat_map(Element::children);
     let mut pairs = Vec::new();
     for group in all.values().filter(|it| it.name() == "group") {

@@ -1,3 +1,4 @@
+use super::removal::Awaited;
 use super::*;
 use crate::cib::parse;
 
@@ -21,36 +22,158 @@ fn a_rename_includes_containers_holds_and_the_constraint_of_drbd() {
         )
     };
     let (mut old, new) = (named("c", "g", "a"), named("d", "h", "b"));
-    let renames = rename::recognize(&old, &new);
-    rename::apply(&mut old, &renames);
+    resembling(&old, &new).apply(&mut old);
     assert_eq!(old, new);
 }
 
-#[test]
-fn a_replicating_database_is_not_taken_over() {
-    for (tag, keeps_running) in [("group", true), ("clone", false)] {
-        let [old, new] = ["a", "b"].map(|id| {
-            configuration(
-                &format!("<{tag} id='c'><primitive id='{id}' class='ocf' type='mysql'/></{tag}>"),
-                "",
-            )
-        });
-        assert_eq!(
-            rename::recognize(&old, &new),
-            [Rename { old: "a".into(), new: "b".into(), keeps_running }]
-        );
-    }
+/// A primitive with an agent of the provider `heartbeat`, unless `agent` is `provider:type`.
+fn ocf(id: &str, agent: &str, parameters: &str) -> String {
+    let (provider, kind) = agent.split_once(':').unwrap_or(("heartbeat", agent));
+    let pairs = parameters.split(' ').filter_map(|pair| pair.split_once('='));
+    let pairs = String::from_iter(
+        pairs.map(|(name, value)| format!("<nvpair name='{name}' value='{value}'/>")),
+    );
+    format!(
+        "<primitive id='{id}' class='ocf' provider='{provider}' type='{kind}'>\
+         <instance_attributes>{pairs}</instance_attributes></primitive>"
+    )
+}
+
+/// Units that are named like their resources.
+fn units(ids: &str) -> String {
+    ids.split(' ').map(|id| format!("<primitive id='{id}' @'{id}'/>")).collect()
+}
+
+fn group(id: &str, members: &str) -> String {
+    format!("<group id='{id}'>{}</group>", units(members))
 }
 
 #[test]
-fn only_new_twins_of_something_exclusive_count() {
-    let pair = |agent: &str| {
-        configuration(&format!("<primitive id='b' {agent}/><primitive id='a' {agent}/>"), "")
+fn only_agents_that_are_known_to_ignore_the_id_are_taken_over() {
+    let resources = [
+        ocf("vip", "IPaddr2", ""),
+        ocf("single", "mysql", ""),
+        units("unit"),
+        ocf("job", "anything", ""),
+        ocf("namesake", "site:IPaddr2", ""),
+        format!("<clone id='c'>{}</clone>", ocf("replicated", "mysql", "")),
+    ];
+    let all = configuration(&resources.concat(), "");
+    assert_eq!(ignoring_their_ids(&all), ["single", "unit", "vip"].into());
+}
+
+#[test]
+fn a_resemblance_counts_only_for_things_that_exist_once() {
+    let resembles = |old: String, new: String| {
+        !resembling(&configuration(&old, ""), &configuration(&new, "")).is_empty()
     };
-    let old = configuration("<primitive id='a' @'x'/>", "");
-    assert_eq!(twins(&old, &pair("@'x'")), [("a", "b")]);
-    assert_eq!(twins(&pair("@'x'"), &pair("@'x'")), []);
-    assert_eq!(twins(&old, &pair("class='ocf' type='Dummy'")), []);
+
+    assert!(resembles(
+        ocf("a", "IPaddr", "ip=2001:DB8::0:1"),
+        ocf("b", "crm:IPaddr2", "ip=2001:db8::1")
+    ));
+    assert!(resembles(
+        ocf("a", "Filesystem", "directory=/srv/"),
+        ocf("b", "Filesystem", "directory=/srv options=ro")
+    ));
+    assert!(resembles(units("a"), "<primitive id='b' @'a.service'/>".into()));
+    assert!(!resembles(ocf("a", "IPaddr2", "ip=192.0.2.1"), ocf("b", "IPaddr2", "ip=192.0.2.2")));
+    assert!(!resembles(
+        ocf("w1", "site:Worker", "queue=mail"),
+        ocf("w2", "site:Worker", "queue=mail")
+    ));
+    assert!(!resembles(ocf("mail", "local:worker", ""), ocf("billing", "local:worker", "")));
+}
+
+#[test]
+fn merged_and_split_groups_are_not_renamed() {
+    let two = configuration(&(group("g1", "a b") + &group("g2", "c d")), "");
+    let one = configuration(&group("all", "c d a b"), "");
+    let grown = configuration(&(group("h", "a b e") + &group("g2", "c d")), "");
+
+    assert!(resembling(&two, &one).is_empty());
+    assert!(resembling(&one, &two).is_empty());
+    assert_eq!(resembling(&two, &grown), Renames::one("g1", "h"));
+}
+
+#[test]
+fn twins_are_resources_for_one_thing_that_can_meet() {
+    let count = |resources: String, constraints: &str| {
+        let rest = format!(
+            "<nodes><node uname='n1'/><node uname='n2'/></nodes><constraints>{constraints}</constraints>"
+        );
+        twins(&configuration(&resources, &rest)).len()
+    };
+    let ban = |id: &str, node: &str| {
+        format!("<rsc_location rsc='{id}' node='{node}' score='-INFINITY'/>")
+    };
+    let apart = &(ban("a", "n1") + &ban("b", "n2"));
+    let proxies = || units("a") + "<primitive id='b' @'a.service'/>";
+    let addresses = |other: &str| ocf("a", "IPaddr2", "ip=192.0.2.1") + &ocf("b", "IPaddr2", other);
+
+    assert_eq!(count(proxies(), ""), 1);
+    assert_eq!(count(proxies(), &ban("a", "n1")), 1);
+    assert_eq!(count(proxies(), apart), 0);
+    assert_eq!(count(addresses("ip=192.0.2.1 cidr_netmask=24"), apart), 1);
+    assert_eq!(count(addresses("ip=192.0.2.1 nic=lo"), ""), 0);
+    assert_eq!(
+        count(ocf("a", "site:Worker", "queue=mail") + &ocf("b", "site:Worker", "queue=mail"), ""),
+        0
+    );
+}
+
+#[test]
+fn a_trail_follows_each_resource_to_its_last_id() {
+    let net = |steps: &str| {
+        let mut trail = Trail::default();
+        for step in steps.split(' ') {
+            match step.split_once('>') {
+                Some((old, new)) => trail.rename(Renames::one(old, new)),
+                None => trail.delete(step),
+            }
+        }
+        Vec::from_iter(trail.net().iter().map(|(old, new)| format!("{old}>{new}"))).join(" ")
+    };
+
+    assert_eq!(net("a>b b>c"), "a>c");
+    assert_eq!(net("a>b b>a"), "");
+    assert_eq!(net("a>t b>a t>b"), "a>b b>a");
+    assert_eq!(net("a>b b"), "");
+    assert_eq!(net("a a>b"), "", "another resource has got the ID of the deleted one");
+    assert_eq!(net("a>b a>c"), "a>b", "the second a is a new resource");
+}
+
+#[test]
+fn a_stated_rename_of_an_unchanged_resource_does_not_count() {
+    let old = configuration(&units("db"), "");
+    let new = configuration(&units("db mine"), "");
+    assert!(Renames::one("db", "mine").between(&old, &new).is_empty());
+}
+
+#[test]
+fn only_a_new_service_waits_for_unrelated_removals() {
+    let old = [
+        units("store"),
+        group("web", "apache php"),
+        ocf("vip", "IPaddr2", "ip=192.0.2.1"),
+        group("db", "fs sql"),
+    ];
+    let new = [
+        units("fresh"),
+        group("web", "nginx php"),
+        ocf("vip", "IPaddr2", "ip=192.0.2.1 nic=eth0"),
+        group("db", "lvm fs sql"),
+    ];
+    let [old, new] = [old, new].map(|resources| configuration(&resources.concat(), ""));
+
+    let successors = removal(&old, &new, &Renames::default()).unwrap().successors;
+    let waits =
+        Vec::from_iter(successors.into_iter().map(|successor| (successor.id, successor.awaited)));
+    let expected = [
+        ("fresh".into(), Awaited::All { has_twin: false }),
+        ("nginx".into(), Awaited::Named([("apache".into(), false)].into())),
+    ];
+    assert_eq!(waits, expected);
 }
 
 #[test]
@@ -60,7 +183,8 @@ fn a_removed_resource_keeps_the_timeouts_of_its_template_and_of_removed_defaults
          <primitive id='a' template='t'/>",
         "<op_defaults><meta_attributes id='m'><nvpair id='n' name='timeout' value='77s'/></meta_attributes></op_defaults>",
     );
-    let definitions = removal(&old, &configuration("", ""), &[]).unwrap().definitions;
+    let definitions =
+        removal(&old, &configuration("", ""), &Renames::default()).unwrap().definitions;
     let timeouts =
         definitions.descendants().filter_map(|it| it.attr("name").zip(it.attr("timeout")));
     assert_eq!(Vec::from_iter(timeouts), [("stop", "99s"), ("demote", "77s")]);

@@ -5,6 +5,9 @@
 //!
 //! - A *hold* is an operator's temporary instruction: standby, maintenance, a manual stop, move or ban.
 //! - A *record* is what an agent, a fence handler or the cluster has noted, such as which database server has the newest data.
+//!
+//! The functions here match the resources of two configurations by ID and by [resemblance](resembling). A caller that knows
+//! of other renames applies them to the current configuration first.
 
 pub mod conflict;
 mod purpose;
@@ -16,7 +19,9 @@ use std::fmt;
 
 pub use self::purpose::Purpose;
 pub use self::recognize::DRBD_CONSTRAINT;
-use super::change::{primitives, rename, resources};
+use super::change::rename;
+use super::change::resemblance::resembling;
+use super::change::tree::{primitives, resources};
 use super::properties::{SECTION as PROPERTIES, name};
 use crate::cib::{Child, Element};
 
@@ -208,9 +213,8 @@ pub fn keep_facts(current: &Element, wanted: &mut Element) {
 
 /// Entries are restored in document order, so that each gets its position back.
 fn keep(current: &Element, wanted: &mut Element, kinds: &[Kind], reported: Kind) -> Vec<String> {
-    let (given, mut renamed) = (wanted.clone(), current.clone());
-    rename::apply(&mut renamed, &rename::recognize(current, wanted));
-    let current = &renamed;
+    let given = wanted.clone();
+    let current = &resembling(current, wanted).applied_to(current);
     let (ours, theirs) = (resources(current), resources(&given));
     let is_asked = |it: &Entry<'_>| kinds.contains(&it.kind);
     let is_shared = |it: &Entry<'_>| {
@@ -293,8 +297,8 @@ pub fn contradicted_holds(current: &Element, wanted: &Element) -> Vec<(String, S
 /// Ends the holds that `current` has too. With `only_unmanaging`, just those that keep the cluster from acting: maintenance
 /// and `is-managed`. Returns whether there were any.
 pub fn end_holds(configuration: &mut Element, current: &Element, only_unmanaging: bool) -> bool {
-    let (given, mut renamed) = (configuration.clone(), current.clone());
-    rename::apply(&mut renamed, &rename::recognize(current, configuration));
+    let given = configuration.clone();
+    let renamed = resembling(current, configuration).applied_to(current);
     let [ours, theirs] = [&given, &renamed].map(|it| {
         let mut all = recognize::entries(it, &resources(it));
         all.retain(|it| it.kind == Kind::Hold && it.is_binding);
@@ -307,6 +311,11 @@ pub fn end_holds(configuration: &mut Element, current: &Element, only_unmanaging
     let shared = Vec::from_iter(ours.values().filter(|it| theirs.contains_key(&it.key())));
     shared.iter().for_each(|it| it.remove(configuration));
     !shared.is_empty()
+}
+
+/// Whether a constraint is an operator's move or ban, or was written by the cluster or a fence handler.
+pub fn is_hold_or_record(constraint: &Element) -> bool {
+    recognize::of_element(Holder::Constraints, constraint).is_some()
 }
 
 /// Removes all entries of these kinds.

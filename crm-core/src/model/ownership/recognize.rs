@@ -3,7 +3,7 @@
 use super::{Entry, Holder, Kind, PROPERTIES, RENAME, ROLL, conflict};
 use crate::agents::{self, Facts, Place, Record};
 use crate::cib::{Child, Element, requests, restart};
-use crate::model::change::Resources;
+use crate::model::change::tree::Resources;
 use crate::model::properties::name;
 use crate::scalar::{is_true, parse_bool};
 
@@ -67,7 +67,7 @@ pub(super) fn entries<'a>(configuration: &'a Element, resources: &Resources<'a>)
     all
 }
 
-fn of_element<'a>(holder: Holder<'a>, element: &'a Element) -> Option<Class<'a>> {
+pub(super) fn of_element<'a>(holder: Holder<'a>, element: &'a Element) -> Option<Class<'a>> {
     let resource = match holder {
         Holder::Resource(id) => Some(id),
         _ => element.attr("rsc"),

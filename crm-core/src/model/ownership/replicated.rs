@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Entry, Holder, Kind, PROPERTIES, recognize};
 use crate::agents::Facts;
 use crate::cib::Element;
-use crate::model::change::{primitives, resources};
+use crate::model::change::tree::{primitives, resources};
 
 /// The promotable clones of a `configuration` element, except those that are known to have no data.
 pub fn clones(configuration: &Element) -> Vec<&Element> {

@@ -3,46 +3,69 @@
 //!
 //! ```xml
 //! <changes>
-//!   <renamed old="fs" new="db-fs"/>
+//!   <renamed old="fs" new="db-fs" stated="true"/>
 //!   <removal>
 //!     <definitions>(a resources section as text)</definitions>
 //!     <removed resource="store"/>
 //!     <active resource="store" node="2"/>
+//!     <replaced instance="job" node="1"/>
 //!     <order first="db-fs" then="store"/>
-//!     <successor resource="new-store"/>
+//!     <successor resource="cache"/>
+//!     <successor resource="new-store" was="store"><after resource="store" twin="true"/></successor>
 //!   </removal>
 //! </changes>
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::history::{LIST, ResourceHistory, base};
 use super::remote_state::{self, Phase};
 use super::{NodeState, Standing, StatusMut, entries, failures, node_state, node_states, part};
 use crate::cib::attributes::value_of;
 use crate::cib::{Element, parse};
-use crate::model::change::{self, primitives};
+use crate::model::change::identity::Identity;
+use crate::model::change::removal::{Awaited, Removal, Successor};
+use crate::model::change::tree::{self, primitives};
 use crate::model::properties::Properties;
 use crate::scalar::is_true;
 
 pub(super) const SECTION: &str = "changes";
 const RENAMED: &str = "renamed";
 const REMOVAL: &str = "removal";
+const REPLACED: &str = "replaced";
 /// How many renames of earlier commits are remembered.
 const MAX_RENAMES: usize = 64;
 
-/// The resources that one commit has removed.
-#[derive(Debug)]
-pub struct Removal {
-    /// A `resources` section that disables them.
-    pub definitions: Element,
-    /// What started first, and what then.
-    pub order: Vec<(String, String)>,
-    /// The primitives that it has added or changed, and whether each is a removed one under another ID.
-    pub successors: BTreeMap<String, bool>,
+/// The ID with which the agent of a running instance is called after a rename.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AgentSees {
+    /// The new one, because it ignores the ID.
+    NewId,
+    /// The one with which it was started, until it stops. Only a cluster with a member of release 0.4 renames in this way.
+    OldId,
 }
 
-/// A [`Removal`] in the status.
+/// A resource that has been renamed in place.
+#[derive(Clone, Copy, Debug)]
+pub struct Renamed<'a> {
+    /// The ID that it had.
+    pub old: &'a str,
+    /// The ID that it has got.
+    pub new: &'a str,
+    /// How its agent is called.
+    pub agent_sees: AgentSees,
+}
+
+/// Why a successor must not start yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Wait {
+    /// It may collide with a removed resource. That does not count if the removal cannot advance.
+    Precaution,
+    /// A removed resource for the same thing may still run.
+    Twin,
+}
+
+/// The removal of resources by one commit.
 #[derive(Clone, Copy, Debug)]
 pub struct Recorded<'a> {
     cib: &'a Element,
@@ -56,9 +79,13 @@ pub fn removals(cib: &Element) -> impl Iterator<Item = Recorded<'_>> {
         .map(move |entry| Recorded { cib, entry })
 }
 
-/// The old and new IDs of the resources that were last renamed in place, oldest first.
-pub fn renames(cib: &Element) -> impl Iterator<Item = (&str, &str)> {
-    entries(cib, SECTION).filter_map(|it| it.attr("old").zip(it.attr("new")))
+/// The resources that were last renamed in place, oldest first.
+pub fn renames(cib: &Element) -> impl Iterator<Item = Renamed<'_>> {
+    entries(cib, SECTION).filter_map(|entry| {
+        let is_stated = entry.attr("stated").is_some();
+        let agent_sees = if is_stated { AgentSees::NewId } else { AgentSees::OldId };
+        Some(Renamed { old: entry.attr("old")?, new: entry.attr("new")?, agent_sees })
+    })
 }
 
 /// Whether a document has this section.
@@ -76,9 +103,23 @@ pub(crate) fn may_run(history: ResourceHistory<'_>) -> bool {
     history.is_busy() || history.is_started() && history.activity().is_some()
 }
 
+/// The name of the instance that a part of a removal waits for.
+fn instance(part: &Element) -> Option<&str> {
+    match part.name() {
+        "active" => part.attr("resource"),
+        REPLACED => part.attr("instance"),
+        _ => None,
+    }
+}
+
 fn is_stopped_instance(cib: &Element, part: &Element) -> bool {
-    let history = || node_state(cib, part.attr("node")?)?.resource(part.attr("resource")?);
-    part.name() == "active" && history().is_some_and(|it| !may_run(it))
+    let Some(name) = instance(part) else { return false };
+    let state = part.attr("node").and_then(|node| node_state(cib, node));
+    match state.and_then(|state| state.resource(name)) {
+        Some(history) => !may_run(history),
+        // What a probe finds under a reused ID may be the new resource.
+        None => part.name() == REPLACED,
+    }
 }
 
 fn is_in_maintenance(cib: &Element, state: NodeState<'_>) -> bool {
@@ -94,21 +135,59 @@ impl<'a> Recorded<'a> {
         self.entry.children_named("removed").filter_map(|it| it.attr("resource")).collect()
     }
 
-    /// See [`Removal::definitions`]. It may still have primitives that are no longer among the [`resources`](Self::resources).
+    /// The IDs of removed or renamed primitives that other primitives have got before the old instances were stopped.
+    pub fn replaced(self) -> impl Iterator<Item = &'a str> {
+        self.entry.children_named(REPLACED).filter_map(instance).map(base)
+    }
+
+    /// A `resources` section that disables the removed primitives. It may still have some that are no longer among the
+    /// [`resources`](Self::resources).
     pub fn definitions(self) -> Option<Element> {
         parse(&self.entry.child("definitions")?.text()).ok()
     }
 
-    /// See [`Removal::order`].
+    /// What started first, and what then.
     pub fn order(self) -> impl Iterator<Item = (&'a str, &'a str)> {
         self.entry.children().filter_map(|it| it.attr("first").zip(it.attr("then")))
     }
 
-    /// See [`Removal::successors`].
-    pub fn successors(self) -> impl Iterator<Item = (&'a str, bool)> {
-        self.entry
-            .children_named("successor")
-            .filter_map(|it| Some((it.attr("resource")?, it.attr("twin").is_some())))
+    /// The successors that still wait.
+    pub fn waiting(self) -> Vec<(&'a str, Wait)> {
+        let removed = self.resources();
+        let running = BTreeSet::from_iter(self.remainder().map(|(_, name)| base(name)));
+
+        let wait_of = |successor: &Element| {
+            let reason = |is_twin| if is_twin { Wait::Twin } else { Wait::Precaution };
+            if successor.child("after").is_none() {
+                return Some(reason(successor.attr("twin").is_some() && !removed.is_empty()));
+            }
+            let awaited = successor.children().filter_map(|after| {
+                let id = after.attr("resource").filter(|id| running.contains(id))?;
+                // A replaced instance may be reloaded instead of stopped.
+                Some(reason(after.attr("twin").is_some() && removed.contains(id)))
+            });
+            awaited.max()
+        };
+        let successors = self.entry.children_named("successor");
+        successors.filter_map(|entry| Some((entry.attr("resource")?, wait_of(entry)?))).collect()
+    }
+
+    /// Whether a stop since the last [`StatusMut::end_removals`] has ended the wait of a successor.
+    pub fn has_released_successor(self) -> bool {
+        let stopped = self.entry.children().filter(|part| is_stopped_instance(self.cib, part));
+        let stopped = BTreeSet::from_iter(stopped.filter_map(instance).map(base));
+        let waiting = BTreeSet::from_iter(self.waiting().into_iter().map(|(id, _)| id));
+
+        self.entry.children_named("successor").any(|successor| {
+            let mut awaited = successor.children().filter_map(|after| after.attr("resource"));
+            awaited.any(|id| stopped.contains(id))
+                && successor.attr("resource").is_some_and(|id| !waiting.contains(id))
+        })
+    }
+
+    /// The old IDs of the primitives that are renamed with a restart.
+    pub fn former_ids(self) -> impl Iterator<Item = &'a str> {
+        self.entry.children_named("successor").filter_map(|successor| successor.attr("was"))
     }
 
     /// The nodes on which something may still run, each with its name there.
@@ -130,8 +209,12 @@ impl<'a> Recorded<'a> {
             .entry
             .children_named("active")
             .filter_map(move |it| node_state(cib, it.attr("node")?).zip(it.attr("resource")));
+        let replaced = self.entry.children_named(REPLACED);
+        let replaced = replaced
+            .filter(move |part| !is_stopped_instance(cib, part))
+            .filter_map(move |part| node_state(cib, part.attr("node")?).zip(instance(part)));
         let all = known.map(|(state, it)| (state, it.id())).chain(places.filter(awaits_probe));
-        all.filter(|(state, _)| {
+        all.chain(replaced).filter(|(state, _)| {
             state.number().is_none() || state.standing() != Some(Standing::Left)
         })
     }
@@ -166,33 +249,79 @@ impl<'a> Recorded<'a> {
     }
 }
 
+fn about(tag: &str, id: &str) -> Element {
+    Element::new(tag).with("resource", id)
+}
+
+fn replaced_part(name: &str, node: &str) -> Element {
+    Element::new(REPLACED).with("instance", name).with("node", node)
+}
+
+fn successor_part(Successor { id, awaited, renamed_from }: &Successor) -> Element {
+    let marked = |part: Element, is_twin| if is_twin { part.with("twin", "true") } else { part };
+    let mut part = about("successor", id);
+    if let Some(former) = renamed_from {
+        part.set_attr("was", former);
+    }
+    match awaited {
+        Awaited::All { has_twin } => marked(part, *has_twin),
+        Awaited::Named(named) => named.iter().fold(part, |part, (other, is_twin)| {
+            part.with_child(marked(about("after", other), *is_twin))
+        }),
+    }
+}
+
 impl StatusMut<'_> {
     /// Records a removal, unless nothing of it runs.
-    pub(crate) fn begin_removal(&mut self, Removal { definitions, order, successors }: &Removal) {
-        let about = |tag: &str, id: &str| Element::new(tag).with("resource", id);
+    pub(crate) fn begin_removal(&mut self, removal: &Removal) {
+        let Removal { definitions, replaced, order, successors } = removal;
         let mut entry = Element::new(REMOVAL)
             .with_child(Element::new("definitions").with_text(&definitions.to_string()));
         primitives(definitions).for_each(|id| entry.push(about("removed", id)));
+
         let remainder = Recorded { cib: self.cib, entry: &entry }.remainder();
-        let active = Vec::from_iter(
+        let mut instances = Vec::from_iter(
             remainder
                 .filter_map(|(state, name)| Some(about("active", name).with("node", state.id()?))),
         );
-        if active.is_empty() {
+        for state in node_states(self.cib) {
+            let is_replaced = |history: &ResourceHistory<'_>| replaced.contains(base(history.id()));
+            let running = state.resources().filter(is_replaced).filter(|history| may_run(*history));
+            instances.extend(running.filter_map(|old| Some(replaced_part(old.id(), state.id()?))));
+        }
+        if instances.is_empty() {
             return;
         }
-        active.into_iter().for_each(|it| entry.push(it));
-        order.iter().for_each(|(first, then)| {
-            entry.push(Element::new("order").with("first", first).with("then", then))
-        });
-        for (id, is_twin) in successors {
-            entry.push(if *is_twin {
-                about("successor", id).with("twin", "true")
-            } else {
-                about("successor", id)
-            });
+
+        instances.into_iter().for_each(|part| entry.push(part));
+        for (first, then) in order {
+            entry.push(Element::new("order").with("first", first).with("then", then));
         }
+        successors.iter().for_each(|successor| entry.push(successor_part(successor)));
         self.section().child_or_insert(SECTION).push(entry);
+    }
+
+    /// Keeps waiting for the removed instances whose IDs a commit has given to other primitives.
+    pub fn note_reused_ids(&mut self) {
+        let cib = &self.cib.clone();
+        let Some(configuration) = cib.child("configuration").filter(|_| are_recorded(cib)) else {
+            return;
+        };
+        let configured = tree::resources(configuration);
+
+        for entry in self.section().child_or_insert(SECTION).children_mut() {
+            let Some(definitions) = Recorded { cib, entry }.definitions() else { continue };
+            let is_reused = |id: &str| {
+                let former = definitions.find_id(id).and_then(|old| Identity::of(old, &configured));
+                let present = configured.get(id).map(|new| Identity::of(new, &configured));
+                present.is_some_and(|present| present != former)
+            };
+            let reused = entry.children_named("active").filter_map(|part| {
+                let name = instance(part).filter(|name| is_reused(base(name)))?;
+                Some(replaced_part(name, part.attr("node")?))
+            });
+            Vec::from_iter(reused).into_iter().for_each(|part| entry.push(part));
+        }
     }
 
     /// Erases the removals that are complete, and the instances that have stopped: those lose their history, and would
@@ -214,7 +343,7 @@ impl StatusMut<'_> {
         else {
             return;
         };
-        let configured = change::resources(&configuration);
+        let configured = tree::resources(&configuration);
         let is_back = |id: Option<&str>| id.is_some_and(|id| configured.contains_key(base(id)));
         let mut surplus = MAX_RENAMES..renames(self.cib).count();
         for entry in self.section().child_or_insert(SECTION).children_mut() {
@@ -237,7 +366,7 @@ impl StatusMut<'_> {
 
     /// Gives the history, the fail counts and the promotion scores of a primitive to another ID. Its recurring operations
     /// have to be ordered again.
-    pub(crate) fn rename_resource(&mut self, old: &str, new: &str) {
+    pub(crate) fn rename_resource(&mut self, old: &str, new: &str, agent_sees: AgentSees) {
         let before = self.cib.clone();
         for (node, state) in node_states(&before).filter_map(|it| Some((it.id()?, it))) {
             self.forget_counts(node, new, None);
@@ -255,9 +384,12 @@ impl StatusMut<'_> {
                 rename_history(history, old, new);
             }
         }
-        self.section()
-            .child_or_insert(SECTION)
-            .push(Element::new(RENAMED).with("old", old).with("new", new));
+
+        let mut entry = Element::new(RENAMED).with("old", old).with("new", new);
+        if agent_sees == AgentSees::NewId {
+            entry.set_attr("stated", "true");
+        }
+        self.section().child_or_insert(SECTION).push(entry);
     }
 }
 

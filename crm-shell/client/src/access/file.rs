@@ -15,7 +15,7 @@ use crm_core::model::status::history::Cleanup;
 use crm_core::model::status::tickets::TicketChange;
 use nix::unistd::{Group, User};
 
-use super::{Access, AccessError, Result, Sight, refuse_unfit, user_in_use};
+use super::{Access, AccessError, Note, Result, Sight, refuse_unfit, shadow, user_in_use};
 
 /// A CIB that lives in a file. Each change is written whole, or not at all.
 pub struct FileAccess {
@@ -168,6 +168,13 @@ impl Access for FileAccess {
     }
 
     fn commit(&mut self, base: &Element, configuration: &Element, _command: &str) -> Result<()> {
+        self.commit_noted(base, configuration, &Note::default())
+    }
+
+    fn commit_noted(&mut self, base: &Element, configuration: &Element, note: &Note) -> Result<()> {
+        if note.trial.is_some() {
+            return Err(AccessError::NeedsCluster("a commit with automatic rollback"));
+        }
         let before = self.read()?;
         let mut current = self.cib()?;
         if current.child("configuration") != base.child("configuration") {
@@ -178,6 +185,7 @@ impl Access for FileAccess {
         }
         super::take_versions(&mut current, base);
         *current.child_or_insert("configuration") = configuration.clone();
+        shadow::record_renames(&mut current, &note.renames);
         self.store(&before, self.completed(&before, current))
     }
 

@@ -291,6 +291,7 @@ impl Note {
             awaited: self.awaited.clone(),
             settles: self.settles,
             orderly: !self.is_plain,
+            renames: self.renames.to_map(),
             reverts_since_ms: self.reverts_since_ms.unwrap_or(0),
             by_agent: is_agent(),
             ..proto::CommitRequest::default()

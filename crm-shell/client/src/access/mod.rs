@@ -12,6 +12,7 @@ use std::time::Duration;
 use crm_api::proto;
 use crm_api::topic::Topic;
 use crm_core::cib::{Element, ParseError};
+use crm_core::model::change::Renames;
 use crm_core::model::status::{self, NodeState};
 use crm_core::scheduler::model::Release;
 
@@ -138,8 +139,10 @@ pub struct Note {
     pub settles: Option<proto::Version>,
     /// It reverts what was committed at this time, in milliseconds of the epoch, so the failures since then are cleared.
     pub reverts_since_ms: Option<u64>,
-    /// Removed resources become orphans, and no rename is recognized, as the users of Pacemaker's commands expect.
+    /// Removed and renamed resources become orphans, as the users of Pacemaker's commands expect.
     pub is_plain: bool,
+    /// The resources that it renames.
+    pub renames: Renames,
 }
 
 /// How much of the CIB the user may read.

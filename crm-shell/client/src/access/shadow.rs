@@ -3,6 +3,14 @@
 
 use std::path::{Path, PathBuf};
 
+use crm_core::cib::{Child, Element};
+use crm_core::model::change::{Renames, Trail};
+
+/// How the comment begins that names the revision of the cluster from which a copy was made.
+const COPY_OF: &str = "copy of revision ";
+/// The same for the renames of one commit to the copy, which follow as `old=new`.
+const RENAMED: &str = "renamed ";
+
 /// Where Pacemaker's tools and crmsh look for copies; where it exists, it is shared with them.
 const SHARED: &str = "/var/lib/pacemaker/cib";
 
@@ -49,4 +57,41 @@ pub fn names() -> Vec<String> {
     names.sort();
     names.dedup();
     names
+}
+
+/// Marks a document as a copy of a revision of the cluster.
+pub fn mark_as_copy(cib: &mut Element, revision: &str) {
+    cib.nodes_mut().push(Child::Comment(format!("{COPY_OF}{revision}").into()));
+}
+
+/// The revision of the cluster from which a copy was made; none for any other document.
+pub fn revision_of(copy: &Element) -> Option<&str> {
+    comments(copy, COPY_OF).next()
+}
+
+/// Remembers in a copy of the cluster's CIB what a commit to it has renamed.
+pub(super) fn record_renames(copy: &mut Element, renames: &Renames) {
+    if renames.is_empty() || revision_of(copy).is_none() {
+        return;
+    }
+    // A comment must not contain `--` or end with `-`, and an ID has no `~`.
+    let pairs = renames.iter().map(|(old, new)| format!("{old}={new}").replace('-', "~"));
+    let text = format!("{RENAMED}{}", Vec::from_iter(pairs).join(" "));
+    copy.nodes_mut().push(Child::Comment(text.into()));
+}
+
+/// What has been renamed in a copy since it was made.
+pub fn renames_in(copy: &Element) -> Renames {
+    let mut trail = Trail::default();
+    for commit in comments(copy, RENAMED).map(|text| text.replace('~', "-")) {
+        trail.rename(commit.split(' ').filter_map(|pair| pair.split_once('=')).collect());
+    }
+    trail.net()
+}
+
+fn comments<'a>(cib: &'a Element, prefix: &'static str) -> impl Iterator<Item = &'a str> {
+    cib.nodes().iter().filter_map(move |child| match child {
+        Child::Comment(text) => text.trim().strip_prefix(prefix),
+        _ => None,
+    })
 }

@@ -2,6 +2,7 @@
 
 use crm_api::proto::{Revision, Version};
 use crm_core::cib::{Element, merge};
+use crm_core::model::change::{Trail, with_resembling};
 use crm_core::model::ownership::{self, Kind};
 use crm_language::configuration::Configuration;
 use crm_language::draft::kept_records;
@@ -42,20 +43,27 @@ fn without_records(configuration: &Configuration) -> Element {
 }
 
 impl Client<'_> {
-    /// `cib` with an earlier configuration, and with the records that it has now.
+    /// `cib` with an earlier configuration, and with the records that it has now. `reverted` are the commits since then,
+    /// oldest first.
     fn with_configuration(
         &mut self,
         cib: &Element,
         earlier: &Element,
         schema: &str,
+        reverted: &[Revision],
     ) -> Configuration {
+        let mut trail = Trail::default();
+        reverted.iter().for_each(|revision| trail.rename(revision.renames.iter().collect()));
+
         let mut document = cib.clone();
         let configuration = document.child_or_insert("configuration");
         let current = std::mem::replace(configuration, earlier.clone());
-        let kept = ownership::keep_records(&current, configuration);
+        // Release 0.4 has not recorded its renames.
+        let renames = with_resembling(&trail.net().inverse(), &current, configuration);
+        let kept = ownership::keep_records(&renames.applied_to(&current), configuration);
         kept_records(&kept).into_iter().for_each(|note| self.report(note));
         document.set_attr("validate-with", schema);
-        Configuration::new(&document)
+        Configuration::new(&document).with_renames(renames)
     }
 
     /// Computes [`Action::Undo`](crate::Action::Undo) on top of `cib`, and changes nothing.
@@ -81,7 +89,12 @@ impl Client<'_> {
         let keeps_schema = before.schema_name() == after.schema_name();
         let schema = if keeps_schema { current.schema_name() } else { before.schema_name() };
         Ok(Reversion {
-            configuration: self.with_configuration(cib, &merged, schema),
+            configuration: self.with_configuration(
+                cib,
+                &merged,
+                schema,
+                std::slice::from_ref(&revision),
+            ),
             settles: self.unconfirmed(|trial| trial == version),
             since_ms: Some(revision.time_ms),
             summary: format!(
@@ -98,16 +111,13 @@ impl Client<'_> {
     pub fn rollback(&mut self, cib: &Element, version: Version) -> Result<Reversion> {
         let Step { revision, after, .. } = Step::read(self.access, version)?;
         let key = |v: Version| (v.admin_epoch, v.epoch);
-        let later = self
-            .access
-            .revisions(None)?
-            .revisions
-            .into_iter()
-            .filter(|it| it.version.map(key) > Some(key(version)));
+        let mut later = self.access.revisions(None)?.revisions;
+        later.retain(|revision| revision.version.map(key) > Some(key(version)));
+        later.reverse();
         Ok(Reversion {
-            configuration: self.with_configuration(cib, after.root(), after.schema_name()),
+            configuration: self.with_configuration(cib, after.root(), after.schema_name(), &later),
             settles: self.unconfirmed(|trial| key(trial) > key(version)),
-            since_ms: later.map(|it| it.time_ms).min(),
+            since_ms: later.iter().map(|revision| revision.time_ms).min(),
             summary: format!(
                 "the configuration is as it was at revision {}; 'configure undo' reverts the rollback",
                 number(revision.version)

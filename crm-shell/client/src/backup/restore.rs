@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crm_api::proto::{SecretUpdate, StateReply};
 use crm_core::cib::Element;
-use crm_core::model::change::rename;
+use crm_core::model::change::resembling;
 use crm_core::model::ownership::{self, Kind};
 use crm_core::model::properties::{name, written};
 use crm_language::configuration::Configuration;
@@ -59,8 +59,7 @@ impl Backup {
     /// and may have outlived it.
     fn with_deleted_resources(&self, cib: &Element) -> Element {
         let (mut current, saved) = (configuration(cib), configuration(&self.cib));
-        let renames = rename::recognize(&current, &saved);
-        rename::apply(&mut current, &renames);
+        resembling(&current, &saved).apply(&mut current);
         let ids: BTreeSet<_> = resources(&current).map(Element::id).collect();
         let mut all = current.clone();
         for deleted in
@@ -86,9 +85,10 @@ impl Backup {
         let mut wanted = without(configuration(&self.cib), &[Kind::Hold, Kind::Record, Kind::Fact]);
         keep_members(&current, &mut wanted, state);
         let holds = ownership::keep_holds_and_records(&current, &mut wanted);
+        let renames = resembling(&configuration(cib), &wanted);
         let mut document = self.cib.clone();
         *document.child_or_insert("configuration") = wanted;
-        (Configuration::new(&document), holds)
+        (Configuration::new(&document).with_renames(renames), holds)
     }
 
     /// The secrets that this node lacks, or has with another value.

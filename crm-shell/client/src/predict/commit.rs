@@ -3,37 +3,44 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
-use crm_core::model::change::{self, Rename, rename};
+use crm_core::model::change::{self, Renames, release_04};
 use crm_core::model::ownership::end_holds;
 use crm_core::model::status::{StatusMut, history::base};
 
+use crm_language::configuration::Configuration;
+
 use super::{Effect, Error, Outlook, Predictor, Question, effect};
+use crate::handling::Handling;
 use crate::problems::Daemon;
 
 impl Predictor<'_> {
-    /// What a commit of this `configuration` element would cause.
+    /// What a commit of this configuration would cause.
     ///
     /// # Errors
     /// See [`change`](Predictor::change).
-    pub fn commit(&self, configuration: &Element) -> Result<Outlook, Error> {
+    pub fn commit(&self, wanted: &Configuration) -> Result<Outlook, Error> {
+        let configuration = wanted.root();
         let (mut changed, empty) =
             (self.completed(&self.configured(configuration)), Element::new("configuration"));
         let old = self.base().child("configuration").unwrap_or(&empty);
-        let renames = match self
-            .daemon
-            .as_ref()
-            .and_then(Daemon::state)
-            .is_none_or(|it| it.orderly_changes)
-        {
-            true => change::carry_out(&mut StatusMut::new(&mut changed), old),
-            false => Vec::new(),
-        };
+        let renames = wanted.renames().between(old, configuration);
+
+        let state = self.daemon.as_ref().and_then(Daemon::state);
+        let status = &mut StatusMut::new(&mut changed);
+        match Handling::of(state, old, configuration, &renames) {
+            Handling::Stated => _ = change::carry_out(status, old, &renames),
+            Handling::Guessed => _ = release_04::carry_out(status, old),
+            Handling::Orphans => {}
+        }
+
         let (mut outlook, last) = self.first_reaction(&changed)?;
         // The cluster stops what is removed before it starts what is added.
         let (before, after) = (change::resources(old), change::resources(configuration));
         let is_removed = |id: &str| before.contains_key(id) && !after.contains_key(id);
         outlook.effects.sort_by_key(|it| !is_removed(base(&it.subject)));
-        if end_holds(&mut configuration.clone(), old, false) {
+        outlook.notes.extend(rename_notes(old, configuration, &renames, &outlook.effects));
+
+        if end_holds(&mut configuration.clone(), &renames.applied_to(old), false) {
             let mut states = [self.ask(self.base(), &Question::default())?.cib, last.cib.clone()];
             let deferred = self.after_holds(&mut states, old, &renames, true)?;
             // The scheduler lists the restart of an unmanaged resource as blocked.
@@ -58,21 +65,50 @@ impl Predictor<'_> {
         &self,
         states: &mut [Element; 2],
         old: &Element,
-        renames: &[Rename],
+        renames: &Renames,
         only_unmanaging: bool,
     ) -> Result<Vec<Effect>, Error> {
         let mut effects = [Vec::new(), Vec::new()];
-        for (cib, effects) in states.iter_mut().zip(&mut effects) {
-            if end_holds(cib.child_or_insert("configuration"), old, only_unmanaging) {
+        let holders = [old, &renames.applied_to(old)];
+        for ((cib, effects), holder) in states.iter_mut().zip(&mut effects).zip(holders) {
+            if end_holds(cib.child_or_insert("configuration"), holder, only_unmanaging) {
                 let prediction = self.ask(cib, &Question::default())?;
                 (*effects, *cib) = (effect::of(&prediction.transitions), prediction.cib);
             }
         }
         let [anyway, mut caused] = effects;
         let anyway = BTreeSet::from_iter(
-            anyway.iter().map(|it| (&*it.action, rename::new_id(renames, base(&it.subject)))),
+            anyway.iter().map(|it| (&*it.action, renames.new_id(base(&it.subject)))),
         );
         caused.retain(|it| !anyway.contains(&(&*it.action, base(&it.subject))));
         Ok(caused)
     }
+}
+
+/// Why a rename has effects, and what looks like a rename but is none.
+fn rename_notes(
+    old: &Element,
+    new: &Element,
+    renames: &Renames,
+    effects: &[Effect],
+) -> Vec<String> {
+    let stopped = effects.iter().filter(|effect| effect.disturbs);
+    let stopped = BTreeSet::from_iter(stopped.map(|effect| base(&effect.subject)));
+    let primitives = BTreeSet::from_iter(change::primitives(old));
+
+    let mut notes = Vec::new();
+    for (id, heir) in
+        renames.iter().filter(|(id, _)| stopped.contains(id) && primitives.contains(id))
+    {
+        notes.push(format!(
+            "{id} restarts as {heir}, because its running instance cannot be taken over under another ID."
+        ));
+    }
+    if let Some((id, other)) = change::possible_rename(old, new, renames) {
+        notes.push(format!(
+            "{id} is removed, and {other} is a new resource without its holds and secrets. If you mean a rename, run \
+             'crm configure rename {id} {other}' first."
+        ));
+    }
+    notes
 }

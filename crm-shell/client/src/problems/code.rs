@@ -135,6 +135,8 @@ codes! {
         "A probe has found that the resource cannot run on a node that its constraints allow.";
     ResourceUnsupported "resource-unsupported" Warning Resource
         "The resource defines a remote or guest node, which the cluster ignores until every member is upgraded.";
+    ResourceDuplicated "resource-duplicated" Warning Resource
+        "Another resource manages the same address, mount point, DRBD resource, volume or server.";
     FenceDeviceStopped "fence-device-stopped" Warning Resource
         "A fence device is not running, so nothing monitors it.";
     AgentMissing "agent-missing" Warning Resource

@@ -28,6 +28,7 @@ pub(crate) mod settings;
 mod silences;
 mod survey;
 mod tickets;
+mod twins;
 pub mod unfinished;
 pub mod units;
 mod vrrp;
@@ -239,6 +240,7 @@ impl Assessment {
         it.settings(&mut all);
         all.extend(unfinished::check(&it.cib));
         all.extend(conflicts::check(&it.cib));
+        all.extend(twins::check(&it.cib));
         nodes::check(&it, daemon, now, &mut all);
         if !manages_nothing && !it.awaits_configuration(&all) {
             fencing::check(&it, moment, &mut all);

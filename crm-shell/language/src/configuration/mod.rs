@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use crm_core::cib::remote::names_connection;
 use crm_core::cib::{Child, Element, UpgradeError, upgrade_fully};
+use crm_core::model::change::{Renames, Trail};
 use crm_core::model::properties::Properties;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Release;
@@ -99,6 +100,8 @@ pub struct Configuration {
     schema: String,
     /// Whose rules the document asks for.
     release: Release,
+    /// The resources that have been renamed or deleted since it was read.
+    trail: Trail,
 }
 
 impl Configuration {
@@ -113,7 +116,35 @@ impl Configuration {
             root,
             schema,
             release: Release::of(cib),
+            trail: Trail::default(),
         }
+    }
+
+    /// The resources that have been renamed since it was read. A commit carries them.
+    pub fn renames(&self) -> Renames {
+        self.trail.net()
+    }
+
+    /// Renames resources, and everything that refers to them.
+    pub fn rename_resources(&mut self, renames: Renames) {
+        if !renames.is_empty() {
+            self.edit(|root| renames.apply(root));
+        }
+        self.trail.rename(renames);
+    }
+
+    /// The same configuration, which already has the new IDs of these renames.
+    #[must_use]
+    pub fn with_renames(mut self, renames: Renames) -> Configuration {
+        self.trail.rename(renames);
+        self
+    }
+
+    /// The same configuration as a change of `earlier`, from which it was derived and which has been committed.
+    #[must_use]
+    pub fn after(mut self, earlier: &Configuration) -> Configuration {
+        self.trail.start_after(&earlier.trail);
+        self
     }
 
     /// The `configuration` element as it is now.
@@ -157,7 +188,8 @@ impl Configuration {
     /// What stands in the way; nothing has changed.
     pub fn upgrade(&mut self, now: Moment) -> std::result::Result<Vec<String>, UpgradeError> {
         let new = upgrade_fully(&self.document(), now)?;
-        *self = Configuration::new(&new.document);
+        let trail = std::mem::take(&mut self.trail);
+        *self = Configuration { trail, ..Configuration::new(&new.document) };
         Ok(new.lost)
     }
 

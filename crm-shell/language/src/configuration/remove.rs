@@ -69,6 +69,9 @@ impl Configuration {
             if rank == Kind::Node.rank() {
                 self.remove_node(&id);
             } else {
+                if rank == Kind::Primitive.rank() {
+                    self.trail.delete(&id);
+                }
                 self.delete_one(&id, &mut report);
             }
         }

@@ -7,6 +7,7 @@ use crm_core::model::ownership::{self, keep_holds_and_records};
 use crm_core::model::properties::names_of;
 
 use super::load::{Loaded, distinct_names, keep_order};
+use super::recipients;
 use super::references::{self, Marks, Unreadable};
 use super::renames::Others;
 use super::{Editing, Result};
@@ -88,7 +89,9 @@ impl Editing<'_> {
         let locations = loaded.iter().filter(|it| it.statement.kind == Kind::Location);
         let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
         // The difference shows what these deletions entail.
-        let is_pruned = |id: &str| declaration.prunes && !names.contains(id);
+        let spared = recipients::spared(&before, &loaded);
+        let is_pruned =
+            |id: &str| declaration.prunes && !names.contains(id) && !spared.contains(id);
         for object in
             before.objects().into_iter().filter(|it| it.kind != Kind::Node && is_pruned(it.id))
         {
@@ -98,6 +101,7 @@ impl Editing<'_> {
         }
         self.put(loaded, false)?;
         self.delete_stale_parts(&locations)?;
+        self.messages.extend(recipients::lost(&before, &self.draft.now));
         if !declaration.allows_leftovers {
             self.refuse_leftovers(&before, &names)?;
         }

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::Element;
+use crm_core::model::change::Renames;
 
 use super::load::Loaded;
+use super::renames::Others;
 use super::{Editing, Fault, Result};
 use crate::configuration::{Configuration, Object};
 use crate::message::Message;
@@ -106,9 +108,22 @@ impl Editing<'_> {
         let is_node = |id: &str| now.find(id).is_some_and(|o| o.kind == Kind::Node);
         let mut gone: Vec<String> =
             ids.iter().filter(|id| !kept.contains(*id) && !is_node(id)).cloned().collect();
-        let named = ids.iter().flat_map(|id| [now.find(id), now.find_node(id)]).flatten();
-        let mut named: BTreeSet<(Kind, String)> = named.map(|it| (it.kind, it.id.into())).collect();
         self.atomically(|this| {
+            let renames = match this.is_live && !gone.is_empty() {
+                true => this.follow_renames(&loaded, Others::SomeDeleted(&gone)),
+                false => Renames::default(),
+            };
+            gone.retain(|id| !renames.contains(id));
+            loaded.iter_mut().for_each(|item| item.follow(&renames));
+            if this.is_live {
+                this.refuse_lost_references(&loaded, &gone)?;
+            }
+
+            let now = &this.draft.now;
+            let named = ids.iter().map(|id| renames.new_id(id));
+            let named = named.flat_map(|id| [now.find(id), now.find_node(id)]).flatten();
+            let mut named =
+                BTreeSet::from_iter(named.map(|object| (object.kind, object.id.to_string())));
             this.release_moved_members(&loaded, &gone);
             this.put_with(loaded, &mut |now, statement| {
                 let is_first = subject(now, &statement)

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use crm_core::cib::{self, Child, Element, needs_upgrade, upgrade};
+use crm_core::model::change::Renames;
 use crm_core::model::ownership::{keep_holds_and_records, keep_records};
 
+use super::recipients;
 use super::references::{Marks, Origin, Unreadable};
 use super::renames::Others;
 use super::{Editing, Rejected, Result, consequences, kept_records, refused};
@@ -53,6 +55,14 @@ impl Loaded {
         let origin = Origin { file: self.source.name.as_deref(), place: self.place() };
         self.is_filled_in = true;
         editing.fill_in(&mut self.statement, &origin, unreadable)
+    }
+
+    /// Gives its references the new IDs of renamed resources.
+    pub(super) fn follow(&mut self, renames: &Renames) {
+        renames.apply(&mut self.statement.element);
+        for reference in self.statement.members.iter_mut().chain(&mut self.statement.references) {
+            reference.id = renames.new_id(&reference.id).into();
+        }
     }
 
     pub(super) fn id(&self) -> String {
@@ -183,6 +193,7 @@ impl Editing<'_> {
             }));
             let kept = self.draft.now.edit(|now| keep_records(before.root(), now));
             self.messages.extend(kept_records(&kept));
+            self.messages.extend(recipients::lost(&before, &self.draft.now));
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ mod declare;
 mod define;
 mod edit;
 mod load;
+mod recipients;
 mod references;
 mod renames;
 #[cfg(test)]
@@ -15,7 +16,7 @@ mod verify;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use crm_core::model::change::{Rename, rename};
+use crm_core::model::change::Renames;
 pub use declare::{Declaration, Declared};
 pub use load::Method;
 pub use references::{Secret, SecretReader, visit_values};
@@ -64,12 +65,7 @@ impl Draft {
         let mut renamed = self.now.clone();
         renamed.rename(old, new)?;
         match self.now.find_resource(old) {
-            Some(_) => self.now.edit(|root| {
-                rename::apply(
-                    root,
-                    &[Rename { old: old.into(), new: new.into(), keeps_running: false }],
-                )
-            }),
+            Some(_) => self.now.rename_resources(Renames::one(old, new)),
             None => {
                 renamed.follow_rename(old, new);
                 self.now = renamed;

@@ -3,25 +3,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::Element;
-use crm_core::model::change::{self, Identity, Rename, rename};
+use crm_core::model::change::{self, Renames, Thing, Twins};
+
+use crm_core::model::ownership;
 
 use super::load::Loaded;
 use super::{Editing, Result};
-use crate::configuration::Configuration;
+use crate::configuration::{Configuration, Object, references};
 use crate::message::Message;
 use crate::{Kind, is_member};
 
 /// What becomes of the resources that the statements do not mention.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Others {
+pub(super) enum Others<'a> {
     Deleted,
-    /// They stay, unless a new one manages the same thing or takes their place in a container.
+    /// These are deleted, and the rest stay.
+    SomeDeleted(&'a [String]),
+    /// They stay, unless a new one manages the same thing, and the statements replace everything that refers to them.
     MayBeRenamed,
-    /// They stay, unless a new one takes their place in a stated container.
+    /// They stay, unless a new one for the same thing takes their place in a stated container.
     OnlyAsMembers,
 }
 
-/// The stated resources as a configuration for [`rename::recognize`].
+/// The stated resources as a configuration for [`change::resembling`].
 fn outline(current: &Configuration, loaded: &[Loaded]) -> Element {
     let mut section = Element::new("resources");
     let templates = current.objects().into_iter().filter(|it| it.kind == Kind::Template);
@@ -40,27 +44,61 @@ fn outline(current: &Configuration, loaded: &[Loaded]) -> Element {
 
 impl Editing<'_> {
     /// Renames in the draft what the statements have under another ID, so that its holds and references follow.
-    pub(super) fn follow_renames(&mut self, loaded: &[Loaded], others: Others) {
+    pub(super) fn follow_renames(&mut self, loaded: &[Loaded], others: Others<'_>) -> Renames {
         let now = &self.draft.now;
         if loaded.iter().all(|it| it.statement.embedded.is_empty() && now.find(&it.id()).is_some())
         {
-            return;
+            return Renames::default();
         }
+
         let mut stated = outline(now, loaded);
-        if others != Others::Deleted {
-            for bystander in bystanders(now, &stated, loaded, others) {
-                stated.child_or_insert("resources").push(bystander);
+        let staying = match others {
+            Others::Deleted => Vec::new(),
+            Others::SomeDeleted(gone) => all_except(now, &stated, gone),
+            Others::MayBeRenamed | Others::OnlyAsMembers => {
+                bystanders(now, &stated, loaded, others)
             }
+        };
+        staying.into_iter().for_each(|resource| stated.child_or_insert("resources").push(resource));
+
+        let renames = change::resembling(now.root(), &stated);
+        let notes = renames.iter().map(|(old, new)| format!("{old} is renamed to {new}"));
+        self.messages.extend(notes.map(Message::info));
+        self.draft.now.rename_resources(renames.clone());
+        renames
+    }
+
+    /// Refuses an edit that deletes a resource which others still need, and adds another one. That is usually meant as a
+    /// rename, but would leave the new resource without the old one's group and constraints.
+    pub(super) fn refuse_lost_references(
+        &mut self,
+        loaded: &[Loaded],
+        gone: &[String],
+    ) -> Result<()> {
+        let now = &self.draft.now;
+        for old in gone.iter().filter_map(|id| now.find_resource(id)) {
+            let Some(referrer) = remaining_referrer(now, &old, loaded, gone) else { continue };
+            let id = old.id;
+            let is_new =
+                |item: &&Loaded| item.statement.kind == old.kind && now.find(&item.id()).is_none();
+            let Some(new) = loaded.iter().find(is_new).map(Loaded::id) else {
+                let text = format!("{id} is deleted, although {referrer} refers to it");
+                self.messages.push(Message::warning(text));
+                continue;
+            };
+
+            let text = format!(
+                "{referrer} refers to {id}, which the edit deletes; {new} does not take its place"
+            );
+            let help = format!(
+                "to rename it, run 'crm configure rename {id} {new}'; to replace it, edit {referrer} too"
+            );
+            if !self.force && !is_disabled(&old) {
+                return Err(Message::error(text).help(help).into());
+            }
+            self.messages.push(Message::warning(text).help(help));
         }
-        let renames = rename::recognize(now.root(), &stated);
-        if !renames.is_empty() {
-            self.draft.now.edit(|root| rename::apply(root, &renames));
-        }
-        self.messages.extend(
-            renames
-                .iter()
-                .map(|Rename { old, new, .. }| Message::info(format!("{old} is renamed to {new}"))),
-        );
+        Ok(())
     }
 
     /// Takes out of their containers the members that the statements move to others, so that the order of those does not
@@ -104,15 +142,12 @@ impl Editing<'_> {
             Some((it.id, format!("{} would keep running outside {container}, although the files do not define it", it.id)))
         });
         let twin = || {
-            let (old, new) = change::twins(before.root(), now.root())
-                .into_iter()
-                .find(|(old, _)| !stated.contains(*old))?;
-            Some((
-                old,
-                format!(
-                    "{new} would manage the same thing as {old}, which the files do not define"
-                ),
-            ))
+            change::new_twins(before.root(), now.root()).into_iter().find_map(|twins| {
+                let Twins { first, second, thing } = twins;
+                let (old, new) = if stated.contains(first) { (second, first) } else { (first, second) };
+                let text = format!("{new} would manage the same thing as {old}, which the files do not define: {thing}");
+                (!stated.contains(old)).then_some((old, text))
+            })
         };
         let Some((id, text)) = dropped.or_else(twin) else { return Ok(()) };
         let help = format!(
@@ -126,12 +161,56 @@ impl Editing<'_> {
     }
 }
 
+/// A container or constraint that will still refer to a resource after an edit.
+fn remaining_referrer(
+    current: &Configuration,
+    resource: &Object<'_>,
+    loaded: &[Loaded],
+    gone: &[String],
+) -> Option<String> {
+    let refers = |item: &&Loaded| {
+        let statement = &item.statement;
+        statement.members.iter().any(|member| member.id == resource.id)
+            || statement.kind.is_constraint()
+                && references(&statement.element).contains(&resource.id)
+    };
+    let is_untouched =
+        |id: &String| !gone.contains(id) && loaded.iter().all(|item| item.id() != *id);
+    let container = resource.parent.and_then(Element::id).map(String::from);
+    let mut existing = container.into_iter().chain(lasting_constraints(current, resource.id));
+    loaded.iter().find(refers).map(Loaded::id).or_else(|| existing.find(is_untouched))
+}
+
+/// The constraints that refer to a resource, without holds and records.
+fn lasting_constraints(current: &Configuration, id: &str) -> Vec<String> {
+    let all = current.root().child("constraints").into_iter().flat_map(Element::children);
+    let own = all.filter(|constraint| references(constraint).contains(&id));
+    let lasting = own.filter(|constraint| !ownership::is_hold_or_record(constraint));
+    lasting.filter_map(Element::id).map(String::from).collect()
+}
+
+fn is_disabled(resource: &Object<'_>) -> bool {
+    let owners = [resource.element].into_iter().chain(resource.parent);
+    let sets = owners.flat_map(|owner| owner.children_named("meta_attributes"));
+    let mut roles =
+        sets.flat_map(Element::children).filter(|pair| pair.attr("name") == Some("target-role"));
+    roles.any(|role| role.attr("value").is_some_and(|value| value.eq_ignore_ascii_case("Stopped")))
+}
+
+/// The resources that are neither stated nor `gone`, without their content.
+fn all_except(current: &Configuration, stated: &Element, gone: &[String]) -> Vec<Element> {
+    let defined = change::resources(stated);
+    let stays = |id: &str| !defined.contains_key(id) && gone.iter().all(|other| other != id);
+    let staying = change::resources(current.root()).into_iter().filter(|(id, _)| stays(id));
+    staying.map(|(id, resource)| Element::new(resource.name()).with("id", id)).collect()
+}
+
 /// The resources that belong to other files, as far as one can tell, without their content.
 fn bystanders(
     current: &Configuration,
     stated: &Element,
     loaded: &[Loaded],
-    fate: Others,
+    fate: Others<'_>,
 ) -> Vec<Element> {
     let (all, defined) = (change::resources(current.root()), change::resources(stated));
     let parts = loaded.iter().flat_map(|it| it.statement.element.descendants());
@@ -141,11 +220,14 @@ fn bystanders(
     let members = loaded.iter().flat_map(|it| &it.statement.members).map(|it| it.id.as_str());
     let mentioned: BTreeSet<&str> =
         references.chain(members).chain(defined.keys().copied()).collect();
-    let renames = rename::recognize(current.root(), stated);
-    let is_renamed = |id: &str| renames.iter().any(|it| it.old == id);
-    let is_exclusive = |id: &str| {
-        all.get(id).and_then(|it| Identity::of(it, &all)).is_some_and(|it| it.is_exclusive())
+    let renames = change::resembling(current.root(), stated);
+    let restated = BTreeSet::from_iter(loaded.iter().map(Loaded::id));
+    // A constraint from another file shows that the resource belongs to that file.
+    let is_renamed = |id: &str| {
+        renames.contains(id)
+            && lasting_constraints(current, id).iter().all(|own| restated.contains(own))
     };
+    let is_exclusive = |id: &str| all.get(id).is_some_and(|own| Thing::of(own, &all).is_some());
     let mut others = Vec::new();
     for top in current.root().child("resources").into_iter().flat_map(Element::children) {
         let parts = || {
@@ -154,7 +236,7 @@ fn bystanders(
                 .filter_map(|it| Some((it.id()?, it.name())))
         };
         let is_stated = parts().any(|(id, tag)| tag != "primitive" && defined.contains_key(id));
-        // Equal parameters alone prove nothing for an agent such as MailTo.
+        // Two fence devices may be equal.
         let is_replaced = fate == Others::MayBeRenamed
             && parts().all(|(id, _)| mentioned.contains(id) || is_renamed(id))
             && change::primitives(top).any(|id| mentioned.contains(id) || is_exclusive(id));

@@ -1,6 +1,6 @@
 //! Checking a draft.
 
-use crm_core::model::change;
+use crm_core::model::change::{self, Twins};
 use crm_core::rules::Moment;
 
 use super::Editing;
@@ -112,10 +112,10 @@ impl Editing<'_> {
             }
         }
         findings.extend(check::unique(&mut context, start).into_iter().map(|f| (String::new(), f)));
-        let twins = self.is_live.then(|| change::twins(start.root(), configuration.root()));
-        for (old, new) in twins.into_iter().flatten() {
+        let twins = self.is_live.then(|| change::new_twins(start.root(), configuration.root()));
+        for Twins { first: old, second: new, thing } in twins.into_iter().flatten() {
             let finding = Finding::warning(format!(
-                "{new} has the agent and parameters of {old}, so the service may run on two nodes"
+                "{new} and {old} both manage {thing}, so it may be active on two nodes"
             ));
             findings.push((
                 new.into(),

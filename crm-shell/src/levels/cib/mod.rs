@@ -3,8 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use crm_client::Client;
+use crm_client::access::shadow::revision_of;
 use crm_client::access::{FileAccess, origin, shadow};
-use crm_core::cib::{self, Child, Element};
+use crm_core::cib::{self, Element};
 use crm_core::model::status;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
@@ -17,7 +18,6 @@ use crate::levels::configure::print_changes;
 use crate::request::{terms, with_client};
 use crate::session::Session;
 
-const COPY_OF: &str = "copy of revision ";
 const SHADOW: &[Argument] = &[Argument::Shadow];
 
 /// Its commands.
@@ -261,16 +261,9 @@ fn copy_of_origin() -> Result<Element, Failure> {
     let mut cib = origin.cib()?;
     if origin.is_live() {
         let revision = Client::new(origin.as_mut()).revision(&cib)?;
-        cib.nodes_mut().push(Child::Comment(format!("{COPY_OF}{revision}").as_str().into()));
+        shadow::mark_as_copy(&mut cib, &revision);
     }
     Ok(cib)
-}
-
-fn revision_of(copy: &Element) -> Option<&str> {
-    copy.nodes().iter().find_map(|child| match child {
-        Child::Comment(text) => text.trim().strip_prefix(COPY_OF),
-        _ => None,
-    })
 }
 
 fn reset(_session: &mut Session, call: &Call<'_>) -> Outcome {

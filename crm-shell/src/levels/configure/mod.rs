@@ -71,7 +71,9 @@ pub const COMMANDS: &[Command] = &[
     Command::new("delete", "delete [--force] <id> [<id> ...]", "delete objects", (1, None), &[Argument::Object], Action::Run(delete)).old(&["rm"]),
     Command::new("default-timeouts", "default-timeouts <id> [<id> ...]", "set the timeouts that the agents \
                         recommend", (1, None), &[Argument::Resource], Action::Run(default_timeouts)).aliases(&["default_timeouts"]),
-    Command::new("rename", "rename <old> <new>", "rename an object", (2, Some(2)), &[Argument::Object], Action::Run(rename)),
+    Command::new("rename", "rename <old> <new>", "rename an object", (2, Some(2)), &[Argument::Object], Action::Run(rename))
+        .help("A resource keeps its group, constraints, holds and secrets. It keeps running if its agent is known to ignore the ID,\n\
+               as those for addresses, file systems, units and DRBD do. Otherwise it restarts, with what depends on it."),
     Command::new("modgroup", "modgroup <group> {add <rsc> [after|before <rsc>] | remove <rsc>}", "add or remove members of a group", (3, Some(5)), &[Argument::Resource, Argument::OneOf(&["add", "remove"]), Argument::Resource, Argument::OneOf(&["after", "before"]), Argument::Resource], Action::Run(modgroup)),
     Command::new("set", "set <id>.[<operation>.][<interval>.]<name> <value>", "change one value that exists", (2, Some(2)), &[Argument::Object], Action::Run(set)),
     Command::new("get_property", "get_property [--true] [<name> ...]", "print cluster properties", (0, None), &[Argument::Property], Action::Run(get_property)).old(&["get-property"]),
@@ -303,7 +305,7 @@ fn rename(session: &mut Session, call: &Call<'_>) -> Outcome {
     let is_live = session.access.is_live();
     let cib = if is_live { session.access.cib()? } else { Element::clone(&open(session)?.base) };
     crate::request::with_client(session, |client| client.check_rename(&cib, old))?;
-    match is_live {
+    match is_live || crm_client::access::shadow::revision_of(&cib).is_some() {
         true => Ok(open(session)?.rename(old, new)?),
         // In a file, the result is exactly that of crmsh.
         false => Ok(open(session)?.now.rename(old, new)?),

@@ -5,7 +5,9 @@
 use std::collections::BTreeSet;
 
 use crm_core::cib::{Element, changed_objects};
-use crm_core::model::change::{self, Rename};
+use crm_core::model::change::{self, Renames, release_04};
+use crm_core::model::properties::Properties;
+use crm_core::model::status::changes::Recorded;
 use crm_core::model::status::history::{self, ResourceHistory, base};
 use crm_core::model::status::{self, changes, failures};
 use crm_messaging::group::NodeId;
@@ -27,16 +29,22 @@ pub fn on_commit(
     before: &Element,
     commit: &Commit,
     out: &mut Outbox,
-) -> Vec<Rename> {
-    let mut renames = Vec::new();
+) -> Renames {
+    let mut renames = Renames::default();
     if let Some(old) =
         before.child("configuration").filter(|_| cx.all_support(Capability::Release04))
     {
+        let are_stated = cx.all_support(Capability::Release05);
         cx.update(|status| {
-            status.forget_outdated_changes();
-            if commit.orderly {
-                renames = change::carry_out(status, old);
+            if are_stated {
+                status.note_reused_ids();
             }
+            status.forget_outdated_changes();
+            renames = match (commit.orderly, are_stated) {
+                (true, true) => change::carry_out(status, old, &commit.renames.iter().collect()),
+                (true, false) => release_04::carry_out(status, old),
+                (false, _) => Renames::default(),
+            };
         });
         if commit.reverts_since_ms > 0 {
             clear_failures(cx, old, commit, out);
@@ -82,14 +90,42 @@ fn clear_failures(cx: &mut StatusWriter<'_>, old: &Element, commit: &Commit, out
     }
 }
 
-/// Ends the removals that are complete, after an ordered message or a view.
-pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) {
-    if changes::removals(cx.document()).any(changes::Recorded::is_complete) {
-        cx.change(|status| status.end_removals());
-        out.replan("the removed resources have stopped");
-    } else if changes::removals(cx.document()).any(changes::Recorded::has_advanced) {
-        cx.change(|status| status.end_removals());
+/// Ends the removals that are complete, after an ordered message or a view. Returns the IDs that renames have left unused.
+pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) -> Vec<String> {
+    let removals = || changes::removals(cx.document());
+    let complete = Vec::from_iter(removals().filter(|removal| removal.is_complete()));
+    if complete.is_empty() && !removals().any(Recorded::has_advanced) {
+        return Vec::new();
     }
+
+    if !complete.is_empty() || removals().any(Recorded::has_released_successor) {
+        out.replan("the removed resources have stopped");
+    }
+    let former_ids = complete.into_iter().flat_map(Recorded::former_ids);
+    let former_ids = Vec::from_iter(former_ids.map(String::from));
+
+    cx.change(|status| status.end_removals());
+    unused(cx, former_ids.iter().map(String::as_str))
+}
+
+/// Those of the former IDs of renamed resources that nothing is configured with, and nothing has to be stopped under.
+pub fn unused<'a>(cx: &Context, former_ids: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let mut ids = Vec::from_iter(former_ids);
+    // The resources on a member of release 0.4, and without orderly removals, stop as orphans.
+    let is_tracked = || {
+        cx.all_support(Capability::Release05)
+            && Properties::in_force(cx.document()).is_on("stop-orphan-resources")
+    };
+    if ids.is_empty() || !is_tracked() {
+        return Vec::new();
+    }
+
+    let configured =
+        cx.document().child("configuration").map(change::resources).unwrap_or_default();
+    let stopping =
+        BTreeSet::from_iter(changes::removals(cx.document()).flat_map(Recorded::resources));
+    ids.retain(|id| !configured.contains_key(id) && !stopping.contains(id));
+    ids.into_iter().map(String::from).collect()
 }
 
 /// The members have announced their releases. An older one would let the section go stale, and show it to its clients.
@@ -101,6 +137,6 @@ pub fn on_releases_known(cx: &mut StatusWriter<'_>) {
 
 /// Whether an order was planned before its resource was renamed.
 pub fn is_for_old_name(cx: &Context, node: &Host, resource: &str) -> bool {
-    changes::renames(cx.document()).any(|(old, _)| old == base(resource))
+    changes::renames(cx.document()).any(|renamed| renamed.old == base(resource))
         && history::resource(cx.document(), node, resource).is_none()
 }

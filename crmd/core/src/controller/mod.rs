@@ -164,6 +164,13 @@ impl Controller {
         self
     }
 
+    /// The resources that have secrets.
+    #[cfg(test)]
+    pub(crate) fn owners_of_secrets(&self) -> Vec<String> {
+        let existing = self.secrets.to_wire().into_iter().filter(|secret| secret.value.is_some());
+        existing.map(|secret| secret.resource).collect()
+    }
+
     /// Adds the secrets that are on this node's disk.
     #[must_use]
     pub fn with_secrets(mut self, secrets: Vec<Secret>) -> Controller {

@@ -64,6 +64,7 @@ impl Controller {
             suspicions: self.suspicions.report(cx),
             utc_offset_s: Some(cx.utc_offset_s),
             orderly_changes: cx.all_support(super::membership::Capability::Release04),
+            stated_renames: cx.all_support(super::membership::Capability::Release05),
             load_limits: self
                 .coordination
                 .load_limits(cx, false)

@@ -490,7 +490,12 @@ impl Controller {
         }
         self.dispatch();
         self.step(|c| facts::follow(&mut c.context.status(), &mut c.out));
-        self.step(|c| changes::follow(&mut c.context.status(), &mut c.out));
+        self.step(Self::follow_changes);
+    }
+
+    pub(super) fn follow_changes(&mut self) {
+        let unused = changes::follow(&mut self.context.status(), &mut self.out);
+        self.secrets.forget(&unused, &mut self.out);
     }
 
     fn on_commit(&mut self, from: NodeId, mut commit: Commit) {
@@ -501,6 +506,8 @@ impl Controller {
             let renames =
                 changes::on_commit(&mut self.context.status(), &before, &commit, &mut self.out);
             self.secrets.follow_renames(&renames, commit.time_ms, &mut self.out);
+            let unused = changes::unused(&self.context, renames.iter().map(|(old, _)| old));
+            self.secrets.forget(&unused, &mut self.out);
             self.execution.follow_renames(&self.context, &mut self.out);
             self.housekeeping.on_commit(&self.context, version, commit.trial_s);
             self.fencing.on_commit(&self.context, &self.watchdogs, &mut self.out);

@@ -249,7 +249,7 @@ impl Controller {
             facts::nodes::on_view(&mut c.context.status(), &left, &mut c.out);
             facts::promotions::follow(&mut c.context.status(), &mut c.out);
             facts::follow(&mut c.context.status(), &mut c.out);
-            changes::follow(&mut c.context.status(), &mut c.out);
+            c.follow_changes();
             facts::migrations::on_view(&mut c.context.status(), &mut c.out);
         });
         self.step(|c| c.remotes.on_sync(&mut c.context.status(), &mut c.out));

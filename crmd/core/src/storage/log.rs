@@ -8,6 +8,8 @@
 //! Zeros follow the last record: room that the file system has given already. A record that is written there needs
 //! no change of the file system's own, and `fdatasync` waits for the record alone.
 
+use std::collections::BTreeMap;
+
 use crm_core::cib::Version;
 use crm_messaging::group::{NodeId, RingId};
 use serde::{Deserialize, Serialize};
@@ -118,6 +120,8 @@ struct WireCommit {
     awaited: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     settles: Option<(u64, u64)>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    renames: BTreeMap<String, String>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it so")]
@@ -154,6 +158,7 @@ impl WireRecord {
                     trial_s: note.trial_s,
                     awaited: note.awaited,
                     settles: note.settles.map(|v| (v.admin_epoch, v.epoch)),
+                    renames: note.renames,
                 };
                 (&entry.mark, Some(commit))
             }
@@ -212,6 +217,7 @@ impl WireRecord {
                 trial_s: commit.trial_s,
                 awaited: commit.awaited,
                 settles: commit.settles.map(version),
+                renames: commit.renames,
             },
             mark,
         })))

@@ -7,6 +7,7 @@ use std::process::{Command, ExitCode};
 use crm_client::access::{self, shadow};
 use crm_client::files;
 use crm_core::cib::{Element, parse};
+use crm_core::model::change::with_resembling;
 use crm_core::scheduler::model::Release;
 use crm_lrm::BuiltIn;
 
@@ -198,8 +199,12 @@ fn with_copy(run: &mut Run<'_>, command: &str, name: &str, file: &Path) -> Done 
                 }
             }
             access::take_versions(&mut changed, &copy);
+            let stated = shadow::renames_in(&copy);
+            let configurations = base.child("configuration").zip(changed.child("configuration"));
+            let renames = configurations.map(|(old, new)| with_resembling(&stated, old, new));
             let note = access::Note {
                 command: format!("crm_shadow --commit {name}"),
+                renames: renames.unwrap_or_default(),
                 ..Default::default()
             };
             let mut versions = base.clone();

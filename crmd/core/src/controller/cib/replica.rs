@@ -1,6 +1,6 @@
 //! The replicated document of one member: configuration, status, and the chain of commits.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
 
 use crm_core::cib::schema::{Schema, stays_valid, validate};
@@ -95,6 +95,8 @@ pub struct Note {
     pub awaited: Vec<String>,
     /// The earlier commit that this one confirms or reverts.
     pub settles: Option<Version>,
+    /// The new IDs of the resources that it has renamed, by their old IDs.
+    pub renames: BTreeMap<String, String>,
 }
 
 impl Note {
@@ -108,6 +110,7 @@ impl Note {
             trial_s: commit.trial_s,
             awaited: commit.awaited.clone(),
             settles: commit.settles.as_ref().map(|link| version_of(Some(link))),
+            renames: commit.renames.clone(),
         }
     }
 
@@ -126,6 +129,7 @@ impl Note {
             trial_s: self.trial_s,
             awaited: self.awaited.clone(),
             settles: self.settles.map(link),
+            renames: self.renames.clone(),
             patch,
             ..peer::Commit::default()
         }
@@ -601,7 +605,7 @@ fn check_document(before: &Element, cib: &Element) -> Result<(), CommitError> {
     let configuration = cib
         .child("configuration")
         .ok_or_else(|| CommitError::Invalid("there is no <configuration> left".into()))?;
-    let mut seen = std::collections::BTreeMap::new();
+    let mut seen = BTreeMap::new();
     for element in configuration.descendants() {
         let Some(id) = element.id() else { continue };
         // Roles and references name other elements; everything else owns its id.

@@ -195,6 +195,7 @@ impl Commits {
             awaited: request.awaited.clone(),
             settles,
             orderly: request.orderly,
+            renames: request.renames.clone(),
             reverts_since_ms: request.reverts_since_ms,
             ..Commit::default()
         };

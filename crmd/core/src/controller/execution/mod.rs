@@ -105,7 +105,7 @@ impl Execution {
         if !self.inherited.is_empty() && is_probe(&order) {
             self.follow_renames(cx, out);
         }
-        renames::address(self.running.get(&order.resource), &mut order);
+        self.address(&mut order);
         let probes_inherited = is_probe(&order) && self.inherited.contains(&order.resource);
         if let Some(known) = self.running.get(&order.resource)
             && (probes_inherited || needs_running_service(&order, known))

@@ -132,3 +132,25 @@ fn a_probe_that_a_new_agent_misses_is_repeated_with_the_old_one() {
     let [Body::Result(found)] = &found.sent()[..] else { panic!("{found:?}") };
     assert_eq!((found.rc, &found.agent), (0, &agent_order("start", "Old").agent));
 }
+
+#[test]
+fn an_instance_that_an_older_release_has_renamed_keeps_its_id_to_itself() {
+    use crm_lrm::operation::{ID_USED_BY, STARTED_AS};
+
+    let agent = Some(Agent { class: "ocf".into(), ..Agent::default() });
+    let meta = [(STARTED_AS.to_string(), "job".to_string())].into();
+    let mut execution = Execution::default();
+    execution.inherit(
+        [("job-old".into(), Service { agent: agent.clone(), meta, ..Service::default() })].into(),
+    );
+    let addressed = |resource: &str| {
+        let mut order =
+            Order { resource: resource.into(), agent: agent.clone(), ..Order::default() };
+        execution.address(&mut order);
+        Vec::from_iter(order.params)
+    };
+
+    assert_eq!(addressed("job-old"), [(STARTED_AS.into(), "job".into())]);
+    assert_eq!(addressed("job"), [(ID_USED_BY.into(), "job-old".into())]);
+    assert_eq!(addressed("other"), []);
+}

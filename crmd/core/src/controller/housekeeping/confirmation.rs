@@ -2,6 +2,7 @@
 
 use crm_api::proto::CommitRequest;
 use crm_core::cib::{Element, Version, impose};
+use crm_core::model::change::Renames;
 use crm_core::model::instances::is_up;
 use crm_core::model::ownership::keep_records;
 use crm_core::scheduler::{self, Input};
@@ -60,14 +61,14 @@ pub(super) fn settle(cx: &Context, version: Version) -> (Element, Commit) {
         .find(|it| version_of(it.made.as_ref()) == version)
         .and_then(|it| it.commit.as_ref());
     let (awaited, revision) = (commit.map_or(&[][..], |it| &it.awaited), name(version));
+    let renames = Renames::from_iter(commit.iter().flat_map(|tried| &tried.renames)).inverse();
+    let revert = |command| revert(cx, version, &renames, command);
     let (new, command) = if awaited.is_empty() {
-        revert(cx, version, format!("crmd: revision {revision} was not confirmed in time"))
+        revert(format!("crmd: revision {revision} was not confirmed in time"))
     } else {
         let cluster = scheduler::status(&Input::new(cx.document(), cx.moment()));
         match awaited.iter().find(|id| !is_up(&cluster, id)) {
-            Some(id) => {
-                revert(cx, version, format!("crmd: {id} did not come up after revision {revision}"))
-            }
+            Some(id) => revert(format!("crmd: {id} did not come up after revision {revision}")),
             None => (
                 cx.document().clone(),
                 format!("crmd: the resources are up, so revision {revision} stays"),
@@ -77,12 +78,25 @@ pub(super) fn settle(cx: &Context, version: Version) -> (Element, Commit) {
     let settles =
         Link { admin_epoch: version.admin_epoch, epoch: version.epoch, ..Link::default() };
     let reverts_since_ms = commit.filter(|_| new != *cx.document()).map_or(0, |it| it.time_ms);
-    (new, Commit { settles: Some(settles), orderly: true, reverts_since_ms, ..by_cluster(command) })
+    let renames = if new == *cx.document() { Renames::default() } else { renames };
+    let note = Commit {
+        settles: Some(settles),
+        orderly: true,
+        reverts_since_ms,
+        renames: renames.to_map(),
+        ..by_cluster(command)
+    };
+    (new, note)
 }
 
 /// Reverts a commit, and keeps later ones. Objects that both have changed return to their state before the reverted
 /// commit, which is known to work.
-fn revert(cx: &Context, version: Version, mut command: String) -> (Element, String) {
+fn revert(
+    cx: &Context,
+    version: Version,
+    renames: &Renames,
+    mut command: String,
+) -> (Element, String) {
     let (replica, cib) = (cx.replica(), cx.document());
     let mut new = cib.clone();
     match replica.revisions().around(cib, replica.chain(), version) {
@@ -93,7 +107,7 @@ fn revert(cx: &Context, version: Version, mut command: String) -> (Element, Stri
             let [mut old, tried, current] = [&before, &after, cib].map(configuration);
             let (mut merged, conflicts) = impose(&tried, &current, &old);
             for reverted in [&mut merged, &mut old] {
-                keep_records(&current, reverted);
+                keep_records(&renames.applied_to(&current), reverted);
             }
             *new.child_or_insert("configuration") = merged;
             if let Some(schema) = before.attr("validate-with")

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_api::proto::SecretUpdate;
-use crm_core::model::change::Rename;
+use crm_core::model::change::Renames;
 use crm_lrm::secrets::{COUNT_MAX, DELETED_MAX, Hidden, Secret};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
@@ -193,14 +193,27 @@ impl Secrets {
     }
 
     /// Copies the secrets of renamed resources. The old ones stay, because a stop may still need them.
-    pub fn follow_renames(&mut self, renames: &[Rename], time_ms: u64, out: &mut Outbox) {
-        for Rename { old, new, .. } in renames {
-            let own = self.vault.0.values().filter(|it| it.resource == *old && it.value.is_some());
-            let copies = Vec::from_iter(own.map(|it| {
-                message(Secret { resource: new.clone(), stamp_ms: time_ms, ..it.clone() }, 0)
-            }));
-            self.merge(&copies, out);
+    pub fn follow_renames(&mut self, renames: &Renames, time_ms: u64, out: &mut Outbox) {
+        let mut copies = Vec::new();
+        for secret in self.vault.existing().filter(|secret| renames.contains(&secret.resource)) {
+            let resource = renames.new_id(&secret.resource).to_string();
+            let replaced = self.vault.0.get(&(resource.clone(), secret.parameter.clone()));
+            let stamp_ms = time_ms.max(replaced.map_or(0, |known| known.stamp_ms + 1));
+            copies.push(message(Secret { resource, stamp_ms, ..secret.clone() }, 0));
         }
+        self.merge(&copies, out);
+    }
+
+    /// Deletes the secrets of resources.
+    pub fn forget(&mut self, resources: &[String], out: &mut Outbox) {
+        if resources.is_empty() {
+            return;
+        }
+        let own = self.vault.existing().filter(|secret| resources.contains(&secret.resource));
+        let deletions = Vec::from_iter(own.map(|secret| {
+            message(Secret { value: None, stamp_ms: secret.stamp_ms + 1, ..secret.clone() }, 0)
+        }));
+        self.merge(&deletions, out);
     }
 
     /// Adopts and stores those of the secrets that are newer than this node's.
@@ -222,6 +235,10 @@ impl Secrets {
 struct Vault(BTreeMap<(String, String), Secret>);
 
 impl Vault {
+    fn existing(&self) -> impl Iterator<Item = &Secret> {
+        self.0.values().filter(|secret| secret.value.is_some())
+    }
+
     /// Adopts a secret if it is valid and newer than the known one. Returns whether it did.
     fn take(&mut self, secret: &Secret) -> bool {
         let key = (secret.resource.clone(), secret.parameter.clone());

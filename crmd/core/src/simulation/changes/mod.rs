@@ -1,6 +1,7 @@
 //! Pairs of configurations: a random site, an edit of it, and a route by which the edit is applied.
 
 mod access;
+mod cases;
 mod routes;
 mod site;
 
@@ -9,6 +10,7 @@ use std::collections::BTreeSet;
 use crm_client::predict::Outlook;
 use crm_client::{Action, Client, Guards, Terms, Watch, Watched};
 use crm_core::model::status::{self, changes, history::base};
+use crm_language::diff;
 use crm_messaging::group::NodeId;
 use crm_sim::{Rng, seeds};
 
@@ -31,8 +33,10 @@ struct Case {
     old: Site,
     new: Site,
     edits: Vec<Edit>,
-    /// The services that were edited, other than by a rename.
+    /// The services that were edited, other than by a rename that needs no restart.
     edited: BTreeSet<usize>,
+    /// Its route states the renames.
+    states_renames: bool,
 }
 
 impl Case {
@@ -43,7 +47,21 @@ impl Case {
             for &edit in edits {
                 edited.extend(new.edit(edit, random)?.into_iter().filter(|_| !edit.is_rename()));
             }
-            (new.text() != old.text()).then(|| Case { old, new, edits: edits.to_vec(), edited })
+            for member in old.members().filter(|member| !member.is_known) {
+                if new.members().any(|heir| heir.key == member.key && heir.id != member.id) {
+                    edited.extend(
+                        [&old, &new].iter().filter_map(|site| site.number_of(&member.thing)),
+                    );
+                }
+            }
+            let edits = edits.to_vec();
+            (new.text() != old.text()).then_some(Case {
+                old,
+                new,
+                edits,
+                edited,
+                states_renames: false,
+            })
         };
         std::iter::repeat_with(attempt).flatten().next().unwrap()
     }
@@ -51,10 +69,15 @@ impl Case {
     fn fits(&self, route: Route) -> bool {
         let removes =
             |it: &Edit| matches!(it, Edit::RemoveMember | Edit::RemoveService | Edit::RemoveStack);
+        let is_gone = |member: &site::Member| self.new.members().all(|heir| heir.id != member.id);
+        let prunes = self.old.members().any(|member| is_gone(member) && !member.is_known);
         match route {
+            Route::Batch => !self.edits.contains(&Edit::Break),
+            // Only the command can say that an ID passes to another resource.
+            _ if self.edits.contains(&Edit::ReuseId) => false,
             Route::Delete => self.edits.iter().all(removes),
             Route::Apply => {
-                matches!(self.edits[..], [edit] if !removes(&edit) && edit != Edit::Replace)
+                matches!(self.edits[..], [edit] if !removes(&edit) && !prunes)
             }
             _ => true,
         }
@@ -103,31 +126,103 @@ impl Case {
             "the preview does not settle"
         );
         self.check_order(steps);
+        if outlook.is_some() {
+            self.check_outages(steps);
+        }
+    }
+
+    /// The services that the change connects with the one that manages a thing.
+    fn related(&self, thing: &str) -> BTreeSet<usize> {
+        let sites = [&self.old, &self.new];
+        let numbers = |thing: &str| {
+            BTreeSet::from_iter(sites.iter().filter_map(|site| site.number_of(thing)))
+        };
+        let mut related = numbers(thing);
+        for _ in 0..self.old.services.len() {
+            sites.iter().for_each(|site| site.connect(&mut related));
+            for member in self.old.members() {
+                let homes = numbers(&member.thing);
+                if !homes.is_disjoint(&related) {
+                    related.extend(homes);
+                }
+            }
+        }
+        related
+    }
+
+    /// Nothing that stays is down for longer than the stops within its own service take.
+    fn check_outages(&self, steps: &[Step]) {
+        /// For all starts, probes and quick stops together.
+        const REST: u64 = 15_000;
+
+        for member in self.old.members() {
+            let stays = |heir: &site::Member| {
+                heir.key == member.key
+                    && (heir.id == member.id || member.is_known || self.states_renames)
+            };
+            let own = || steps.iter().filter(|step| step.thing == member.thing);
+            let stop = own().find(|step| step.action == "stop");
+            let start = own().rfind(|step| step.action == "start");
+            let Some((stop, start)) = stop.zip(start).filter(|_| self.new.members().any(stays))
+            else {
+                continue;
+            };
+
+            let related = self.related(&member.thing);
+            let is_slow_stop = |step: &&Step| {
+                let is_slow = |other: &site::Member| {
+                    other.thing == step.thing && other.options.contains("slow")
+                };
+                let is_related =
+                    self.old.number_of(&step.thing).is_some_and(|number| related.contains(&number));
+                step.action == "stop"
+                    && step.is_end
+                    && is_related
+                    && self.old.members().any(is_slow)
+            };
+            let limit = REST + SLOW_STOP * steps.iter().filter(is_slow_stop).count() as u64;
+            let outage = start.at.saturating_sub(stop.at);
+            assert!(
+                outage <= limit,
+                "{} was down for {outage} ms instead of {limit} at most",
+                member.id
+            );
+        }
     }
 
     /// What is removed has stopped after what needed it, and before what it needed.
     fn check_order(&self, steps: &[Step]) {
-        let is_removed = |member: &site::Member| {
-            self.new.members().all(|it| {
-                it.id != member.id && (&it.thing, &it.options) != (&member.thing, &member.options)
-            })
+        let is_same = |old: &site::Member, new: &site::Member| {
+            old.id == new.id || old.is_known && old.key == new.key
         };
+        let is_removed = |old: &site::Member| self.new.members().all(|new| !is_same(old, new));
         let is_step_of = |step: &Step, action: &str, member: &site::Member| {
             step.action == action && base(&step.resource) == member.id
         };
-        let added = Vec::from_iter(self.new.members().filter(|new| {
-            self.old.members().all(|old| {
-                old.id != new.id && (&old.thing, &old.options) != (&new.thing, &new.options)
-            })
-        }));
-        let last_stop = steps.iter().rposition(|step| {
-            self.old.members().any(|it| is_removed(it) && is_step_of(step, "stop", it))
-        });
-        for step in &steps[..last_stop.unwrap_or(0)] {
-            assert!(
-                !added.iter().any(|it| is_step_of(step, "start", it)),
-                "{step:?} comes before the end of the removal"
-            );
+        for added in
+            self.new.members().filter(|new| self.old.members().all(|old| !is_same(old, new)))
+        {
+            let number = self.new.number_of(&added.thing);
+            let is_awaited = |old: &&site::Member| {
+                let is_neighbour = self.old.number_of(&old.thing) == number
+                    && !self.edits.contains(&Edit::Regroup);
+                let survives = |other: &site::Member| {
+                    self.old.number_of(&other.thing) == number && !is_removed(other)
+                };
+                is_removed(old)
+                    && (old.thing == added.thing
+                        || is_neighbour && self.old.members().any(survives))
+            };
+            let awaited = Vec::from_iter(self.old.members().filter(is_awaited));
+            let last_stop = steps
+                .iter()
+                .rposition(|step| awaited.iter().any(|old| is_step_of(step, "stop", old)));
+            for step in &steps[..last_stop.unwrap_or(0)] {
+                assert!(
+                    !is_step_of(step, "start", added),
+                    "{step:?} comes before the end of the removal"
+                );
+            }
         }
         // The new order of the survivors may contradict the old one.
         let keeps_order = !self.edits.iter().any(|it| matches!(it, Edit::Reorder | Edit::Regroup));
@@ -180,16 +275,16 @@ fn break_and_revert(mut case: Case, route: Route, mut cluster: Connection<'_>) {
 
 fn play(seed: u64) -> (Edit, Route) {
     let random = &mut Rng::new(seed);
-    let mut edits = Vec::from_iter(
-        (0..=below(random, 3) / 2).map(|_| Edit::ALL[below(random, Edit::ALL.len())]),
-    );
+    let mut edits =
+        Vec::from_iter((0..=below(random, 3)).map(|_| Edit::ALL[below(random, Edit::ALL.len())]));
     if edits.contains(&Edit::Break) {
         edits = vec![Edit::Break];
     }
-    let case = Case::draw(&edits, random);
+    let mut case = Case::draw(&edits, random);
     let route = std::iter::repeat_with(|| Route::ALL[below(random, Route::ALL.len())])
         .find(|it| case.fits(*it))
         .unwrap();
+    case.states_renames = route == Route::Batch;
     let w = &mut cluster(2 + u32::from(below(random, 3) == 0), seed);
     w.trace(
         NodeId(1),
@@ -203,7 +298,7 @@ fn play(seed: u64) -> (Edit, Route) {
     let revision = route.reverts().then(|| cluster.establish(&case.new, None));
     cluster.establish(&case.old, (route == Route::Unconfirmed).then_some(TRIAL));
     let all = running(cluster.0);
-    if matches!(route, Route::Apply | Route::Prune | Route::Restore)
+    if matches!(route, Route::Apply | Route::Prune | Route::Restore | Route::Batch)
         && case.edited.is_empty()
         && below(random, 2) == 0
     {
@@ -215,7 +310,10 @@ fn play(seed: u64) -> (Edit, Route) {
     let outlook = match revision {
         Some(revision) => cluster.revert(route, &revision),
         None => {
-            let changeset = cluster.changeset(route, &case.new).unwrap();
+            let changeset = match route {
+                Route::Batch => cluster.batch(&case.old.renames(&case.new), case.new.text()),
+                _ => cluster.changeset(route, &case.new).unwrap(),
+            };
             cluster.execute(&changeset, Watch::No, Terms::default()).0
         }
     };
@@ -226,6 +324,10 @@ fn play(seed: u64) -> (Edit, Route) {
         w.restart_daemon(w.coordinator_id());
     }
     case.judge(w, Some(&outlook).filter(|_| !dies), &held);
+
+    // Every route has led to what the file says.
+    let rest = Connection(w, NodeId(1)).changeset(Route::Prune, &case.new).unwrap();
+    assert_eq!(diff::configurations(&rest.draft.start, &rest.draft.now, &[]), "");
     (edits[0], route)
 }
 

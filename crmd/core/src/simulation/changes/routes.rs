@@ -24,6 +24,8 @@ pub enum Route {
     Load(Method),
     Delete,
     Api,
+    /// The commands `rename`, and then the whole text, in one commit.
+    Batch,
     Shadow,
     Restore,
     Undo,
@@ -33,13 +35,14 @@ pub enum Route {
 }
 
 impl Route {
-    pub const ALL: [Route; 11] = [
+    pub const ALL: [Route; 12] = [
         Route::Apply,
         Route::Prune,
         Route::Load(Method::Replace),
         Route::Load(Method::Push),
         Route::Delete,
         Route::Api,
+        Route::Batch,
         Route::Shadow,
         Route::Restore,
         Route::Undo,
@@ -62,6 +65,17 @@ fn document(changeset: &Changeset) -> Element {
 impl Connection<'_> {
     pub fn act(&mut self, action: &Action) {
         Client::new(self).apply(action, Terms::default()).unwrap();
+    }
+
+    /// The changeset of [`Route::Batch`].
+    pub fn batch(&mut self, renames: &[(&str, &str)], text: String) -> Changeset {
+        let mut changeset = Changeset::new(self.cib().unwrap());
+        renames.iter().for_each(|(old, new)| changeset.draft.rename(old, new).unwrap());
+        let files = vec![("file".into(), text)];
+        let declaration =
+            Declaration { allows_leftovers: false, files, prunes: true, is_preview: false };
+        Client::new(self).declare(&mut changeset, &declaration).unwrap();
+        changeset
     }
 
     pub fn changeset(&mut self, route: Route, site: &Site) -> crm_client::Result<Changeset> {

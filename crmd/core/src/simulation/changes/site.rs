@@ -10,6 +10,10 @@ pub fn below(random: &mut Rng, bound: usize) -> usize {
 
 #[derive(Clone, Debug)]
 pub struct Member {
+    /// It stays the same through a rename.
+    pub key: String,
+    /// The table of agents knows what its agent manages, and that it ignores the ID. The others keep their state by the ID.
+    pub is_known: bool,
     pub id: String,
     pub thing: String,
     /// Further parameters.
@@ -37,6 +41,8 @@ impl Service {
 pub enum Edit {
     RenameMember,
     RenameService,
+    /// A new member gets the ID of a renamed one.
+    ReuseId,
     Regroup,
     RemoveMember,
     RemoveService,
@@ -52,9 +58,10 @@ pub enum Edit {
 }
 
 impl Edit {
-    pub const ALL: [Edit; 12] = [
+    pub const ALL: [Edit; 13] = [
         Edit::RenameMember,
         Edit::RenameService,
+        Edit::ReuseId,
         Edit::Regroup,
         Edit::RemoveMember,
         Edit::RemoveService,
@@ -111,9 +118,10 @@ impl Site {
     }
 
     fn member(&mut self, random: &mut Rng) -> Member {
-        let options =
-            [" slow=1", " by_name=1"].into_iter().filter(|_| below(random, 2) == 0).collect();
-        Member { id: self.name("r"), thing: self.name("thing"), options }
+        let options = if below(random, 2) == 0 { " slow=1" } else { "" };
+        let id = self.name("r");
+        let is_known = below(random, 2) == 0;
+        Member { key: id.clone(), is_known, id, thing: self.name("thing"), options: options.into() }
     }
 
     pub fn members(&self) -> impl Iterator<Item = &Member> {
@@ -141,6 +149,10 @@ impl Site {
                     .chain(members)
                     .for_each(|id| *id = self.name("new"));
             }
+            Edit::ReuseId if has_several => {
+                let id = std::mem::replace(&mut service.members[at].id, self.name("r"));
+                service.members.push(Member { id, ..self.member(random) });
+            }
             Edit::Regroup if has_several && other != number => {
                 self.services
                     .get_mut(&other)
@@ -157,8 +169,12 @@ impl Site {
                 service.members.clear();
             }
             Edit::Replace => {
-                (service.members[at].id, service.members[at].options) =
-                    (self.name("r"), " new=1".into())
+                let member = &mut service.members[at];
+                member.id = self.name("r");
+                member.options = " new=1".into();
+                if !member.is_known {
+                    member.key = member.id.clone();
+                }
             }
             Edit::Insert if has_several => service.members.insert(at, self.member(random)),
             Edit::Reorder if has_several => service.members.rotate_left(1),
@@ -192,6 +208,39 @@ impl Site {
             .collect()
     }
 
+    /// The services that order constraints connect with these, in either direction.
+    pub fn connect(&self, numbers: &mut BTreeSet<usize>) {
+        for (number, service) in self.services.iter().cycle().take(self.services.len().pow(2)) {
+            let Some((base, _)) = service.base else { continue };
+            if numbers.contains(number) || numbers.contains(&base) {
+                numbers.extend([number, &base]);
+            }
+        }
+    }
+
+    /// The number of the service that manages a thing.
+    pub fn number_of(&self, thing: &str) -> Option<usize> {
+        let manages =
+            |service: &Service| service.members.iter().any(|member| member.thing == thing);
+        self.services.iter().find(|(_, service)| manages(service)).map(|(number, _)| *number)
+    }
+
+    /// The old and new IDs of the resources that `new` has renamed.
+    pub fn renames<'a>(&'a self, new: &'a Site) -> Vec<(&'a str, &'a str)> {
+        let mut pairs = Vec::new();
+        for member in self.members() {
+            let heir = new.members().find(|other| other.key == member.key);
+            pairs.extend(heir.map(|heir| (&*member.id, &*heir.id)));
+        }
+        for (number, service) in &self.services {
+            let Some(heir) = new.services.get(number) else { continue };
+            pairs.extend(service.group.as_deref().zip(heir.group.as_deref()));
+            pairs.extend(service.clone.as_deref().zip(heir.clone.as_deref()));
+        }
+        pairs.retain(|(old, new)| old != new);
+        pairs
+    }
+
     /// Pairs of members of which the first starts before the second.
     pub fn order(&self) -> Vec<(&Member, &Member)> {
         let mut pairs = Vec::new();
@@ -214,9 +263,13 @@ impl Site {
             "primitive fence stonith:external/demo\nrsc_defaults resource-stickiness=1000\n",
         );
         for (number, service) in &self.services {
-            for Member { id, thing, options } in &service.members {
+            for Member { id, thing, options, is_known, .. } in &service.members {
+                let agent = match is_known {
+                    true => format!("ocf:heartbeat:Filesystem params directory=/{thing}"),
+                    false => "ocf:sim:thing params by_name=1".into(),
+                };
                 text += &format!(
-                    "primitive {id} ocf:sim:thing params manages={thing}{options} op monitor interval=10s op stop timeout=100s\n"
+                    "primitive {id} {agent} manages={thing}{options} op monitor interval=10s op stop timeout=100s\n"
                 );
             }
             let (top, members) =

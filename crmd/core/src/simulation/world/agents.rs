@@ -49,7 +49,7 @@ impl World {
             };
             let delay = match op.action.as_str() {
                 "migrate_to" => self.begin_migration(node, &op),
-                _ => delay + self.things.begin(node, &op),
+                _ => delay + self.things.begin(self.now, node, &op),
             };
             if op.action == "start" && self.lost_result == Some(&op.resource) {
                 return;
@@ -109,7 +109,7 @@ impl World {
     }
 
     pub(super) fn ended(&mut self, node: NodeId, op: Box<Operation>, call: u64) {
-        if let Some(rc) = self.things.finish(node, &op) {
+        if let Some(rc) = self.things.finish(self.now, node, &op) {
             return self.report(node, op, call, rc);
         }
         let place = (node, op.resource.clone());
@@ -193,7 +193,7 @@ impl World {
     pub(super) fn recur(&mut self, node: NodeId, op: Box<Operation>, call: u64) {
         let lies = self.lying_monitor == Some(&op.resource) && self.draw("lying monitors", 2) == 0;
         let rc = if self.sees(node, &op) && !lies { 0 } else { 7 };
-        let rc = self.things.finish(node, &op).unwrap_or(rc);
+        let rc = self.things.finish(self.now, node, &op).unwrap_or(rc);
         let Some(n) = self.nodes.get_mut(&node) else { return };
         let key = (op.resource.clone(), op.action.clone(), op.interval);
         let Some((current, last)) = n.recurring.get_mut(&key) else { return };

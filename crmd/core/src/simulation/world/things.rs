@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `manages` | the thing, such as a mount point |
 //! | `slow` | its stop takes longer than the default timeout |
-//! | `by_name` | the agent finds it only under the name that it was started with, as with a PID file |
+//! | `by_name` | the agent finds whatever was started under its ID, and nothing else, as with a PID file |
 //! | `broken` | it starts, but what `needs` it does not |
 
 use crm_lrm::operation::STARTED_AS;
@@ -16,6 +16,7 @@ pub const SLOW_STOP: Ms = 25_000;
 #[derive(Debug)]
 pub struct Instance {
     name: String,
+    is_by_name: bool,
     is_promoted: bool,
     is_broken: bool,
 }
@@ -28,6 +29,7 @@ pub struct Step {
     pub resource: String,
     pub node: NodeId,
     pub is_end: bool,
+    pub at: Ms,
 }
 
 #[derive(Debug, Default)]
@@ -37,7 +39,13 @@ pub struct Things {
 }
 
 impl Things {
-    fn note(&mut self, node: NodeId, op: &Operation, is_end: bool) -> Option<(String, NodeId)> {
+    fn note(
+        &mut self,
+        at: Ms,
+        node: NodeId,
+        op: &Operation,
+        is_end: bool,
+    ) -> Option<(String, NodeId)> {
         let thing = op.params.get("manages")?.clone();
         if matches!(&*op.action, "start" | "stop" | "promote" | "demote") {
             self.steps.push(Step {
@@ -46,24 +54,31 @@ impl Things {
                 resource: op.resource.clone(),
                 node,
                 is_end,
+                at,
             });
         }
         Some((thing, node))
     }
 
     /// Returns how much longer than usual the operation takes.
-    pub(super) fn begin(&mut self, node: NodeId, op: &Operation) -> Ms {
+    pub(super) fn begin(&mut self, now: Ms, node: NodeId, op: &Operation) -> Ms {
         let runs =
-            self.note(node, op, false).is_some_and(|place| self.running.contains_key(&place));
+            self.note(now, node, op, false).is_some_and(|place| self.running.contains_key(&place));
         if runs && op.action == "stop" && op.params.contains_key("slow") { SLOW_STOP } else { 0 }
     }
 
     /// The exit code; none for another kind of agent.
-    pub(super) fn finish(&mut self, node: NodeId, op: &Operation) -> Option<i32> {
-        let place = self.note(node, op, true)?;
+    pub(super) fn finish(&mut self, now: Ms, node: NodeId, op: &Operation) -> Option<i32> {
+        let mut place = self.note(now, node, op, true)?;
         let (name, has) = (op.params.get(STARTED_AS).unwrap_or(&op.resource), |key: &str| {
             op.params.contains_key(key)
         });
+        let namesake = self.running.iter().find(|((_, host), instance)| {
+            *host == node && instance.is_by_name && instance.name == *name && has("by_name")
+        });
+        if let Some((found, _)) = namesake {
+            place = found.clone();
+        }
         let is_seen =
             self.running.get(&place).is_some_and(|it| !has("by_name") || it.name == *name);
         let mut elsewhere =
@@ -78,7 +93,12 @@ impl Things {
                 assert!(!is_twice, "{} runs twice, now also as {name} on {node}", place.0);
                 self.running.insert(
                     place,
-                    Instance { name: name.clone(), is_promoted: false, is_broken: has("broken") },
+                    Instance {
+                        name: name.clone(),
+                        is_by_name: has("by_name"),
+                        is_promoted: false,
+                        is_broken: has("broken"),
+                    },
                 );
             }
             "stop" if is_seen => assert!(

@@ -6,7 +6,7 @@ use crm_core::cib::Element;
 use crm_core::cib::remote::imply_action_meta;
 use crm_core::model::change::{self, primitives};
 use crm_core::model::properties::Properties;
-use crm_core::model::status::changes::{Recorded, removals};
+use crm_core::model::status::changes::{Recorded, Wait, removals};
 use crm_core::model::status::history::base;
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Presence};
 
@@ -68,12 +68,15 @@ pub(super) fn mark_successors(cx: &Live<'_>, input: &mut Element) {
     for removal in removals(cx.document()) {
         let (configuration, is_progressing) =
             (input.child_or_insert("configuration"), removal.is_progressing());
-        for (id, is_twin) in removal.successors().filter(|(_, is_twin)| *is_twin || is_progressing)
-        {
-            let Some(successor) = configuration.child_or_insert("resources").find_id_mut(id) else {
-                continue;
+        for (id, wait) in removal.waiting() {
+            let mark = match wait {
+                Wait::Twin => TWIN,
+                Wait::Precaution if is_progressing => "true",
+                Wait::Precaution => continue,
             };
-            imply_action_meta(successor, WAITS, if is_twin { TWIN } else { "true" });
+            if let Some(successor) = configuration.child_or_insert("resources").find_id_mut(id) {
+                imply_action_meta(successor, WAITS, mark);
+            }
         }
     }
 }
@@ -88,11 +91,18 @@ pub(super) fn waive_probes(situation: &Situation<'_>, graph: &mut Graph) {
 /// Whether the removals cannot advance. They must not keep other services down then.
 fn is_stuck(situation: &Situation<'_>, graph: &Graph) -> bool {
     let removed = BTreeSet::from_iter(removals(situation.cib).flat_map(Recorded::resources));
-    let mut planned = graph.included().filter_map(|(_, action)| resource(action));
-    !(removed.is_empty()
-        || Properties::in_force(situation.cib).is_in_maintenance()
-        || removed.iter().any(|id| situation.busy.resources.contains(*id))
-        || planned.any(|id| removed.contains(id)))
+    let replaced = BTreeSet::from_iter(removals(situation.cib).flat_map(Recorded::replaced));
+    if removed.is_empty() && replaced.is_empty() {
+        return false;
+    }
+
+    let advances = |action: &Action| {
+        resource(action).is_some_and(|id| removed.contains(id))
+            || stopped(action).is_some_and(|id| replaced.contains(id))
+    };
+    !(Properties::in_force(situation.cib).is_in_maintenance()
+        || removed.union(&replaced).any(|id| situation.busy.resources.contains(*id))
+        || graph.included().any(|(_, action)| advances(action)))
 }
 
 fn waits(action: &Action, is_stuck: bool) -> bool {

@@ -1,0 +1,42 @@
+//! What the cluster has to remember of a commit until the resources that it has removed are stopped.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::cib::Element;
+
+/// The resources that one commit has removed.
+#[derive(Debug)]
+pub struct Removal {
+    /// A `resources` section that disables them.
+    pub definitions: Element,
+    /// Renamed primitives whose IDs other primitives have got. The scheduler stops them as it does for changed parameters.
+    pub replaced: BTreeSet<String>,
+    /// What started first, and what then.
+    pub order: Vec<(String, String)>,
+    /// The primitives that must not start yet.
+    pub successors: Vec<Successor>,
+}
+
+/// An added or changed primitive that may collide with a removed one.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Successor {
+    /// Its ID.
+    pub id: String,
+    /// What has to stop first.
+    pub awaited: Awaited,
+    /// Its former ID, if it is renamed and has to restart for that.
+    pub renamed_from: Option<String>,
+}
+
+/// The removed resources that a successor waits for. A *twin* is known to manage the same thing, so the successor waits
+/// for it even if it cannot be stopped.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Awaited {
+    /// All of them.
+    All {
+        /// One of them is a twin.
+        has_twin: bool,
+    },
+    /// These, each with whether it is a twin.
+    Named(BTreeMap<String, bool>),
+}

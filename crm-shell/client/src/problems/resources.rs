@@ -213,7 +213,7 @@ impl Service<'_> {
         }
         let text = match cluster[leaf].failed {
             true => format!("{name} has failed and is being recovered on {node}"),
-            false => format!("{name} is not up yet: it will start on {node}"),
+            false => format!("{name} is not up yet: a start on {node} is planned"),
         };
         Problem::new(Code::ResourceStarting, name, text, WATCH)
     }
@@ -374,11 +374,11 @@ fn promotion(it: &Assessment, top: RscIx, known: &[Problem]) -> Option<Problem> 
     }
     let name = printable_id(&cluster[top]);
     let why = format!("'crm why {name}' has the details");
-    let promotion = it.schedule.graph.included().find_map(|(_, action)| {
-        let id = &action.resource.as_ref()?.id;
+    let has_promotion = it.schedule.graph.included().any(|(_, action)| {
+        let Some(id) = action.resource.as_ref().map(|resource| &resource.id) else { return false };
         let is_own =
             leaves.iter().any(|&l| [&*cluster[l].id, &*cluster[l].xml_id].contains(&&**id));
-        action.node.as_ref().filter(|_| is_own && action.operation == "promote")
+        is_own && action.operation == "promote"
     });
     let was_promoted = leaves.iter().filter(|&&leaf| cluster[leaf].role == Role::Promoted);
     let active = was_promoted.flat_map(|&leaf| cluster[leaf].active_on.iter().copied());
@@ -386,9 +386,9 @@ fn promotion(it: &Assessment, top: RscIx, known: &[Problem]) -> Option<Problem> 
     Some(if !unclean.is_empty() {
         let text = format!("{name} was promoted on {unclean}, and cannot fail over before fencing");
         Problem::new(Code::ResourceUnclean, name, text, why)
-    } else if let Some(node) = promotion {
-        let text =
-            format!("{name} has no promoted instance yet: it will be promoted on {}", node.name);
+    } else if has_promotion {
+        // The agents' scores can still change the node, as when a failed primary is restarted first.
+        let text = format!("{name} has no promoted instance yet: a promotion is planned");
         Problem::new(Code::ResourceStarting, name, text, WATCH)
     } else if lacks_ticket(it, name) {
         let text = format!("{name} has no promoted instance: this site does not hold its ticket");

@@ -348,3 +348,17 @@ fn a_missing_promotion_is_not_blamed_on_the_size_of_the_clone() {
     );
     assert!(!why("disks").contains("raise clone-node-max"), "{}", why("disks"));
 }
+
+#[test]
+fn a_planned_promotion_names_no_node() {
+    let mut pair = Pair::new();
+    let demotion =
+        "<rsc_location id='away' rsc='disks' role='Promoted' node='n1' score='-INFINITY'/>";
+    let settled = pair.cib.to_string();
+    pair.cib = parse(&settled.replace("rc-code=\"8\"", "rc-code=\"9\"")).unwrap();
+
+    let problems = pair.constrain(demotion).assess().problems;
+
+    let text = "disks has no promoted instance yet: a promotion is planned";
+    assert!(problems.iter().any(|problem| problem.text == text), "{problems:#?}");
+}

@@ -12,6 +12,7 @@ const [SHOWN, MOST] = [5, 200];
 const KINDS = {
   "ran-twice": ["bad", "Runs twice", "Ran twice"],
   down: ["warn", "Down", "Was down"],
+  "writes-blocked": ["warn", "Writes may be blocked", "Writes may have been blocked"],
   disabled: ["off", "Disabled", "Was disabled"],
   unknown: ["off", "Unknown", "Was unknown"],
 };

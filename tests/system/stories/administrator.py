@@ -128,7 +128,7 @@ class Administrator:
         for outage in (outage for incident in incidents for outage in incident["outages"]):
             possible = Period(moment(outage["began"], "earliest"), moment(outage["ended"], "latest"))
             certain = Period(moment(outage["began"], "latest"), moment(outage["ended"], "earliest"))
-            if outage["kind"] in ("disabled", "unknown"):
+            if outage["kind"] in ("disabled", "unknown", "writes-blocked"):
                 # It explains an outage, but claims none.
                 certain = NEVER
             reports = self.evidence.double_runs if outage["kind"] == "ran-twice" else self.evidence.outages

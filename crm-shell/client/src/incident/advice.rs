@@ -79,7 +79,15 @@ fn prevention(incident: &Incident) -> Option<String> {
 }
 
 fn shortening(incident: &Incident, outage: &Outage, facts: &[&Fact<'_>]) -> Option<String> {
-    let phases = outage.phases;
+    let mut phases = outage.phases;
+
+    // A monitor's interval is only the most that detection can have taken, so it has to outweigh all other phases.
+    let recovery_ms = outage.at_most_ms.saturating_sub(phases.detection_ms);
+    if matches!(incident.cause, Cause::OperationFailed { .. }) && phases.detection_ms < recovery_ms
+    {
+        phases.detection_ms = 0;
+    }
+
     let longest =
         phases.named().into_iter().map(|(_, ms)| ms).max().filter(|ms| *ms >= NOTABLE_MS)?;
     let (time, service) = (duration(longest), &outage.service);

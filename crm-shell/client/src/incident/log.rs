@@ -58,6 +58,11 @@ impl<'a> Fact<'a> {
         self.time.saturating_sub(self.duration + self.error + LATENCY_MS)
     }
 
+    /// For a recurring operation: the earliest time at which its previous run may have checked.
+    pub fn previous_run_began(&self) -> u64 {
+        self.began().saturating_sub(self.interval + self.duration.min(LATENCY_MS))
+    }
+
     /// A time shortly after the beginning of a silence, pause or stall. What has ended before it is another fault.
     pub fn onset(&self) -> u64 {
         self.time.saturating_sub(self.duration + self.error) + (self.duration / 2).min(200)

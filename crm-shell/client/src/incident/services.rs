@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use crm_api::event::Code;
+use crm_core::agents::Facts;
 use crm_core::cib::{Element, remote};
 use crm_core::model::status::history::base;
 use crm_core::model::status::{self, Standing};
@@ -59,6 +60,8 @@ pub struct Catalog {
     pub has_time_rules: bool,
     by_name: HashMap<String, usize>,
     services_by_name: HashMap<String, usize>,
+    /// The parts that are configured for semi-synchronous replication.
+    semi_synchronous: HashSet<usize>,
     /// The remote and guest nodes.
     remote_nodes: HashSet<String>,
     /// The guest node in each container.
@@ -67,9 +70,21 @@ pub struct Catalog {
     bundles: HashMap<String, usize>,
 }
 
-fn meta<'a>(resource: &'a Element, name: &str) -> Option<&'a str> {
-    let mut pairs = resource.children_named("meta_attributes").flat_map(Element::children);
+fn setting<'a>(resource: &'a Element, set: &'static str, name: &str) -> Option<&'a str> {
+    let mut pairs = resource.children_named(set).flat_map(Element::children);
     pairs.find(|pair| pair.attr("name") == Some(name))?.attr("value")
+}
+
+fn meta<'a>(resource: &'a Element, name: &str) -> Option<&'a str> {
+    setting(resource, "meta_attributes", name)
+}
+
+/// `agent` is the primitive itself, or its template.
+fn is_semi_synchronous(primitive: &Element, agent: &Element) -> bool {
+    let mut sources = [primitive, agent].into_iter();
+    let value = sources.find_map(|source| setting(source, "instance_attributes", "semi_sync"));
+    Facts::of_element(agent).reports_copies
+        && value.and_then(crm_core::scalar::parse_bool) == Some(true)
 }
 
 fn is_stopped(resource: &Element) -> bool {
@@ -117,6 +132,8 @@ impl Catalog {
                 if !service.is_configured {
                     service.is_promotable |= is_result && fact.action == "promote";
                     catalog.parts[part].is_needed &= !fact.is(Code::FencingOrdered);
+                    catalog.parts[part].signals_failures |=
+                        is_result && signals_failures(&fact.detail);
                 }
             }
         }
@@ -168,6 +185,11 @@ impl Catalog {
     pub fn needs_promotion(&self, part: usize) -> bool {
         let service = &self.services[self.parts[part].service];
         service.is_promotable && self.bundles.get(&service.name) != Some(&part)
+    }
+
+    /// Whether the primary of a part acknowledges a commit only after a replica has.
+    pub fn awaits_replica(&self, part: usize) -> bool {
+        self.needs_promotion(part) && self.semi_synchronous.contains(&part)
     }
 
     /// How many instances of a part may run.
@@ -264,7 +286,9 @@ impl Catalog {
                     let is_needed =
                         agent.attr("class") != Some("stonith") && !remote::names_connection(agent);
                     let signals_failures = agent.attr("class").is_some_and(signals_failures);
-                    self.add_part(id, Part { service, is_needed, is_disabled, signals_failures });
+                    let part = self
+                        .add_part(id, Part { service, is_needed, is_disabled, signals_failures });
+                    self.semi_synchronous.extend(is_semi_synchronous(inner, agent).then_some(part));
                     self.guests.extend(meta(inner, "remote-node").map(|it| (id.into(), it.into())));
                 }
             }

@@ -70,6 +70,12 @@ pub fn effect(names: &str, is_plural: bool, outage: &Outage) -> String {
         (OutageKind::Unknown, false) => {
             format!("the state of {names} is UNKNOWN, for {length} so far")
         }
+        (OutageKind::WritesBlocked, true) => {
+            format!("writes to {names} may have been blocked for {length}")
+        }
+        (OutageKind::WritesBlocked, false) => {
+            format!("writes to {names} may be blocked, for {length} so far")
+        }
         (OutageKind::Disabled, _) => format!("{names} {was} stopped"),
         (OutageKind::Down, true)
             if outage.at_least_ms == 0

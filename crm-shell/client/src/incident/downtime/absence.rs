@@ -134,7 +134,9 @@ impl<'l, 'a> Nodes<'l, 'a> {
         // A supervisor that was paused with the daemon has seen only a small part of the silence.
         let has_supervisor_run =
             stalls.iter().any(|(_, stall)| stall.duration >= pause.duration / 4);
-        pause.interval > 0 && pause.duration >= pause.interval && !has_supervisor_run
+
+        // The supervisor records, without a timeout, only a pause after which it has replaced the daemon.
+        pause.duration >= pause.interval && !has_supervisor_run
     }
 
     /// Whether `node` did not run for a whole failure timeout before it recorded a loss.

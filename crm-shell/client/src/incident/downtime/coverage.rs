@@ -34,12 +34,13 @@ pub struct Coverage {
 
 /// When each daemon ran. One that has crashed counts until its last sign of life.
 fn observed(log: &Log<'_>) -> Vec<Span> {
-    let (mut all, mut running) = (Vec::new(), HashMap::<&str, Span>::new());
-    running.extend(
-        (log.since > 0 && log.skipped.is_empty())
-            .then_some((&*log.merged.node, (log.since, log.since))),
-    );
-    for fact in log.facts.iter().filter(|it| it.id != 0) {
+    let mut all = Vec::new();
+    let mut running = HashMap::<&str, Span>::new();
+    if log.since > 0 && log.skipped.is_empty() {
+        running.insert(&log.merged.node, (log.since, log.since));
+    }
+
+    for fact in log.facts.iter().filter(|fact| fact.id != 0) {
         // A daemon that the supervisor has replaced ran until shortly before.
         let is_replaced =
             matches!(PreviousEnd::named(&fact.action), PreviousEnd::Crash | PreviousEnd::Hang);
@@ -57,6 +58,7 @@ fn observed(log: &Log<'_>) -> Vec<Span> {
             all.extend(running.remove(fact.subject()));
         }
     }
+
     let until_now =
         |(node, span): (&str, Span)| if log.knows(node) { (span.0, log.now) } else { span };
     spans::union(all.into_iter().chain(running.into_iter().map(until_now)))

@@ -38,7 +38,7 @@ pub struct Gap<'a> {
 }
 
 impl<'a> Gap<'a> {
-    fn new(service: usize, kind: OutageKind, possible: Span, sign: usize) -> Gap<'a> {
+    pub fn new(service: usize, kind: OutageKind, possible: Span, sign: usize) -> Gap<'a> {
         Gap {
             service,
             kind,

@@ -50,7 +50,7 @@ impl Entry {
     fn state(&self) -> PeriodState {
         match self.outage.kind {
             OutageKind::RanTwice => PeriodState::RanTwice,
-            OutageKind::Unknown => PeriodState::Unknown,
+            OutageKind::WritesBlocked | OutageKind::Unknown => PeriodState::Unknown,
             OutageKind::Down if !self.is_planned => PeriodState::Down,
             OutageKind::Down | OutageKind::Disabled => PeriodState::Stopped,
         }

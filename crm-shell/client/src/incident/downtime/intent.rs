@@ -5,19 +5,22 @@ use std::collections::HashMap;
 use crm_api::event::Code;
 
 use super::gaps::Gap;
-use super::states::State;
+use super::states::{LAG_MS, State};
 use crate::incident::log::Log;
 use crate::incident::services::Catalog;
 use crate::incident::spans::{self, OPEN, Span};
 use crate::incident::types::OutageKind;
 
+/// How long after a commit the coordinator may record that it has disabled or deleted a service.
+const RECORD_LAG_MS: u64 = 2 * LAG_MS;
+
 /// What the history shows of one service.
 #[derive(Default)]
 struct Signs {
-    /// From the coordinator's record that it was given up until the next sign that it is wanted.
+    /// From the commit that has given it up until the next sign that it is wanted.
     unwanted: Vec<Span>,
-    /// When one of its operations has last failed.
-    failed_at: u64,
+    /// When one of its operations has failed, or it was recorded as down.
+    setbacks: Vec<u64>,
     /// When its last recorded outage has ended.
     reported_until: Option<u64>,
 }
@@ -26,6 +29,32 @@ struct Signs {
 pub struct Intent {
     services: HashMap<usize, Signs>,
     commits: Vec<u64>,
+}
+
+impl Signs {
+    /// The first setback from `since` on.
+    fn next_setback(&self, since: u64) -> Option<u64> {
+        self.setbacks.get(self.setbacks.partition_point(|time| *time < since)).copied()
+    }
+}
+
+/// The commits that a record at `time` may answer.
+fn commits_before(commits: &[u64], time: u64) -> &[u64] {
+    let earlier = &commits[..commits.partition_point(|commit| *commit <= time)];
+    &earlier[earlier.partition_point(|commit| commit + RECORD_LAG_MS < time)..]
+}
+
+/// The latest time of the change that a record at `time` reports.
+fn changed_by(commits: &[u64], time: u64) -> u64 {
+    commits_before(commits, time).last().copied().unwrap_or(time)
+}
+
+/// The time of the commit for which an operation has stopped a working instance.
+fn requested_at(log: &Log<'_>, sign: usize) -> Option<u64> {
+    let fact = &log.facts[sign];
+    let transition = log.cause(sign, Code::TransitionBegun)?;
+    let commit = log.cause(transition, Code::Commit)?;
+    (fact.is(Code::Result) && !fact.failed).then_some(log.facts[commit].time)
 }
 
 impl Intent {
@@ -41,8 +70,8 @@ impl Intent {
 
             let Some(service) = service else { continue };
             let signs = intent.services.entry(service).or_default();
-            if fact.is_failed_operation() {
-                signs.failed_at = fact.time;
+            if fact.is_failed_operation() || fact.is(Code::ServiceDown) {
+                signs.setbacks.push(fact.time);
             }
 
             let wanted_at = match fact.action.as_str() {
@@ -53,7 +82,9 @@ impl Intent {
             let open = signs.unwanted.last_mut().filter(|span| span.1 == OPEN);
             match (open, wanted_at) {
                 (Some(span), Some(time)) => span.1 = time.max(span.0),
-                (None, _) if fact.is(Code::StateEnded) => signs.unwanted.push((fact.time, OPEN)),
+                (None, _) if fact.is(Code::StateEnded) => {
+                    signs.unwanted.push((changed_by(&intent.commits, fact.time), OPEN));
+                }
                 _ => {}
             }
         }
@@ -78,9 +109,10 @@ impl Intent {
         match signs.and_then(|signs| signs.reported_until).filter(|until| *until > since) {
             // The coordinator has yet to record it.
             Some(OPEN) => self.commits.last().copied().filter(|time| *time > since),
-            Some(until) => Some(until),
+            Some(until) => Some(changed_by(&self.commits, until).max(since)),
             None => {
-                let last_attempt = signs.map_or(0, |signs| signs.failed_at).max(since);
+                let last_setback = signs.and_then(|signs| signs.setbacks.last().copied());
+                let last_attempt = last_setback.unwrap_or(0).max(since);
                 let next = self.commits.partition_point(|time| *time <= last_attempt);
                 self.commits.get(next).copied()
             }
@@ -96,11 +128,11 @@ impl Intent {
         mut gap: Gap<'a>,
     ) -> Vec<Gap<'a>> {
         let signs = self.services.get(&gap.service);
-        let mut unwanted = signs.map_or(Vec::new(), |signs| signs.unwanted.clone());
+        let shown_at = log.facts[gap.sign].time.max(gap.possible.0);
+        let mut unwanted = signs.map_or(Vec::new(), |signs| recorded_holds(log, signs, &gap));
 
         gap.ends_unwanted = gap.possible.1 == OPEN && catalog.parts[part].is_disabled;
         if gap.ends_unwanted {
-            let shown_at = log.facts[gap.sign].time.max(gap.possible.0);
             let given_up_at = self.given_up_at(Some(gap.service), shown_at);
             unwanted.extend(given_up_at.map(|time| (time, OPEN)));
 
@@ -114,6 +146,9 @@ impl Intent {
         }
 
         let unwanted = spans::union(unwanted);
+        let undecided = unwanted.iter().filter_map(|span| self.undecided(span.0, shown_at));
+        gap.certain = spans::without(&gap.certain, &spans::union(undecided));
+
         let wanted = spans::without(&[gap.possible], &unwanted);
         let disabled = |span| Gap { kind: OutageKind::Disabled, ..gap.part(span) };
 
@@ -121,4 +156,29 @@ impl Intent {
         parts.extend(spans::within(&unwanted, gap.possible).map(disabled));
         parts
     }
+
+    /// Of several commits in a row, an earlier one may already have given up a service that has been down from `since`.
+    fn undecided(&self, given_up_at: u64, since: u64) -> Option<Span> {
+        let candidates = commits_before(&self.commits, given_up_at);
+        let first = candidates.iter().find(|commit| **commit > since)?;
+        Some((*first, given_up_at))
+    }
+}
+
+/// The times of a gap in which its service was recorded as not wanted. They include the requested stop of a part that was
+/// still working, and the next start unless that fails.
+fn recorded_holds(log: &Log<'_>, signs: &Signs, gap: &Gap<'_>) -> Vec<Span> {
+    let (began, ended) = gap.possible;
+    let requested_at = requested_at(log, gap.sign);
+
+    let widen = |&(from, until): &Span| {
+        let is_own_stop = requested_at.is_some_and(|commit| commit + RECORD_LAG_MS >= from);
+        let has_started = signs.next_setback(until).is_none_or(|time| time > ended);
+
+        let from = if is_own_stop { from.min(began) } else { from };
+        let until = if has_started { until.max(ended) } else { until };
+        (from, until)
+    };
+    let during = signs.unwanted.iter().filter(|span| span.1 > began && span.0 < ended);
+    during.map(widen).collect()
 }

@@ -6,6 +6,7 @@
 //! | when each instance has worked | `lives` |
 //! | what the coordinator has recorded of whole services | `states`, `intent` |
 //! | when a service was not simply up | `gaps` |
+//! | when a primary may have waited for its replica | `stalls` |
 //! | what was observed, and where services ran | `coverage` |
 //! | one sequence of periods for each service, and its sums | `history` |
 
@@ -15,6 +16,7 @@ mod gaps;
 mod history;
 mod intent;
 mod lives;
+mod stalls;
 mod states;
 
 use std::collections::HashMap;
@@ -54,7 +56,9 @@ impl<'a> Downtime<'a> {
         let states = states::find(log, catalog);
         let intent = Intent::new(log, catalog, &states);
         let replay = Replay::run(log, catalog, nodes, &states, initial);
-        let gaps = gaps::between_lives(log, catalog, nodes, &intent, &replay.lives);
+
+        let mut gaps = gaps::between_lives(log, catalog, nodes, &intent, &replay.lives);
+        gaps.extend(stalls::find(log, catalog, nodes, &replay.lives));
         Downtime { gaps, states, replay, intent }
     }
 

@@ -260,7 +260,7 @@ fn the_outage_of_a_deleted_group_neither_grows_nor_returns() {
     story.add(222_000, Code::StateEnded, "", &[]).action = "down gone".into();
 
     let before = story.only();
-    assert_eq!(before.impact, "gone was down for 2m02s to 2m12s");
+    assert_eq!(before.impact, "gone was down for 2m00s to 2m10s");
     story.add(600_000, Code::Commit, "n1", &[]);
     assert_eq!(story.only().outages, before.outages);
 }
@@ -272,10 +272,65 @@ fn a_failed_service_that_is_disabled_is_stopped_on_purpose_until_its_next_start(
     story.add(110_000, Code::StateEnded, "", &[]).resource = "mail".into();
     story.request(500_000, "start");
 
-    assert_eq!(
-        story.periods("mail"),
-        ["0 Up n2", "89 Down", "110 Stopped", "499 Down", "500 Up n2"]
-    );
+    assert_eq!(story.periods("mail"), ["0 Up n2", "89 Down", "110 Stopped", "500 Up n2"]);
+
+    story.entries.last_mut().unwrap().event.failed = true;
+    assert_eq!(story.periods("mail"), ["0 Up n2", "89 Down", "110 Stopped", "499 Down"]);
+}
+
+#[test]
+fn an_outage_ends_with_the_commit_that_disables_its_service() {
+    let mut story = Story::new();
+    story.fail(100_000, "monitor", "app", "n1", 0);
+
+    let stop = story.add(125_000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(125_010, &[stop]);
+    story.op(125_200, "stop", "ip", "n1", plan);
+    story.add(133_500, Code::StateEnded, "", &[]).resource = "web".into();
+
+    let start = story.add(300_000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(300_010, &[start]);
+    story.op(300_200, "start", "ip", "n1", plan);
+    story.op(302_000, "start", "app", "n1", plan);
+
+    let mut outages = story.outages_of("web");
+    outages.retain(|outage| outage.kind == OutageKind::Down);
+    let lengths = outages.iter().map(|outage| (outage.at_least_ms, outage.at_most_ms));
+    assert_eq!(Vec::from_iter(lengths), [(25_000, 35_700)]);
+}
+
+#[test]
+fn a_deleted_unit_keeps_the_bounds_of_its_outages() {
+    let mut story = Story::new();
+    let commit = story.add(1000, Code::Commit, "n1", &[]).id;
+    let plan = story.plan(1000, &[commit]);
+    story.op(1100, "start", "unit", "n2", plan);
+    story.fail(100_000, "monitor", "unit", "n2", 0);
+    story.entries.last_mut().unwrap().event.detail = "systemd".into();
+
+    let report = story.add(105_000, Code::ServiceDown, "", &[]);
+    report.action = "down gone".into();
+    report.resource = "gone".into();
+    report.active = names("gone unit");
+    report.duration_ms = 5000;
+
+    // It is stopped, and then deleted.
+    story.add(125_000, Code::Commit, "n1", &[]);
+    story.add(126_000, Code::Commit, "n1", &[]);
+    let end = story.add(129_100, Code::StateEnded, "", &[]);
+    end.action = "down gone".into();
+    end.resource = "gone".into();
+
+    assert_eq!(story.only().impact, "gone was down for 25.0s to 26.6s");
+}
+
+#[test]
+fn a_pause_that_only_the_supervisor_has_recorded_is_an_outage() {
+    let mut story = Story::new();
+    story.by("n1").add(300_000, Code::Paused, "n1", &[]).duration_ms = 100_000;
+    story.start(300_500, "n1", "hang");
+
+    assert_eq!(story.periods("web"), ["0 Up n1", "199 Down", "300 Up n1"]);
 }
 
 #[test]

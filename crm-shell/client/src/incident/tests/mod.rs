@@ -6,6 +6,7 @@ mod history;
 mod malformed;
 mod outages;
 mod output;
+mod stalls;
 mod states;
 
 use crm_api::event::{self, Code};

@@ -188,3 +188,20 @@ fn an_outage_begins_with_a_stop_during_which_a_probe_has_failed() {
     let began = outage(&story.only(), "mail").began;
     assert!((59_000..=60_000).contains(&(began.earliest_ms - T0)), "{began:?}");
 }
+
+#[test]
+fn a_shorter_monitor_is_advised_only_if_detection_outweighs_the_recovery() {
+    let advice = [61_000, 69_000].map(|stopped_at| {
+        let mut story = Story::new();
+        let failure = story.fail(60_000, "monitor", "mail", "n2", 0);
+        let plan = story.plan(60_010, &[failure]);
+
+        let length = stopped_at - 60_100;
+        story.op(stopped_at, "stop", "mail", "n2", plan).duration_ms = length;
+        story.op(stopped_at + length, "start", "mail", "n2", plan).duration_ms = length;
+        story.only().advice.concat()
+    });
+
+    assert!(advice[0].contains("A shorter interval"), "{advice:?}");
+    assert!(advice[1].starts_with("The slowest step was the stop of mail"), "{advice:?}");
+}

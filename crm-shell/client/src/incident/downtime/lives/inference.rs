@@ -149,7 +149,8 @@ impl<'a> Player<'_, 'a> {
 
     /// Adds what runs according to the current status.
     pub(super) fn add_status(&mut self) {
-        let (catalog, now) = (self.catalog, self.log.now);
+        let catalog = self.catalog;
+        let now = self.log.now;
         let last_event = self.log.facts.len().checked_sub(1);
 
         for (running, started_by) in &catalog.running {

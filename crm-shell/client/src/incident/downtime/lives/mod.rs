@@ -327,7 +327,8 @@ impl<'a> Player<'_, 'a> {
             part.vacant_at = Some(end.at.earliest_ms);
         }
 
-        let (node, resource) = (life.node, life.resource);
+        let node = life.node;
+        let resource = life.resource;
         let instance = self.instance(node, resource);
         instance.life = None;
         instance.inactive_at = Some(end.at.earliest_ms);
@@ -341,7 +342,9 @@ impl<'a> Player<'_, 'a> {
         let Some(doubt) = life.doubt.take().filter(|doubt| !doubt.is_harmless) else { return };
 
         life.doubt = Some(Doubt { presumed: None, awaits_probe: false, ..doubt });
-        let (node, resource, part) = (life.node, life.resource, life.part);
+        let node = life.node;
+        let resource = life.resource;
+        let part = life.part;
         self.close(number, (time, time), true, doubt.sign);
 
         let next = self.open(node, resource, part, Bounds { earliest_ms: time, latest_ms: time });

@@ -158,7 +158,8 @@ impl<'a> Player<'_, 'a> {
             let life = &mut self.replay.lives[number];
             life.found_twice_by = Some(at);
 
-            let (node, resource) = (life.node, life.resource);
+            let node = life.node;
+            let resource = life.resource;
             self.instance(node, resource).blame = Some(at);
         }
     }

@@ -59,7 +59,8 @@ impl Player<'_, '_> {
     /// A monitor has found an instance that the cluster has not started.
     fn discover(&mut self, at: usize, part: usize) {
         let fact = &self.log.facts[at];
-        let (node, resource) = (fact.subject(), fact.event.resource.as_str());
+        let node = fact.subject();
+        let resource = fact.event.resource.as_str();
         let inactive_at = self.instance(node, resource).inactive_at.max(self.parts[part].vacant_at);
         let earliest_ms = inactive_at.unwrap_or(self.log.facts[0].time).min(fact.time);
         let life =
@@ -78,7 +79,8 @@ impl Player<'_, '_> {
 
     fn success(&mut self, at: usize, part: usize) {
         let fact = &self.log.facts[at];
-        let (node, resource) = (fact.subject(), fact.event.resource.as_str());
+        let node = fact.subject();
+        let resource = fact.event.resource.as_str();
         let needs_promotion = self.catalog.needs_promotion(part);
         let life = self.instance(node, resource).life;
 
@@ -108,7 +110,8 @@ impl Player<'_, '_> {
     /// An instance has been started, promoted or migrated here.
     fn activation(&mut self, at: usize, part: usize) {
         let fact = &self.log.facts[at];
-        let (node, resource) = (fact.subject(), fact.event.resource.as_str());
+        let node = fact.subject();
+        let resource = fact.event.resource.as_str();
         let began = self.log.operation_began(at);
         let ended = fact.latest();
 
@@ -138,7 +141,8 @@ impl Player<'_, '_> {
     /// An instance has been stopped or demoted.
     fn deactivation(&mut self, at: usize, part: usize) {
         let fact = &self.log.facts[at];
-        let (node, resource) = (fact.subject(), fact.event.resource.as_str());
+        let node = fact.subject();
+        let resource = fact.event.resource.as_str();
         let began = self.log.operation_began(at);
 
         // An instance that is stopped need not have been promoted.
@@ -168,7 +172,8 @@ impl Player<'_, '_> {
     /// An operation shows that an instance does not count, without having ended it.
     fn set_inactive(&mut self, at: usize) {
         let fact = &self.log.facts[at];
-        let (node, resource) = (fact.subject(), fact.event.resource.as_str());
+        let node = fact.subject();
+        let resource = fact.event.resource.as_str();
         if let Some(life) = self.instance(node, resource).life {
             let seen = self.replay.lives[life].seen.min(fact.time);
             for life in self.with_guests(vec![life]) {
@@ -184,8 +189,7 @@ impl Player<'_, '_> {
         let from = match fact.interval {
             0 => self.log.operation_began(at),
             _ if self.catalog.is_watched(part, fact.subject()) && !fact.timed_out => fact.began(),
-            // The previous run may have checked at its very beginning.
-            interval => fact.began().saturating_sub(interval + fact.duration.min(LATENCY_MS)),
+            _ => fact.previous_run_began(),
         };
 
         // A transition orders the first monitor after maintenance, during which the resource may have failed at any time.
@@ -208,7 +212,8 @@ impl Player<'_, '_> {
 
     fn failure(&mut self, at: usize, part: usize) {
         let fact = &self.log.facts[at];
-        let (node, resource) = (fact.subject(), fact.event.resource.as_str());
+        let node = fact.subject();
+        let resource = fact.event.resource.as_str();
         let needs_promotion = self.catalog.needs_promotion(part);
         let is_check = matches!(fact.action.as_str(), "monitor" | "asyncmon");
         let was_active = match fact.action.as_str() {
@@ -218,6 +223,7 @@ impl Player<'_, '_> {
             "stop" | "asyncmon" | "migrate_to" => !needs_promotion,
             _ => false,
         };
+
         let from = self.earliest_failure(at, part);
         let life = if was_active {
             self.implied(node, resource, part, from)
@@ -226,8 +232,10 @@ impl Player<'_, '_> {
         };
         let mut lives = Vec::from_iter(life);
         if fact.action == "migrate_from" {
-            lives.extend(self.parts[part].open.iter().filter(|it| self.is_migrating(**it, at)));
+            let open = self.parts[part].open.iter();
+            lives.extend(open.filter(|other| self.is_migrating(**other, at)));
         }
+
         for life in self.with_guests(lives) {
             self.replay.lives[life].superseded.take_if(|_| was_active);
             self.doubt(life, Doubt::of_operation(from, is_check.then_some(fact.time), at));
@@ -235,11 +243,13 @@ impl Player<'_, '_> {
                 self.close(life, (from, fact.latest()), false, at);
             }
         }
+
         if self.parts[part].open.is_empty() {
             self.parts[part].disturbed_by = Some(at);
         }
         let instance = self.instance(node, resource);
         instance.blame = Some(at);
+
         // A probe that fails does not show that an instance has ever run.
         let is_unknown = fact.action == "monitor" && !was_active && life.is_none();
         if is_unknown || matches!(fact.action.as_str(), "start" | "promote" | "migrate_from") {

@@ -1,0 +1,211 @@
+//! When a semi-synchronous primary may have blocked commits, because it had lost its last replica.
+//!
+//! No operation of the primary fails then. Its agent suspends the waiting after a timeout and any fencing, and reports that
+//! as a condition.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_api::event::Code;
+use crm_core::scalar::condition::PEER_UNREACHABLE;
+
+use super::absence::Nodes;
+use super::gaps::Gap;
+use super::lives::Life;
+use crate::incident::log::{Fact, Log};
+use crate::incident::services::Catalog;
+use crate::incident::spans::OPEN;
+use crate::incident::types::OutageKind;
+
+/// How long a replica may take to connect after its start or its node's return.
+const RECONNECTION_MS: u64 = 5000;
+/// How long the primary's monitor may take to suspend the waiting.
+const SUSPENSION_MS: u64 = 60_000;
+
+/// The loss of a replica.
+struct Loss {
+    sign: usize,
+    /// Its earliest time.
+    from: u64,
+    /// When the replica was back, or `OPEN`.
+    returned_at: u64,
+    /// From when the primary was free to continue alone, or `OPEN`.
+    settled_at: u64,
+}
+
+/// The instances of one semi-synchronous part.
+struct Replication<'r, 'a> {
+    log: &'r Log<'a>,
+    catalog: &'r Catalog,
+    nodes: &'r Nodes<'r, 'a>,
+    part: usize,
+    primaries: Vec<&'r Life<'a>>,
+    /// By node, the events in which the agent has begun or ceased to report a suspension.
+    suspensions: BTreeMap<&'a str, Vec<&'r Fact<'a>>>,
+    /// By node, the times of the successful starts.
+    starts: BTreeMap<&'a str, Vec<u64>>,
+}
+
+/// The stalls of all semi-synchronous services.
+pub fn find<'a>(
+    log: &Log<'a>,
+    catalog: &Catalog,
+    nodes: &Nodes<'_, 'a>,
+    lives: &[Life<'a>],
+) -> Vec<Gap<'a>> {
+    let parts = (0..catalog.parts.len()).filter(|part| catalog.awaits_replica(*part));
+    parts.flat_map(|part| Replication::new(log, catalog, nodes, lives, part).stalls()).collect()
+}
+
+impl<'r, 'a> Replication<'r, 'a> {
+    fn new(
+        log: &'r Log<'a>,
+        catalog: &'r Catalog,
+        nodes: &'r Nodes<'r, 'a>,
+        lives: &'r [Life<'a>],
+        part: usize,
+    ) -> Replication<'r, 'a> {
+        let mut suspensions: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let mut starts: BTreeMap<_, Vec<_>> = BTreeMap::new();
+
+        for fact in log.facts.iter().filter(|fact| catalog.part_of(&fact.resource) == Some(part)) {
+            match fact.what {
+                Some(Code::Condition | Code::ConditionEnded) if fact.action == PEER_UNREACHABLE => {
+                    suspensions.entry(fact.subject()).or_default().push(fact);
+                }
+                Some(Code::Result) if fact.action == "start" && !fact.failed => {
+                    starts.entry(fact.subject()).or_default().push(fact.latest());
+                }
+                _ => {}
+            }
+        }
+
+        let primaries = lives.iter().filter(|life| life.part == part).collect();
+        Replication { log, catalog, nodes, part, primaries, suspensions, starts }
+    }
+
+    fn is_own(&self, resource: &str) -> bool {
+        self.catalog.part_of(resource) == Some(self.part)
+    }
+
+    fn stalls(&self) -> Vec<Gap<'a>> {
+        // The history may lack the starts of those that still run.
+        let running = self.catalog.running.iter().map(|(running, _)| running);
+        let mut active: BTreeSet<&str> = running
+            .filter(|running| self.is_own(&running.resource))
+            .map(|running| running.node.as_str())
+            .filter(|node| !self.starts.contains_key(node))
+            .collect();
+
+        let mut found = Vec::new();
+        for (at, fact) in self.log.facts.iter().enumerate() {
+            let node = fact.subject();
+            let is_operation = fact.is(Code::Result) && self.is_own(&fact.resource);
+
+            if let Some(loss) = self.loss(at) {
+                active.remove(node);
+                found.extend(self.stall(&loss, &active));
+            } else if is_operation && fact.action == "stop" {
+                active.remove(node);
+            } else if is_operation && fact.action == "start" && !fact.failed {
+                active.insert(node);
+            }
+        }
+        found
+    }
+
+    fn loss(&self, at: usize) -> Option<Loss> {
+        let fact = &self.log.facts[at];
+        match fact.what? {
+            Code::Result if self.is_own(&fact.resource) => self.failure(at),
+            Code::Lost if fact.active.iter().any(|name| self.is_own(name)) => self.absence(at),
+            _ => None,
+        }
+    }
+
+    fn next_start(&self, node: &str, since: u64) -> u64 {
+        let starts = self.starts.get(node).map_or(&[][..], Vec::as_slice);
+        starts.iter().copied().find(|time| *time > since).unwrap_or(OPEN)
+    }
+
+    /// A recurring monitor has failed.
+    fn failure(&self, at: usize) -> Option<Loss> {
+        let fact = &self.log.facts[at];
+        let has_failed = fact.is_failed_operation() && !fact.is_degraded() && fact.interval > 0;
+
+        has_failed.then(|| Loss {
+            sign: at,
+            from: fact.previous_run_began(),
+            returned_at: self.next_start(fact.subject(), fact.latest()),
+            settled_at: fact.latest(),
+        })
+    }
+
+    /// A node is lost, and not only its daemon.
+    fn absence(&self, at: usize) -> Option<Loss> {
+        let fact = &self.log.facts[at];
+        let node = fact.subject();
+        let absence = self.nodes.of_loss(at)?;
+
+        let endings = [Code::Fenced, Code::ConfirmedOff, Code::LeaseExpired];
+        let ended_at = self.nodes.next_time(node, &endings, absence.from);
+        let joined_at = self.nodes.next_time(node, &[Code::Joined], fact.time);
+        let has_survived = joined_at < ended_at;
+
+        let is_restart = self.log.cause(at, Code::RestartAnnounced).is_some();
+        if has_survived && (absence.is_harmless || is_restart) {
+            return None;
+        }
+
+        let has_booted = self.nodes.next_time(node, &[Code::Started], absence.from) <= joined_at;
+        let returned_at = match has_survived && !has_booted {
+            true => joined_at,
+            false => self.next_start(node, fact.latest()),
+        };
+        Some(Loss {
+            sign: at,
+            from: absence.from,
+            returned_at,
+            settled_at: ended_at.min(joined_at),
+        })
+    }
+
+    /// `active` are the nodes that are known to have an instance after the loss.
+    fn stall(&self, loss: &Loss, active: &BTreeSet<&str>) -> Option<Gap<'a>> {
+        let sign = &self.log.facts[loss.sign];
+        let primary = self.primaries.iter().find(|life| {
+            let (began, ended) = life.certain();
+            life.node != sign.subject() && (began..ended).contains(&sign.time)
+        })?;
+        if active.iter().any(|node| *node != primary.node) {
+            return None;
+        }
+
+        let (began, ended) = primary.certain();
+        let from = loss.from.max(began);
+        let released_at = self.released_at(primary, loss, from)?;
+        let until = if released_at > self.log.now { ended } else { released_at.min(ended) };
+
+        let service = self.catalog.parts[self.part].service;
+        let gap = Gap::new(service, OutageKind::WritesBlocked, (from, until), loss.sign);
+        (from < until).then(|| Gap { from: BTreeSet::from([primary.node]), ..gap })
+    }
+
+    /// By when commits continued. None if the primary was not waiting for a replica at `from`.
+    fn released_at(&self, primary: &Life<'_>, loss: &Loss, from: u64) -> Option<u64> {
+        let reports = self.suspensions.get(primary.node).map_or(&[][..], Vec::as_slice);
+        let (earlier, later) = reports.split_at(reports.partition_point(|fact| fact.time < from));
+
+        let previous = earlier.last().filter(|fact| fact.time >= primary.active_from);
+        let was_suspended = previous.is_some_and(|fact| fact.is(Code::Condition))
+            || later.first().is_some_and(|fact| fact.is(Code::ConditionEnded));
+        if was_suspended {
+            return None;
+        }
+
+        // A replica that is back may still fail to connect, so a suspension shortly afterwards counts too.
+        let deadline = loss.settled_at.saturating_add(SUSPENSION_MS);
+        let suspended_at = later.first().map(|fact| fact.latest()).filter(|time| *time <= deadline);
+        let reconnected_at = loss.returned_at.saturating_add(RECONNECTION_MS);
+        Some(suspended_at.unwrap_or(reconnected_at.min(deadline)))
+    }
+}

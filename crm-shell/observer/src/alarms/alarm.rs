@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_client::problems::Severity;
+use crm_client::service::Service;
 use serde::{Deserialize, Serialize};
 
 use super::causes::{Cause, Role, Subject};
@@ -19,8 +20,10 @@ const CONFIRMED_S: i64 = 10;
 const REPAIRED_S: i64 = 3;
 /// How long the end waits for an outage that has another cause.
 const DEFERRED_S: i64 = 600;
-/// A service that was reported as down is reported as up after this time, unless its alarm ends before.
-const UP_AGAIN_S: i64 = 60;
+/// A service that was reported as down is reported as up after this time, unless its alarm is about to end.
+const UP_AGAIN_S: i64 = 5;
+/// The same while others are still down, so that one message can have them all.
+const PARTLY_UP_S: i64 = 15;
 /// What comes back within this time is a repetition.
 pub const REPETITION_S: i64 = 1800;
 /// An alarm that has ended so often within that time stays open.
@@ -193,8 +196,9 @@ impl Alarm {
         let is_problem = has_new_failure || is_critical || !cause.down.is_empty();
         let label = if is_problem { Label::Problem } else { Label::Warning };
 
-        let text = text::wrong(&self.account(cause, view));
-        self.episode.title = text::title(cause);
+        let account = self.account(cause, view);
+        let text = text::wrong(&account);
+        self.episode.title = account.present_title();
         self.episode.told = facts.into_iter().map(|current| current.fact).collect();
         Some(self.send(label, &text, cause, view))
     }
@@ -235,10 +239,12 @@ impl Alarm {
             return Some(self.conclude(verdict, cause, view));
         }
 
-        // An end that is near reports the failure too.
-        let is_ending = is_right && view.is_settled() && !self.episode.is_repeating;
-        let has_new_failure =
-            self.is_open() && !is_ending && self.is_failure_due(cause, view, timer);
+        // An end that is near reports the failure and the services too.
+        if is_right && view.is_settled() && !self.episode.is_repeating {
+            return None;
+        }
+
+        let has_new_failure = self.is_open() && self.is_failure_due(cause, view, timer);
         if !has_new_failure && !has_new_fact {
             return None;
         }
@@ -309,9 +315,12 @@ impl Alarm {
             Fact::Down(name) => view.service(name),
             _ => None,
         });
+        let is_partial = reported.clone().any(Service::has_outage);
+        let hold_s = Some(if is_partial { PARTLY_UP_S } else { UP_AGAIN_S });
+
         let up = reported.filter(|service| service.is_running());
         up.map(|service| Fact::UpAgain(service.name.clone()))
-            .map(|fact| Current { fact, hold_s: Some(UP_AGAIN_S) })
+            .map(|fact| Current { fact, hold_s })
             .collect()
     }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_client::describe::{node_list, offset_time};
 use crm_client::problems::{Code, Problem, Severity};
 use crm_client::service::Service;
+use crm_core::redact::one_line;
 
 use super::advice::{first_step, shortened, statement};
 use super::alarm::REPETITION_S;
@@ -12,6 +13,7 @@ use super::causes::{Cause, Role, Subject};
 use super::facts::Activity;
 use super::failures::Failure;
 use super::view::View;
+use crate::notify::MAX_SUBJECT;
 
 /// The bytes of a reason in a subject, and in a body.
 const SHORT_REASON: usize = 110;
@@ -54,6 +56,13 @@ impl Text {
     }
 }
 
+/// The reasons that add something to a subject, as far as that is shown.
+fn beyond(subject: &str, reasons: impl IntoIterator<Item = String>) -> Option<String> {
+    let shown = one_line(subject, MAX_SUBJECT);
+    let new = Vec::from_iter(reasons.into_iter().filter(|reason| !shown.contains(reason.as_str())));
+    (!new.is_empty()).then(|| new.join(". "))
+}
+
 /// What is wrong, in a few words.
 pub fn title(cause: &Cause) -> String {
     cause.findings.first().map(|finding| reason(finding, SHORT_REASON)).unwrap_or_default()
@@ -68,13 +77,15 @@ pub fn wrong(account: &Account<'_>) -> Text {
     let is_explained = cause.findings.first().is_some_and(|own| Role::of(own.code) <= Role::Fault);
     let title = match new_failure {
         Some(failure) if !is_explained || activity != Activity::Blocked => failure.title.clone(),
-        _ => title(cause),
+        _ => account.present_title(),
     };
 
     let verb = |count| if count == 1 { "is" } else { "are" };
     let subject = if !cause.down.is_empty() {
         let verb = if view.is_quorate { verb(cause.down.len()) } else { "may be" };
-        format!("{} {verb} down: {title}", names(&cause.down))
+        let up = names(account.up_again.iter().copied());
+        let progress = if up.is_empty() { up } else { format!(" (up again: {up})") };
+        format!("{} {verb} down{progress}: {title}", names(&cause.down))
     } else if let Some(impact) = new_failure.and_then(|failure| failure.impact.as_ref()) {
         format!("{title}; {impact}")
     } else if !account.up_again.is_empty() {
@@ -92,7 +103,7 @@ pub fn wrong(account: &Account<'_>) -> Text {
     let lines = [
         ("Affected", account.states()),
         ("Since", since.map(offset_time)),
-        ("Why", Some(reasons(account, activity))),
+        ("Why", beyond(&subject, reasons(account, activity))),
         ("The cluster", doing(activity).map(String::from)),
         ("To do", advice),
     ];
@@ -121,7 +132,7 @@ pub fn improved(account: &Account<'_>) -> Text {
     let lines = [
         ("Affected", account.states()),
         ("Since", account.since.map(offset_time)),
-        ("Why", Some(account.title.into())),
+        ("Why", beyond(&subject, [account.title.into()])),
         ("The cluster", Some("keeps this alarm open until everything has stayed right".into())),
     ];
     Text::new(subject, &lines)
@@ -134,20 +145,21 @@ pub fn repeating(account: &Account<'_>, count: usize) -> Text {
         "has recovered, and ends this alarm after {minutes} minutes without a repetition. Until then it reports only lasting outages"
     );
 
+    let subject = format!("{count} times within {minutes} minutes: {}", account.title);
     let lines = [
         ("Affected", account.states()),
         ("Since", account.since.map(offset_time)),
-        ("Why", Some(account.failure.map_or(account.title.into(), with_impact))),
+        ("Why", beyond(&subject, account.failure.map(with_impact))),
         ("The cluster", Some(doing)),
         ("To do", Some("find the cause; 'crm incident' lists the failures".into())),
     ];
-    Text::new(format!("{count} times within {minutes} minutes: {}", account.title), &lines)
+    Text::new(subject, &lines)
 }
 
 /// The only message of a failure that the cluster has repaired.
 pub fn recovered(account: &Account<'_>) -> Text {
     let subject = account.failure.map_or(account.title.into(), with_impact);
-    Text::new(subject, &account.ending())
+    account.ending(subject)
 }
 
 /// Everything is seen to be right.
@@ -161,15 +173,28 @@ pub fn resolved(account: &Account<'_>) -> Text {
     };
 
     let subject = up.map_or(ending.clone(), |up| format!("{up}; {ending}"));
-    Text::new(subject, &account.ending())
+    account.ending(subject)
 }
 
 /// What it was about no longer exists, or is no longer wanted.
 pub fn obsolete(account: &Account<'_>, reason: &str) -> Text {
-    Text::new(reason.into(), &account.ending())
+    account.ending(reason.into())
 }
 
 impl Account<'_> {
+    /// What is wrong now, in a few words.
+    pub fn present_title(&self) -> String {
+        self.first_failure().map_or_else(|| title(self.cause), |failure| failure.title.clone())
+    }
+
+    /// The failure that has begun an outage, if it explains more than the first finding. The status keeps only the last
+    /// failed operation, which matters while it blocks the recovery.
+    fn first_failure(&self) -> Option<&Failure> {
+        let is_operation = Role::of(self.cause.findings.first()?.code) == Role::FailedOperation;
+        let is_blocked = Activity::of(self.cause, self.view) == Activity::Blocked;
+        self.failure.filter(|failure| failure.has_outage() && is_operation && !is_blocked)
+    }
+
     /// The present state of its services. Those that are down for another cause are named too.
     fn states(&self) -> Option<String> {
         let own = self.services.iter().filter_map(|name| self.view.service(name));
@@ -197,17 +222,18 @@ impl Account<'_> {
         (!up.is_empty()).then(|| format!("{} {verb} up", names(up)))
     }
 
-    fn ending(&self) -> [(&'static str, Option<String>); 5] {
+    fn ending(&self, subject: String) -> Text {
         let cause = self.failure.map_or(self.title, |failure| &failure.title);
         let cleanup = self.cause.with_role(Role::FailedOperation).next().map(advice);
 
-        [
+        let lines = [
             ("Now", self.states()),
             ("Began", self.since.map(offset_time)),
-            ("Cause", Some(cause.into())),
+            ("Cause", beyond(&subject, [cause.into()])),
             ("Impact", self.failure.and_then(|failure| failure.impact.clone())),
             ("To do", cleanup),
-        ]
+        ];
+        Text::new(subject, &lines)
     }
 }
 
@@ -222,7 +248,11 @@ fn state(service: &Service) -> String {
 }
 
 /// The failure, the finding that explains the rest, and what keeps a service down if that is something else.
-fn reasons(account: &Account<'_>, activity: Activity) -> String {
+fn reasons(account: &Account<'_>, activity: Activity) -> Vec<String> {
+    if let Some(failure) = account.first_failure() {
+        return vec![failure.title.clone()];
+    }
+
     let findings = &account.cause.findings;
     let first = findings.first();
     let first_role = first.map(|finding| Role::of(finding.code));
@@ -242,7 +272,7 @@ fn reasons(account: &Account<'_>, activity: Activity) -> String {
     let mut all: Vec<String> =
         failure.map(|own| own.title.clone()).into_iter().chain(findings).collect();
     all.dedup();
-    all.join(". ")
+    all
 }
 
 fn reason(finding: &Problem, limit: usize) -> String {

@@ -18,7 +18,7 @@ use crm_client::notifications::{self, MAX_RECIPIENTS};
 use self::batch::Batch;
 use self::channel::{Channel as _, Failure};
 use self::configured::Configured;
-pub use self::message::{Kind, Label, Message};
+pub use self::message::{Kind, Label, MAX_SUBJECT, Message};
 pub use self::outbox::Outbox;
 
 /// Works on each item in its own thread, so that a slow recipient delays no other.

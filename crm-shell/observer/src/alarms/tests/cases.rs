@@ -17,7 +17,7 @@ fn being_fenced() -> View {
 }
 
 #[test]
-fn a_failover_takes_two_messages_and_advises_nothing_during_the_fencing() {
+fn a_failover_reports_the_recovery_and_advises_nothing_during_the_fencing() {
     let losses = [power_loss(0)];
     let phases =
         [(10, being_fenced()), (40, fenced().after(&losses)), (900, healthy().after(&losses))];
@@ -25,11 +25,12 @@ fn a_failover_takes_two_messages_and_advises_nothing_during_the_fencing() {
         play(&phases),
         [
             "0 node/n1 PROBLEM: web is down: n1 lost power",
+            "15 node/n1 WARNING: web is up again, but n1 is offline",
             "60 node/n1 RESOLVED: db, vip, web are up; n1 is back in the cluster"
         ]
     );
 
-    let [(_, first), (_, last)] = &run(&phases)[..] else { panic!() };
+    let [(_, first), _, (_, last)] = &run(&phases)[..] else { panic!() };
     assert!(!first.body.contains("crm ") && !first.resolved, "{}", first.body);
     assert!(last.body.contains("Impact: web was down for 2s") && last.resolved, "{}", last.body);
 }
@@ -49,7 +50,7 @@ fn a_node_is_back_although_its_service_was_disabled() {
 fn a_node_that_stays_off_needs_a_person() {
     let messages = run(&[(10, being_fenced()), (9000, fenced().after(&[power_loss(0)]))]);
 
-    let [_, (70, update)] = &messages[..] else { panic!("{messages:?}") };
+    let [_, (15, update)] = &messages[..] else { panic!("{messages:?}") };
     assert_eq!(update.subject, "WARNING: web is up again, but n1 is offline");
     assert!(update.body.ends_with("To do: power n1 on, and run 'crm cluster start' there\n"));
 }
@@ -119,7 +120,8 @@ fn a_node_that_boots_alone_resolves_nothing_before_the_services_run() {
 
     let messages = run(&[(300, alone), (50, starting), (100, healthy().after(&blackout))]);
 
-    let [(0, first), (360, last)] = &messages[..] else { panic!("{messages:?}") };
+    let [(0, first), (315, update), (360, last)] = &messages[..] else { panic!("{messages:?}") };
+    assert_eq!(update.subject, "WARNING: up again: web");
     assert_eq!(first.subject, "PROBLEM: db, web may be down: no quorum: 1 of 2 votes");
     assert!(first.body.ends_with("run 'crm cluster continue'\n"), "{}", first.body);
     assert_eq!(last.subject, "RESOLVED: db, web are up; n2 has quorum again");
@@ -149,7 +151,53 @@ fn a_recovery_is_explained_by_its_failure() {
 
     let messages = run(&[(10, starting)]);
 
-    assert!(messages[0].1.body.contains("Why: web failed on n1\n"), "{messages:?}");
+    assert_eq!(messages[0].1.subject, "PROBLEM: web is down: web failed on n1");
+    assert!(!messages[0].1.body.contains("Why:"), "{messages:?}");
+}
+
+#[test]
+fn a_later_failed_operation_is_the_reason_only_while_it_blocks_the_recovery() {
+    let crashes = [Failure { impact: None, ..crash(0) }];
+    let failed =
+        || healthy().with(Code::OperationFailed, "web", "demote failed", "").after(&crashes);
+    let recovering = failed().down("web", Code::ResourceStarting).busy();
+
+    let phases = [(30, recovering), (40, failed().at_risk("web", false).busy()), (60, failed())];
+    assert_eq!(
+        play(&phases),
+        [
+            "0 service/web PROBLEM: web is down: web failed on n1",
+            "35 service/web WARNING: web is up again, but web failed on n1",
+            "80 service/web RESOLVED: web is up; it was: web failed on n1",
+        ]
+    );
+    assert!(!format!("{:?}", run(&phases)).contains("demote"));
+
+    let blocked = run(&[(10, failed().down("web", Code::ResourceStopped).linked())]);
+    assert!(blocked[0].1.body.contains("Why: demote failed"), "{blocked:?}");
+}
+
+#[test]
+fn the_loss_of_a_replica_reports_blocked_writes() {
+    let incident = serde_json::json!({
+        "id": "1", "aliases": [], "class": "failure", "began_ms": 0, "ended_ms": 9000,
+        "title": "n1 lost power", "impact": "writes to db may have been blocked for up to 9.0s",
+        "cause": { "kind": "node-lost", "node": "n1", "nodes": ["n1"], "others": [], "how": "powered-off" },
+        "outages": [{
+            "service": "db", "kind": "writes-blocked", "began": { "earliest_ms": 0, "latest_ms": 9000 },
+            "ended": { "earliest_ms": 0, "latest_ms": 9000 }, "at_least_ms": 0, "at_most_ms": 9000,
+            "phases": crm_client::incident::Phases::default(), "from": ["n2"], "to": [],
+        }],
+        "evidence": [], "steps": [], "placements": [], "to_do": [], "advice": [], "unknown": [],
+        "nodes": ["n1"], "resources": ["db"],
+    });
+    let failures =
+        crate::alarms::failures::recent(&[serde_json::from_value(incident).unwrap()], 10);
+
+    assert_eq!(
+        play(&[(20, fenced().after(&failures))]),
+        ["0 node/n1 PROBLEM: n1 lost power; writes to db may have been blocked for up to 9.0s"]
+    );
 }
 
 #[test]

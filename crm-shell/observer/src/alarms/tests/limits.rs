@@ -13,6 +13,7 @@ fn a_repaired_failure_is_one_message() {
 
     let [(3, only)] = &messages[..] else { panic!("{messages:?}") };
     assert_eq!(only.subject, "RECOVERED: web failed on n1; web was down for 2s");
+    assert!(!only.body.contains("Cause:"), "{}", only.body);
     assert!(only.resolved && only.body.ends_with("then 'crm resource cleanup web'\n"));
 }
 
@@ -28,9 +29,9 @@ fn its_repetition_is_an_alarm_that_reports_only_a_lasting_outage() {
         [
             "3 service/web RECOVERED: web failed on n1; web was down for 2s",
             "18 service/web WARNING: 2 times within 30 minutes: web failed on n1",
-            "150 service/web PROBLEM: web is down: monitor failed",
-            "250 service/web WARNING: up again: web",
-            "1990 service/web RESOLVED: web is up; it was: monitor failed",
+            "150 service/web PROBLEM: web is down: web failed on n1",
+            "195 service/web WARNING: up again: web",
+            "1990 service/web RESOLVED: web is up; it was: web failed on n1",
         ]
     );
 }

@@ -144,6 +144,8 @@ pub enum Silence {
         length: Duration,
         /// The failure timeout.
         timeout: Duration,
+        /// Its ring had no other member that could have missed it.
+        was_alone: bool,
     },
 }
 

@@ -51,12 +51,16 @@ impl Ring {
         }
     }
 
-    /// Reports a pause of this process that is long enough for the other members to have suspected it.
+    /// Reports a pause of this process that is long enough for the other members to have suspected it. Without
+    /// any, only one as long as the failure timeout matters, as an outage of its services.
     pub(super) fn report_pause(&mut self, length: Duration) {
         let timing = &self.config.timing;
-        if length >= timing.suspect_after() && self.circle.members.len() > 1 {
-            let timeout = timing.dead_after;
-            self.effects.push(Effect::Silence(Silence::Paused { length, timeout }));
+        let timeout = timing.dead_after;
+        let was_alone = self.circle.members.len() <= 1;
+
+        let shortest = if was_alone { timeout } else { timing.suspect_after() };
+        if length >= shortest {
+            self.effects.push(Effect::Silence(Silence::Paused { length, timeout, was_alone }));
         }
     }
 
@@ -76,5 +80,40 @@ impl Ring {
             elapsed = silence;
         }
         self.config.timing.dead_after.saturating_sub(elapsed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::quorum::QuorumConfig;
+    use crate::totem::{Incarnation, RingConfig, Timing};
+
+    #[test]
+    fn a_lone_node_reports_a_pause_as_long_as_the_failure_timeout() {
+        let timing = Timing::scaled(Duration::from_secs(3));
+        let timeout = timing.dead_after;
+        let config = RingConfig {
+            me: NodeId(1),
+            incarnation: Incarnation::default(),
+            nodes: [(NodeId(1), 1), (NodeId(2), 1)].into(),
+            quorum: QuorumConfig::default(),
+            timing,
+            max_packet: 1400,
+            window: 40,
+            first_ring: 1,
+            reserved: 100,
+        };
+        let mut ring = Ring::new(config, Time::default());
+
+        ring.resumed(timeout / 2, Time::default());
+        ring.resumed(timeout * 2, Time::default());
+
+        let silences = ring.take_effects().into_iter().filter_map(|effect| match effect {
+            Effect::Silence(silence) => Some(silence),
+            _ => None,
+        });
+        let expected = Silence::Paused { length: timeout * 2, timeout, was_alone: true };
+        assert_eq!(Vec::from_iter(silences), [expected]);
     }
 }

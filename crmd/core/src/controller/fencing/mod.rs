@@ -249,7 +249,8 @@ impl Fencing {
     /// A node that has stood still is excluded by healthy peers, and must not fence them for that.
     pub fn on_silence(&mut self, cx: &Context, silence: Silence) {
         // The peers count from its last packet, which was sent some time before the pause.
-        if matches!(silence, Silence::Paused { length, timeout } if length >= timeout * 3 / 4) {
+        if matches!(silence, Silence::Paused { length, timeout, was_alone: false } if length >= timeout * 3 / 4)
+        {
             self.readmission_until = self.readmission_until.max(cx.now.mono + READMISSION);
         }
     }

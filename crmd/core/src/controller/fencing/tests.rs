@@ -114,12 +114,13 @@ fn an_operators_confirmation_ends_the_agent() {
 
 #[test]
 fn a_node_that_has_stood_still_waits_before_it_fences_a_peer() {
-    for (pause_ms, waits) in [(1_000, false), (4_000, true)] {
+    let cases = [(1_000, false, false), (4_000, false, true), (4_000, true, false)];
+    for (pause_ms, was_alone, waits) in cases {
         let (mut cx, mut fencing) = (context_after_loss(2, &[]), Fencing::new("test"));
         set_device(&mut cx, "pdu");
         take_over(&cx, &mut fencing);
         let [length, timeout] = [pause_ms, 3_300].map(Duration::from_millis);
-        fencing.on_silence(&cx, Silence::Paused { length, timeout });
+        fencing.on_silence(&cx, Silence::Paused { length, timeout, was_alone });
         let mut action = crate::controller::tests::action(1, "stonith", "");
         action.node.as_mut().unwrap().name = "n3".into();
         let at_once =

@@ -131,10 +131,12 @@ impl Suspicions {
                 }
                 (Code::HeardAgain, node, "is heard again after a silence of", length, timeout)
             }
-            Silence::Paused { length, timeout } => {
-                self.records.entry(cx.local()).or_default().note_silence(now, length);
-                if length >= timeout {
-                    self.long_pause_ended = Some(now);
+            Silence::Paused { length, timeout, was_alone } => {
+                if !was_alone {
+                    self.records.entry(cx.local()).or_default().note_silence(now, length);
+                    if length >= timeout {
+                        self.long_pause_ended = Some(now);
+                    }
                 }
                 (Code::Paused, cx.local(), "did not run for", length, timeout)
             }

@@ -199,7 +199,7 @@ fn a_name_that_the_device_does_not_know_is_reported_after_three_failures() {
 #[test]
 fn a_node_that_was_paused_reports_that_and_does_not_blame_its_peers() {
     let mut bench = Bench::new("");
-    bench.report(Silence::Paused { length: MS(16_000), timeout: MS(3300) });
+    bench.report(Silence::Paused { length: MS(16_000), timeout: MS(3300), was_alone: false });
     bench.pass(2_500);
     bench.hear(N3, 2_500);
 

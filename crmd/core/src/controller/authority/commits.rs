@@ -5,6 +5,7 @@
 //! waits for its peer after a boot accepts holds and repairs of fencing.
 
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, Version, restart};
@@ -12,10 +13,14 @@ use crm_core::model::change::resources;
 use crm_core::model::ownership::Purpose;
 use crm_messaging::group::NodeId;
 
+use crate::controller::LastRun;
 use crate::controller::cib::configuration::has_resources;
 use crate::controller::context::Context;
 use crate::controller::membership::Capability;
 use crate::replication::Closed;
+
+/// Within this time, a daemon that has replaced another one finds the peers that are running.
+const REJOINING: Duration = Duration::from_secs(15);
 
 /// What the client of a change is promised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -222,8 +227,21 @@ impl Context {
         })
     }
 
+    /// Whether this daemon has only just replaced another one, so that the absence of its peers means nothing yet.
+    fn is_rejoining(&self) -> bool {
+        self.settings().last_run != LastRun::Left
+            && !self.authority.has_met
+            && self.now.mono < REJOINING
+    }
+
     /// The reason that a client gets when this partition may not commit.
     pub fn why_read_only(&self) -> String {
+        if self.is_rejoining() {
+            return "the daemon of this node has just restarted, and has not rejoined the cluster yet: try again in a few \
+                    seconds"
+                .into();
+        }
+
         self.obstacle().map(|why| why.to_string()).unwrap_or_else(|| {
             "this partition has no quorum, so nothing can be committed here: bring nodes back, or connect to \
              the other side"

@@ -52,3 +52,21 @@ fn nothing_is_provisional_after_the_loss_of_a_node_with_release_0_3() {
     cx.membership.drop_departed(&view(3, 1));
     assert!(cx.check_accepts_changes().unwrap_err().contains("no quorum"));
 }
+
+#[test]
+fn a_commit_right_after_a_restart_is_advised_to_wait() {
+    let mut settings = Settings { last_run: LastRun::Restarting, ..settings(2, 1) };
+    settings.conf.quorum.two_node = true;
+    let replica = Replica::from_disk(empty_cib(), Chain::default(), VecDeque::new());
+    let mut members = [Controller::new(settings, replica)];
+    let alone = View { departed: Vec::new(), quorate: true, expected_votes: 2, ..view(2, 1) };
+    install(&mut members, &alone);
+
+    let [early, late] = [1, 20].map(|seconds| {
+        members[0].context.now.mono = std::time::Duration::from_secs(seconds);
+        members[0].context.check_writable().unwrap_err()
+    });
+
+    assert!(early.contains("try again") && !early.contains("clearstate"), "{early}");
+    assert!(late.contains("clearstate n2"), "{late}");
+}

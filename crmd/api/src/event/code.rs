@@ -105,6 +105,7 @@ codes! {
     MultiplyActive = "multiply-active", "transition", true;
     /// The `action` of `resource` on `node` has ended with `exit_code` after `duration_ms`. See also `interval_ms`, `reason`
     /// and `timed_out`. A later run of a recurring operation has no cause, and is recorded only if its result differs.
+    /// If that has failed, `detail` is the class of its agent, from release 0.5 on.
     Result = "result", "operation", false;
     /// `detail` is the end of what a failed agent has printed, or of its unit's journal. The cause is the result.
     Output = "output", "output", false;
@@ -131,7 +132,8 @@ codes! {
     ServiceDegraded = "service-degraded", "service", true;
     /// Some services have not been monitored for `duration_ms`.
     Unmonitored = "unmonitored", "service", false;
-    /// The state that `action` names has ended.
+    /// The state that `action` names has ended. It has a `resource` only if that service was down, and has been disabled or
+    /// deleted instead of repaired. Such an end need not follow a `service-down`.
     StateEnded = "state-ended", "service", false;
 }
 

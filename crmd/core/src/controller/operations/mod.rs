@@ -248,7 +248,11 @@ fn log_result(
     if failed && !result.exit_reason.is_empty() {
         text.push_str(&format!(": {}", result.exit_reason));
     }
+
+    // The class decides how late a monitor notices a failure, which the history must know after a deletion too.
+    let agent = result.agent.as_ref().filter(|_| failed && result.interval_ms > 0);
     out.record(Entry {
+        detail: agent.map(|agent| agent.class.clone()).unwrap_or_default(),
         id: recorder::result_id(name, result),
         causes: Vec::from_iter(cause),
         resource: result.resource.clone(),

@@ -196,3 +196,18 @@ fn a_reload_leaves_a_promoted_instance_on_record_as_promoted() {
     assert_eq!(last_after(&[promote, ("reload-agent", 0, &[1])]), "promote promoted");
     assert_eq!(last_after(&[("reload-agent", 0, &[1])]), "start unpromoted");
 }
+
+#[test]
+fn only_a_failed_monitor_records_the_class_of_its_agent() {
+    let cx = context(&[]);
+    let agent = Some(Agent { class: "systemd".into(), ..Agent::default() });
+    let result = OpResult { agent, interval_ms: 10_000, ..OpResult::default() };
+
+    let details = [false, true].map(|failed| {
+        let effects =
+            output(|out| log_result(&cx, "n2", false, &result, failed, None, out)).effects;
+        let [Effect::Event(event)] = &effects[..] else { panic!("{effects:?}") };
+        event.detail.clone()
+    });
+    assert_eq!(details, ["", "systemd"]);
+}

@@ -19,6 +19,9 @@ const PARTS: [&str; 8] =
 const ENDINGS: [&str; 6] = ["pass", "pwd", "_pw", "-pw", "token", "key"];
 const HARMLESS: [&str; 5] =
     ["bypass", "totem.token", "transition-key", "operation_key", "rotate-key"];
+/// Keys that are no credentials. Some services do call theirs `primary_key`, `routing_key` or `redis_cache_key`.
+const PLAIN_KEYS: [&str; 8] =
+    ["cache", "foreign", "lookup", "partition", "pub", "public", "shard", "sort"];
 
 /// Whether a parameter, attribute or option with this name holds a secret.
 pub fn is_secret_name(name: &str) -> bool {
@@ -26,7 +29,27 @@ pub fn is_secret_name(name: &str) -> bool {
     let stem = name.trim_end_matches(|c: char| c.is_ascii_digit());
     let has_ending = stem == "pw" || ENDINGS.iter().any(|it| stem.ends_with(it));
     PARTS.iter().any(|part| name.contains(part))
-        || has_ending && !HARMLESS.iter().any(|it| stem.ends_with(it))
+        || has_ending && !HARMLESS.iter().any(|it| stem.ends_with(it)) && !is_plain_key(stem)
+}
+
+fn is_plain_key(name: &str) -> bool {
+    let own = name.rsplit('.').next().unwrap_or(name).trim_start_matches('-');
+    let purpose = own.strip_suffix("key").map(|purpose| purpose.trim_end_matches(['_', '-']));
+    purpose.is_some_and(|purpose| PLAIN_KEYS.contains(&purpose))
+}
+
+/// Whether a value only locates a secret, as in `--key /etc/ssl/a.key`. A leading `/` is not enough: Base64 has it too.
+pub fn is_location(name: &str, value: &str) -> bool {
+    const NAMES: [&str; 5] = ["key", "file", "path", "dir", "script"];
+    const DIRECTORIES: [&str; 8] =
+        ["/etc/", "/home/", "/opt/", "/root/", "/run/", "/srv/", "/usr/", "/var/"];
+    const EXTENSIONS: [&str; 2] = [".key", ".pem"];
+
+    let name = name.to_ascii_lowercase();
+    let is_one_path = value.chars().all(|c| c == '/' || is_in_name(c));
+    let is_file = DIRECTORIES.iter().any(|directory| value.starts_with(directory))
+        || EXTENSIONS.iter().any(|extension| value.ends_with(extension));
+    NAMES.iter().any(|ending| name.ends_with(ending)) && is_one_path && is_file
 }
 
 fn is_in_name(c: char) -> bool {
@@ -91,7 +114,9 @@ pub fn find(text: &str, is_secret: impl Fn(&str) -> bool) -> Vec<Range<usize>> {
         if has_value && !name.is_empty() && is_secret(name.trim_start_matches('-')) {
             let value = value_at(rest, head.chars().next_back());
             done = at + 1 + value.end;
-            all.extend(Some(at + 1 + value.start..done).filter(|it| !it.is_empty()));
+            if !value.is_empty() && !is_location(name, &rest[value.clone()]) {
+                all.push(at + 1 + value.start..done);
+            }
         }
     }
     all.sort_by_key(|it| it.start);

@@ -16,9 +16,20 @@ pub fn has_value(element: &Element) -> bool {
     matches!(element.name(), "nvpair" | "recipient")
 }
 
-/// Whether its value was declared as a secret.
+/// Whether its ID has a declaration.
 pub fn is_marked(element: &Element) -> bool {
     element.id().is_some_and(|id| id.contains(MARK))
+}
+
+/// Whether its value is a secret because of its declaration.
+pub fn is_secret(element: &Element) -> bool {
+    is_marked(element) && !element.attr("value").is_some_and(is_address)
+}
+
+/// Whether a value is an IP address or network, which a reference does not make a secret.
+pub fn is_address(value: &str) -> bool {
+    let (address, prefix) = value.split_once('/').unwrap_or((value, "0"));
+    address.parse::<std::net::IpAddr>().is_ok() && prefix.parse::<u8>().is_ok()
 }
 
 /// An ID without its mark.
@@ -54,7 +65,7 @@ pub fn mark(element: &mut Element, declaration: Option<&str>) {
 /// A command line without the declared secrets of the document that it has produced. Their names need not look secret.
 pub fn conceal(command: &str, cib: &Element) -> String {
     let all = cib.child("configuration").into_iter().flat_map(Element::descendants);
-    let values = all.filter(|it| has_value(it) && is_marked(it)).filter_map(|it| it.attr("value"));
+    let values = all.filter(|it| has_value(it) && is_secret(it)).filter_map(|it| it.attr("value"));
     crate::scalar::secret::without_values(command, values)
 }
 
@@ -68,7 +79,7 @@ pub fn tell_executors(input: &mut Element) {
     {
         let pairs = resource.children_named("instance_attributes").flat_map(Element::children);
         let names =
-            Vec::from_iter(pairs.filter(|it| is_marked(it)).filter_map(|it| it.attr("name")));
+            Vec::from_iter(pairs.filter(|it| is_secret(it)).filter_map(|it| it.attr("name")));
         let own = resource
             .id()
             .filter(|_| !names.is_empty())

@@ -16,9 +16,9 @@ pub use crate::scalar::secret::{MASK, RULE, is_hidden, is_secret_name};
 pub fn secret_parts(element: &Element, hidden: &[String]) -> Vec<Range<usize>> {
     let value =
         element.attr("value").filter(|_| !hidden.is_empty() && declared::has_value(element));
-    let Some(value) = value else { return Vec::new() };
+    let Some(value) = value.filter(|value| *value != STORED) else { return Vec::new() };
     let name = element.attr("name");
-    if declared::is_marked(element) || name.is_some_and(|name| is_hidden(hidden, name)) {
+    if declared::is_secret(element) || name.is_some_and(|name| hides_value(hidden, name, value)) {
         return Vec::from_iter(Some(0..value.len()));
     }
     // The keys in the cluster's own maps are names of nodes.
@@ -28,6 +28,12 @@ pub fn secret_parts(element: &Element, hidden: &[String]) -> Vec<Range<usize>> {
         parts.extend(webhook_path(value));
     }
     parts
+}
+
+/// The rule spares the location of a secret. A pattern that the user has given does not.
+fn hides_value(hidden: &[String], name: &str, value: &str) -> bool {
+    let applies = |pattern: &&String| *pattern != RULE || !secret::is_location(name, value);
+    hidden.iter().filter(applies).any(|pattern| is_hidden(std::slice::from_ref(pattern), name))
 }
 
 /// A webhook without other credentials has its secret in the path.
@@ -44,23 +50,17 @@ pub fn shown_value<'a>(element: &'a Element, hidden: &[String]) -> Option<Cow<'a
 
 /// Masks the secrets in an element and its descendants.
 pub fn mask(element: &mut Element, hidden: &[String]) {
-    mask_except(element, hidden, None);
-}
-
-/// A copy with masks, which still shows which parameters are stored outside the CIB.
-pub fn masked(element: &Element, hidden: &[String]) -> Element {
-    let mut copy = element.clone();
-    mask_except(&mut copy, hidden, Some(STORED));
-    copy
-}
-
-fn mask_except(element: &mut Element, hidden: &[String], kept: Option<&str>) {
-    if let Some(Cow::Owned(value)) =
-        shown_value(element, hidden).filter(|_| element.attr("value") != kept)
-    {
+    if let Some(Cow::Owned(value)) = shown_value(element, hidden) {
         element.set_attr("value", value);
     }
-    element.children_mut().for_each(|child| mask_except(child, hidden, kept));
+    element.children_mut().for_each(|child| mask(child, hidden));
+}
+
+/// A copy with masks.
+pub fn masked(element: &Element, hidden: &[String]) -> Element {
+    let mut copy = element.clone();
+    mask(&mut copy, hidden);
+    copy
 }
 
 /// Masks the secrets in free text, such as recorded commands and logs.

@@ -77,7 +77,7 @@ pub fn id_spec(input: Input<'_>) -> Res<'_, (bool, &str)> {
 pub fn score_word(input: Input<'_>) -> Res<'_, &str> {
     word(Expect::Score, Class::Score, |w| {
         let score = w.text.strip_suffix(':')?;
-        (!score.is_empty() && !score.contains(':')).then_some(score)
+        (!score.is_empty() && !score.contains([':', '='])).then_some(score)
     })(input)
 }
 

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use crm_core::alerts::{MAIL, WEBHOOK};
 use crm_core::cib::Element;
 
 /// Every id of a document, and the making of new ones.
@@ -185,6 +186,16 @@ pub fn automatic(element: &Element, prefix: &str) -> String {
             None => prefix,
         },
     }
+}
+
+/// The ID of the recipient at an index, from 0, of an alert.
+///
+/// crmsh counts from 1. `cluster notify add` counts from 0, and stores the URL of a webhook under that ID.
+pub fn recipient_id(alert: &Element, index: usize) -> String {
+    let id = alert.id().unwrap_or_default();
+    let is_numbered = id.strip_prefix("notify-").is_some_and(|rest| rest.parse::<u64>().is_ok());
+    let is_notification = is_numbered && matches!(alert.attr("path"), Some(MAIL | WEBHOOK));
+    format!("{id}-recipient-{}", index + usize::from(!is_notification))
 }
 
 fn suffix(tag: &str) -> Option<&'static str> {

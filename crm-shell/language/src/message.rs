@@ -8,7 +8,9 @@ use std::rc::{Rc, Weak};
 
 use crm_core::scalar::secret;
 
+use crate::token::words;
 use crate::vocabulary::nearest;
+use crate::written::saved_values;
 
 /// How bad it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,20 +79,35 @@ impl Place {
         let width = right[..right.floor_char_boundary(self.span.len())].chars().count();
         let lead: String = left.chars().map(|c| if c == '\t' { '\t' } else { ' ' }).collect();
         let marks = "~".repeat(width.saturating_sub(1));
-        // One asterisk for each character keeps the marks in place.
-        let mut line = format!("{left}{right}");
-        // The error may be that the name of a secret is misspelled.
-        let is_secret = |name: &str| {
-            secret::is_secret_name(name) || nearest(name, ["password", "passwd"]).is_some()
-        };
-        for part in secret::find(&line, is_secret).into_iter().rev() {
-            let mask = "*".repeat(line[part.clone()].chars().count());
-            if !line[part.clone()].starts_with("${") {
-                line.replace_range(part, &mask);
-            }
-        }
+        let line = without_secrets(&format!("{left}{right}"));
         Some(format!("  {line}{end}\n  {lead}^{marks}"))
     }
+}
+
+/// A line of source with an asterisk for each character of a secret, which keeps the marks below it in place.
+fn without_secrets(line: &str) -> String {
+    // The error may be that the name of a secret is misspelled.
+    let is_secret = |name: &str| {
+        secret::is_secret_name(name) || nearest(name, ["password", "passwd"]).is_some()
+    };
+    let mut parts = secret::find(line, is_secret);
+    parts.retain(|part| !line[part.clone()].starts_with("${"));
+    parts.extend(saved_values(line));
+
+    // Or that a space separates it from its value.
+    for (at, _) in line.match_indices("= ") {
+        let name = line[..at].split_whitespace().next_back().unwrap_or_default();
+        if is_secret(name) {
+            let following = words(&line[at + 1..], at + 1);
+            parts.extend(match following {
+                Ok(words) => words.first().map(|word| word.span.clone()),
+                Err(_) => Some(at + 2..line.len()),
+            });
+        }
+    }
+
+    let is_masked = |at: usize| parts.iter().any(|part| part.contains(&at));
+    line.char_indices().map(|(at, c)| if is_masked(at) { '*' } else { c }).collect()
 }
 
 /// One message.

@@ -6,6 +6,7 @@ use crm_core::cib::Element;
 use crm_core::redact::declared::plain_id;
 use crm_core::redact::shown_value;
 
+use crate::ids::recipient_id;
 use crate::roundtrip::is_default;
 use crate::{is_member, is_reference};
 
@@ -16,10 +17,9 @@ fn is_named(element: &Element) -> bool {
 
 /// Whether the recipients of an alert have the IDs that the grammar gives them, which only count them.
 pub fn has_numbered_recipients(alert: &Element) -> bool {
-    let id = alert.id().unwrap_or_default();
-    let mut recipients = alert.children_named("recipient").zip(1..);
+    let mut recipients = alert.children_named("recipient").enumerate();
     recipients
-        .all(|(it, number)| it.id().map(plain_id) == Some(&format!("{id}-recipient-{number}")))
+        .all(|(index, recipient)| recipient.id().map(plain_id) == Some(&recipient_id(alert, index)))
 }
 
 /// What an element says, without IDs, defaults and hidden values.

@@ -26,6 +26,8 @@ pub struct Style {
     pub ids: bool,
     /// Write text beyond ASCII as it is; `ids` implies that.
     pub unicode: bool,
+    /// The values are in their [written form](crate::written) already, and get no escapes.
+    pub verbatim: bool,
     /// Rules and pairs that something refers to; their ids are shown always.
     pub referenced: BTreeSet<String>,
     /// How many nodes there are; a topology that treats all alike is shown without targets.
@@ -369,8 +371,9 @@ pub fn pair(e: &Element, owner: &str, style: &Style) -> String {
     let shown = shown_value(e, &style.hidden);
     let value = shown.as_deref();
     let text = value.map_or(name.to_string(), |v| format!("{name}={}", quote(v)));
+    let is_referenced = |id: &str| style.referenced.iter().any(|target| plain_id(target) == id);
     match e.id() {
-        Some(id) if (style.ids || style.referenced.contains(id)) && automatic(e, owner) != id => {
+        Some(id) if automatic(e, owner) != id && (style.ids || is_referenced(id)) => {
             format!("${id}:{text}")
         }
         _ => text,
@@ -549,9 +552,11 @@ fn recipient(e: &Element, alert: &Element, style: &Style) -> String {
         out.push("{".into());
     }
     out.push(quote(&shown_value(e, &style.hidden).unwrap_or_default()));
+    let description = e.attr("description").filter(|_| style.ids || style.unicode);
+    out.extend(description.map(|text| format!("description={}", quote(text))));
     for child in e.children() {
         if let Some(word) = section_word(Kind::Alert, child.name()) {
-            out.push(set(word, child, plain_id(e.id().unwrap_or_default()), style));
+            out.push(set(word, child, e.id().unwrap_or_default(), style));
         }
     }
     if braces {

@@ -1,7 +1,7 @@
 //! Whether an object survives its own text form, and the listing that depends on it.
 
 use crm_core::cib::{Child, Element};
-use crm_core::redact::declared;
+use crm_core::redact;
 
 use super::grammar::parse;
 use super::ids::{IdStore, assign};
@@ -10,6 +10,7 @@ use super::print::{Style, as_xml, object};
 use super::statement::is_member;
 use super::token::{Content, lines};
 use super::vocabulary::Kind;
+use super::written::{self, Form};
 
 struct Reading<'w> {
     world: &'w dyn World,
@@ -39,32 +40,46 @@ pub fn text_noting(
     world: &dyn World,
     faults: &mut Vec<String>,
 ) -> String {
-    let element = &normalized(element);
+    let mut element = normalized(element);
+    let mut masked = None;
+    if element.descendants().any(written::is_affected) {
+        let form = match style {
+            Style { verbatim: true, .. } => Form::Verbatim,
+            Style { ids: true, hidden, .. } if hidden.is_empty() => Form::Saved,
+            _ => Form::Escaped,
+        };
+        // Writing removes the declarations, on which the masks depend.
+        written::write(masked.insert(redact::masked(&element, &style.hidden)), form);
+        written::write(&mut element, form);
+    }
+    let element = &element;
+    let masked = masked.as_ref().unwrap_or(element);
+
     let unmasked =
         (!style.hidden.is_empty()).then(|| Style { hidden: Vec::new(), ..style.clone() });
     let plain = unmasked.as_ref().unwrap_or(style);
     let has_words = element.child("podman").is_none() || world.schema().has_newer_language();
     let shown = object(kind, element, plain).filter(|_| has_words);
-    let Some(shown) = shown else { return as_xml(element, style) };
+    let Some(shown) = shown else { return as_xml(masked, style) };
     match gives_back(kind, element, &shown, world) {
-        // Scripts get the listing that crmsh prints, which has XML for anything beyond ASCII.
-        Ok(true)
-            if style.ids
-                || style.unicode
-                || shown.lines().all(|l| l.is_ascii() || l.starts_with('#')) =>
-        {
+        Ok(true) if style.ids || style.unicode || shown.lines().all(is_as_in_crmsh) => {
             if style.hidden.is_empty() {
                 shown
             } else {
-                object(kind, element, style).unwrap_or_else(|| as_xml(element, style))
+                object(kind, masked, style).unwrap_or_else(|| as_xml(masked, style))
             }
         }
-        Ok(_) => as_xml(element, style),
+        Ok(_) => as_xml(masked, style),
         Err(fault) => {
             faults.push(fault);
-            as_xml(element, style)
+            as_xml(masked, style)
         }
     }
+}
+
+/// Scripts get the listing that crmsh prints, which has XML for values beyond ASCII. Prose is exempt.
+fn is_as_in_crmsh(line: &str) -> bool {
+    line.is_ascii() || line.starts_with('#') || line.starts_with("\tdescription=")
 }
 
 /// [`text_noting`] without the reasons.
@@ -137,12 +152,6 @@ fn gives_back(
     }
     let mut old = element.clone();
     old.retain(|c| !is_member(c));
-    // The language has no IDs for recipients. A draft restores their marks.
-    while let Some(recipient) =
-        old.find_child_mut(|it| it.name() == "recipient" && declared::is_marked(it))
-    {
-        declared::mark(recipient, None);
-    }
     let mut new = std::mem::replace(&mut statement.element, Element::new("x"));
     if let (None, Some(id), false) = (new.id(), old.id(), kind == Kind::Fencing) {
         let assumed = match kind {

@@ -9,6 +9,7 @@ use nom::combinator::opt;
 use super::attributes::{
     NODE_SECTIONS, Sections, description, id_spec, rules, sections, valued_pairs,
 };
+use super::ids::recipient_id;
 use super::input::{
     Class, Expect, Fault, Input, Res, SchemaVersion, fail, fail_at, keyword, must, no, word,
 };
@@ -238,7 +239,6 @@ pub fn alert<'a>(refs: &References) -> impl FnMut(Input<'a>) -> Res<'a, Statemen
         if let Some(text) = text {
             out.set_attr("description", text);
         }
-        let mut recipients = 0;
         while rest.peek().is_some() {
             if let Ok((after, _)) = keyword("select")(rest) {
                 let (after, select) = select(after)?;
@@ -249,8 +249,7 @@ pub fn alert<'a>(refs: &References) -> impl FnMut(Input<'a>) -> Res<'a, Statemen
                 continue;
             }
             if let Ok((after, _)) = keyword("to")(rest) {
-                recipients += 1;
-                let id = format!("{}-recipient-{recipients}", name.text);
+                let id = recipient_id(&out, out.children_named("recipient").count());
                 let (after, recipient) = recipient(after, &id, &refs)?;
                 out.push(recipient);
                 rest = after;

@@ -6,7 +6,7 @@ use crate::{MASK, quote_word};
 
 /// Joins the words of a command line and masks secrets: those with a well-known name, and those that match `hidden`.
 ///
-/// - `name=value` loses its value.
+/// - `name=value` loses its value, also after a stray space.
 /// - After a name that stands alone (`set passwd x`, `-p passwd -v x`), every later word is masked, and so are the
 ///   values of earlier options.
 /// - An HTTP URL that stands alone is masked, because that of a webhook is a secret.
@@ -38,7 +38,9 @@ pub fn without_secrets<'a>(words: impl IntoIterator<Item = &'a str>, hidden: &[S
         if name_at.is_some_and(|name_at| at > name_at) || (is_before_name && follows_option) {
             return MASK.to_string();
         }
-        if is_webhook(word) {
+        let before = words[..at].last().and_then(|before| assignment(before));
+        let is_detached = before.is_some_and(|(name, value)| value.is_empty() && mentions(name));
+        if is_detached || is_webhook(word) {
             return MASK.to_string();
         }
         let is_option = word.starts_with('-');

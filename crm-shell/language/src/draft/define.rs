@@ -10,8 +10,9 @@ use super::{Editing, Result, consequences, refused};
 use crate::agents::default_provider;
 use crate::check::About;
 use crate::configuration::Configuration;
-use crate::message::{Message, Place, Source};
+use crate::message::{Message, Place, Severity, Source};
 use crate::notation::convert;
+use crate::slips::{self, Slip};
 use crate::{Kind, MASK, Notes, SchemaVersion, Statement, Word, World, parse, secrets};
 
 /// What the grammar needs to know about a draft.
@@ -59,10 +60,24 @@ impl Editing<'_> {
             }
         }
         let world = DraftWorld { configuration: &self.draft.now, providers };
-        parse(words, &world, &Notes::default()).map_err(|fault| {
-            let place = Place { source: source.clone(), span: fault.span };
-            Message::error(fault.message).at(Some(place)).into()
-        })
+        let at = |span| Some(Place { source: source.clone(), span });
+        let warning = |slip: Slip| Message::warning(slip.text).at(at(slip.span)).help(slip.help);
+        self.messages.extend(slips::typographic_quotes(words).map(warning));
+
+        let mut statement = parse(words, &world, &Notes::default()).map_err(|fault| {
+            // The grammar's own message would quote the secret.
+            match slips::detached(words).find(|value| value.word.span == fault.span) {
+                Some(value) => Message { severity: Severity::Error, ..warning(value.slip()) },
+                None => Message::error(fault.message).at(at(fault.span)),
+            }
+        })?;
+
+        for value in slips::detached(words) {
+            if value.conceal(&mut statement.element) {
+                self.messages.push(warning(value.slip()));
+            }
+        }
+        Ok(statement)
     }
 
     /// Converts a statement in older notation for the schema in use, and reports each conversion.
@@ -117,7 +132,9 @@ impl Editing<'_> {
             statement.id.as_ref().map(|id| Place { source: source.clone(), span: id.span.clone() });
         let added = self.draft.now.add(statement).map_err(|e| refused(&e, place))?;
         self.draft.remember(&added.id, words, source);
-        if !marks.is_empty() || words.iter().any(|word| word.text.contains(MASK)) {
+        // A listing has no marks, neither on masked values nor in references to pairs.
+        let may_lack_mark = |word: &Word| word.text.contains(MASK) || word.text.starts_with('@');
+        if !marks.is_empty() || words.iter().any(may_lack_mark) {
             self.mark(marks, false);
         }
         for missing in &added.missing {

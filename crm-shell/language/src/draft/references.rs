@@ -1,7 +1,6 @@
 //! References to secrets in statements: filling them in, and keeping them [declared](crm_core::redact::declared).
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeMap;
 
 use crm_core::cib::Element;
 use crm_core::redact::declared;
@@ -9,67 +8,12 @@ use crm_core::redact::declared;
 use super::{Editing, Result};
 use crate::message::{Message, Place};
 use crate::secrets::name;
+pub use crate::written::Secret;
+use crate::written::{Saved, has_reference, has_syntax, substitute};
 use crate::{MASK, Statement, is_member};
 
 /// Reads a secret to which the named file refers, or tells why it cannot.
 pub type SecretReader = fn(&str, Secret<'_>) -> std::result::Result<String, String>;
-
-/// A value that a file only refers to, as `${env:NAME}` or `${file:PATH}`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Secret<'a> {
-    /// An environment variable.
-    Variable(&'a str),
-    /// A file, relative to the one that refers to it.
-    File(&'a str),
-}
-
-/// A value with its references replaced; `None` if it has none.
-fn substitute(
-    value: &str,
-    read: impl Fn(Secret<'_>) -> std::result::Result<String, String>,
-) -> Option<std::result::Result<String, String>> {
-    let mut parts = value.split("${");
-    let (mut filled, mut has_reference) = (parts.next()?.to_string(), false);
-    for part in parts {
-        let is_kind = |kind: &str| ["env", "file"].iter().any(|it| it.eq_ignore_ascii_case(kind));
-        let Some((kind, rest)) = part.split_once(':').filter(|(kind, _)| is_kind(kind)) else {
-            filled.extend(["${", part]);
-            continue;
-        };
-        let (secret, after) = match (kind, rest.split_once('}')) {
-            ("env", Some((name, after))) => (read(Secret::Variable(name)), after),
-            ("file", Some((path, after))) => (read(Secret::File(path)), after),
-            _ => return Some(Err("a secret is written ${env:NAME} or ${file:PATH}".into())),
-        };
-        match secret {
-            Ok(secret) => filled.extend([&secret, after]),
-            Err(why) => return Some(Err(why)),
-        }
-        has_reference = true;
-    }
-    has_reference.then_some(Ok(filled))
-}
-
-impl fmt::Display for Secret<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Secret::Variable(name) => write!(f, "${{env:{name}}}"),
-            Secret::File(path) => write!(f, "${{file:{path}}}"),
-        }
-    }
-}
-
-impl Secret<'_> {
-    /// A reference to a variable that is named after a value and its object, and is not among the `taken` ones yet.
-    pub fn new_variable(object: &str, name: &str, taken: &mut BTreeSet<String>) -> String {
-        let plain = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
-        let mut variable: String = format!("{object}_{name}").chars().map(plain).collect();
-        while !taken.insert(variable.clone()) {
-            variable.push('_');
-        }
-        Secret::Variable(&variable).to_string()
-    }
-}
 
 /// What becomes of a reference that cannot be read.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -119,12 +63,6 @@ fn key(pair: &Element, object: &str) -> [String; 3] {
     [object, name(pair), pair.attr("value").unwrap_or_default()].map(String::from)
 }
 
-fn has_reference(element: &Element) -> bool {
-    element
-        .attr("value")
-        .is_some_and(|it| it.contains("${") && substitute(it, |_| Ok(String::new())).is_some())
-}
-
 /// The declarations of a configuration.
 pub(super) fn marks(configuration: &Element) -> Marks {
     let mut all = Marks::new();
@@ -145,10 +83,11 @@ impl Editing<'_> {
         unreadable: Unreadable,
     ) -> Result<Marks> {
         let (mut marks, mut failure) = (Marks::new(), None);
+        // As in `visit_values`, a node goes by its name.
         let id = statement
-            .id
-            .as_ref()
-            .map(|it| &*it.id)
+            .element
+            .attr("uname")
+            .or(statement.id.as_ref().map(|name| name.id.as_str()))
             .or(statement.kind.default_id())
             .unwrap_or_default()
             .to_string();
@@ -156,16 +95,20 @@ impl Editing<'_> {
             statement.embedded.iter_mut().map(|it| (it.id().unwrap_or_default().to_string(), it));
         for (id, element) in members
             .chain([(id, &mut statement.element)])
-            .filter(|(_, it)| it.descendants().any(has_reference))
+            .filter(|(_, it)| it.descendants().any(has_syntax))
         {
             visit_values(element, &id, &mut |pair, object| match self
                 .value_of(pair, object, origin, unreadable)
             {
                 Ok(None) => {}
                 Ok(Some(value)) => {
-                    let declaration = pair.attr("value").unwrap_or_default().to_string();
+                    let written = pair.attr("value").unwrap_or_default().to_string();
+                    let is_secret = has_reference(&written) && !declared::is_address(&value);
                     pair.set_attr("value", value);
-                    marks.insert(key(pair, object), declaration);
+                    if is_secret {
+                        let saved = Saved::parse(&written).map(|saved| saved.declaration);
+                        marks.insert(key(pair, object), saved.unwrap_or(&written).into());
+                    }
                 }
                 Err(why) => failure = Some(format!("{object}: {}: {why}", name(pair))),
             });
@@ -181,9 +124,13 @@ impl Editing<'_> {
         origin: &Origin<'_>,
         unreadable: Unreadable,
     ) -> std::result::Result<Option<String>, String> {
-        let Some(written) = pair.attr("value").filter(|_| has_reference(pair)) else {
+        let Some(written) = pair.attr("value").filter(|_| has_syntax(pair)) else {
             return Ok(None);
         };
+        if let Some(saved) = Saved::parse(written) {
+            return Ok(Some(saved.value.into()));
+        }
+
         let (start, name) = (&self.draft.start, name(pair));
         let old = start.find(object).or(start.find_node(object));
         let old = Vec::from_iter(
@@ -205,19 +152,21 @@ impl Editing<'_> {
         if unreadable == Unreadable::Tolerated
             && old.iter().any(|it| it.attr("value") == Some(written))
         {
-            warn(format!("has the text {written} as its value; 'crm apply' fills it in"));
+            if has_reference(written) {
+                warn(format!("has the text {written} as its value; 'crm apply' fills it in"));
+            }
             return Ok(None);
         }
         let file = origin.file.unwrap_or_default();
-        match substitute(written, |secret| (self.draft.read_secret)(file, secret)).transpose() {
+        match substitute(written, |secret| (self.draft.read_secret)(file, secret)) {
             Ok(value) => {
                 let is_new = |value: &str| old.iter().all(|it| it.attr("value") != Some(value));
-                if value.as_ref().is_some_and(|it| it.trim() != it && is_new(it)) {
+                if has_reference(written) && value.trim() != value && is_new(&value) {
                     warn(format!(
                         "begins or ends with white space, which is kept; check {written}"
                     ));
                 }
-                Ok(value.filter(|it| it != written))
+                Ok(Some(value).filter(|value| value != written))
             }
             Err(why) if unreadable == Unreadable::Refused => Err(why),
             Err(why) if unreadable == Unreadable::NotCompared => {

@@ -10,7 +10,7 @@ use crm_core::model::ownership;
 use crm_language::configuration::{Configuration, Object};
 use crm_language::draft::Method;
 use crm_language::message::Message;
-use crm_language::{Kind, Reference, Statement, Style, is_reference, xml_lines};
+use crm_language::{Kind, Reference, Statement, Style, is_reference, written, xml_lines};
 
 use crate::command::Call;
 use crate::editor::{self, open};
@@ -270,6 +270,9 @@ pub fn cib_xml(
     cib.retain(|_| false);
     cib.push(configuration);
     let mut out = String::from("<?xml version=\"1.0\" ?>\n");
+    if cib.descendants().any(written::has_syntax) && style.ids {
+        out.extend([written::LITERAL_DOCUMENT, "\n"]);
+    }
     xml_lines(&cib, 0, &mut out);
     out
 }

@@ -152,7 +152,7 @@ fn show(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     let json = session.printer.json;
     let sorted = session.options.is_set("sort_elements");
-    let unicode = json || session.printer.terminal;
+    let unicode = json || session.printer.terminal || session.access.is_live();
     let editor = open(session)?;
     let style = Style { hidden: hide, ids, unicode, ..editor.now.style() };
     let mut strange = Vec::new();

@@ -344,7 +344,7 @@ fn as_text(session: &mut Session, cib: &Element, status: bool) -> Result<String,
     }
     let configuration = Configuration::new(cib);
     let hidden = session.options.hidden();
-    let style = crm_language::Style { hidden, ..configuration.style() };
+    let style = crm_language::Style { hidden, unicode: true, ..configuration.style() };
     let selection = configuration.select(&[], &configuration)?;
     let text: Vec<String> =
         selection.objects.iter().map(|o| configuration.show(o, &style)).collect();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crm_core::cib::Element;
 use crm_language::configuration::{Configuration, Object};
 use crm_language::draft::{Draft, Secret};
-use crm_language::{Kind, Style, secrets};
+use crm_language::{Kind, Style, secrets, written};
 
 use super::objects::Change;
 
@@ -24,10 +24,11 @@ fn with_variables(
     variables: &mut BTreeSet<String>,
 ) -> String {
     let mut element = object.element.clone();
+    written::escape_values(&mut element);
     secrets::mask_unchanged(object.kind, &mut element, &draft.start, hidden, &mut |name| {
         Secret::new_variable(object.element.attr("uname").unwrap_or(object.id), name, variables)
     });
-    let style = Style { unicode: true, ..draft.now.style() };
+    let style = Style { unicode: true, verbatim: true, ..draft.now.style() };
     draft.now.show(&Object { element: &element, ..object.clone() }, &style)
 }
 

@@ -153,7 +153,7 @@ fn names_to_mask(configured: &[String], cib: Option<&Element>) -> Vec<String> {
     let pairs = cib.into_iter().flat_map(Element::descendants);
     let stored = pairs.filter(|pair| {
         pair.attr("value") == Some(crm_lrm::secrets::REFERENCE)
-            || crm_core::redact::declared::is_marked(pair)
+            || crm_core::redact::declared::is_secret(pair)
     });
     let stored = stored.filter_map(|pair| pair.attr("name")).map(str::to_string);
     let all = configured.iter().cloned().chain([crm_core::redact::RULE.into()]).chain(stored);
@@ -163,7 +163,7 @@ fn names_to_mask(configured: &[String], cib: Option<&Element>) -> Vec<String> {
 /// Writes the CIB and the configuration. Returns the latter, without secrets.
 fn documents(writer: &Writer, cib: &Element) -> Result<Configuration> {
     let configuration = Configuration::new(&writer.write_document(CIB, cib)?);
-    let style = configuration.style();
+    let style = crm_language::Style { unicode: true, ..configuration.style() };
     let mut text = String::new();
     for object in configuration.select(&[], &configuration)?.objects {
         text.push_str(&configuration.show(&object, &style));

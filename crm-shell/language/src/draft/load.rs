@@ -14,6 +14,7 @@ use super::{Editing, Rejected, Result, consequences, kept_records, refused};
 use crate::configuration::{self, Added, Configuration, references};
 use crate::message::{Message, Place, Source};
 use crate::notation::whole_of;
+use crate::written::LITERAL_DOCUMENT;
 use crate::{Content, Kind, Reference, SchemaVersion, Statement, Word, World as _, legacy, lines};
 
 /// What happens to the existing objects when others are loaded.
@@ -52,6 +53,10 @@ impl Loaded {
         editing: &mut Editing<'_>,
         unreadable: Unreadable,
     ) -> Result<Marks> {
+        if self.is_filled_in {
+            return Ok(Marks::new());
+        }
+
         let origin = Origin { file: self.source.name.as_deref(), place: self.place() };
         self.is_filled_in = true;
         editing.fill_in(&mut self.statement, &origin, unreadable)
@@ -299,11 +304,16 @@ impl Editing<'_> {
         }
         let configuration = Configuration::new(&document);
         let source = Rc::new(Source { name: Some(file.to_string()), text: String::new() });
+        let is_filled_in = text.lines().take(2).any(|line| line == LITERAL_DOCUMENT);
         let mut loaded = Vec::new();
         for o in configuration.objects().iter().filter(|o| o.parent.is_none()) {
             let statement = Statement::of_element(o.kind, o.element, Reference::unplaced(o.id));
             for statement in self.convert(statement) {
-                loaded.push(Loaded { source: source.clone(), ..Loaded::unplaced(statement) });
+                loaded.push(Loaded {
+                    source: source.clone(),
+                    is_filled_in,
+                    ..Loaded::unplaced(statement)
+                });
             }
         }
         Ok(loaded)
@@ -345,7 +355,7 @@ impl Editing<'_> {
 
     fn fill_in_all(&mut self, loaded: &mut [Loaded]) -> Result<Marks> {
         let mut marks = Marks::new();
-        for item in loaded.iter_mut().filter(|it| !it.is_filled_in) {
+        for item in loaded {
             marks.append(&mut item.fill_in(self, Unreadable::Tolerated)?);
         }
         Ok(marks)

@@ -59,4 +59,6 @@ pub use typed::without_secrets;
 pub use vocabulary::Kind;
 
 #[cfg(test)]
+mod saving_tests;
+#[cfg(test)]
 mod tests;

@@ -111,6 +111,21 @@ fn what_cannot_be_converted_is_refused_with_the_way_out() {
 }
 
 #[test]
+fn text_that_looks_like_a_reference_survives_save_and_load() {
+    for form in ["", "xml"] {
+        let original = File::new("pacemaker-4.0", "");
+        original.configure("primitive app ocf:x:y params options=-Dpath=$${env:PATH}");
+        let saved = original.write("saved", "");
+        original.configure(&format!("save {form} {saved}"));
+
+        let copy = File::new("pacemaker-4.0", "");
+        copy.configure(&format!("load {form} update {saved}"));
+        let stored = copy.run("configure show xml app").text;
+        assert!(stored.contains("value=\"-Dpath=${env:PATH}\""), "{stored}");
+    }
+}
+
+#[test]
 fn a_lifetime_and_text_beyond_ascii_survive_save_and_load() {
     let file = File::new("pacemaker-3.9", LIFETIME);
     file.configure("primitive de ocf:x:y description=Größe params name=主库");

@@ -88,6 +88,7 @@ impl Rules {
                 let part = (done.len() < graph.work()).then(|| subgraph(&graph, &done));
                 let executed = part.as_ref().unwrap_or(&graph);
                 let is_known = |name: &str| plan.named(name).is_some();
+                erase_restarted_histories(cib, executed);
                 simulate(executed, cib, &is_known, &[], Missing::default(), self.now.epoch)?;
                 self.record_unfencing(cib, executed)?;
                 forget_outdated_digests(cib, executed);
@@ -175,15 +176,24 @@ fn forget_outdated_digests(cib: &mut Element, executed: &Graph) {
     }
 }
 
+/// The nodes and resources of an operation's actions.
+fn places<'a>(executed: &'a Graph, operation: &str) -> BTreeSet<(&'a String, &'a String)> {
+    let actions = executed.included().filter(|(_, action)| action.operation == operation);
+    actions
+        .filter_map(|(_, action)| Some((&action.node.as_ref()?.id, &action.resource.as_ref()?.id)))
+        .collect()
+}
+
+/// A simulated start keeps the agent that a history names, so the next transition would restart the resource again.
+fn erase_restarted_histories(cib: &mut Element, executed: &Graph) {
+    for (node, resource) in places(executed, "delete").intersection(&places(executed, "start")) {
+        StatusMut::new(cib).forget_resource(node, resource);
+    }
+}
+
 /// As the daemon does for a resource whose agent has changed. The failures of the old agent no longer prevent a start then.
 fn erase_histories(cib: &mut Element, executed: &Graph) {
-    let places = |operation: &str| {
-        let actions = executed.included().filter(|(_, action)| action.operation == operation);
-        BTreeSet::from_iter(
-            actions.filter_map(|(_, it)| Some((&it.node.as_ref()?.id, &it.resource.as_ref()?.id))),
-        )
-    };
-    for (node, resource) in places("delete").difference(&places("start")) {
+    for (node, resource) in places(executed, "delete").difference(&places(executed, "start")) {
         StatusMut::new(cib).forget_resource(node, resource);
     }
 }

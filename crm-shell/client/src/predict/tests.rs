@@ -140,3 +140,17 @@ fn nothing_is_said_to_start_on_a_remote_node_that_does_not_answer() {
         .after;
     assert!(after.iter().any(|place| place.primitive == "d" && place.nodes == ["r1"]), "{after:?}");
 }
+
+#[test]
+fn a_changed_agent_restarts_its_group_once() {
+    let cib = Snapshot::new(stack());
+    let mut changed = Element::clone(&cib);
+    let primitive = changed.child_or_insert("configuration").find_id_mut("fs").unwrap();
+    primitive.set_attr("type", "Delay");
+
+    let predictor = Predictor::new(&mut FileAccess::in_memory(Element::clone(&cib)), &cib).unwrap();
+    let effects = predictor.change(&changed, &[]).unwrap().effects;
+
+    let lines = effects.iter().map(|effect| format!("{} {}", effect.action, effect.subject));
+    assert_eq!(Vec::from_iter(lines), ["restart fs", "restart app"]);
+}

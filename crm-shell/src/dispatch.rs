@@ -297,7 +297,9 @@ impl Session {
                     .into_iter()
                     .filter(|it| level == Level::Root && it.commands().iter().any(is_it))
                     .peekable();
-                if homes.peek().is_some() {
+                if let Some(advice) = table::advice_instead_of(level, &name.text) {
+                    message = message.help(advice);
+                } else if homes.peek().is_some() {
                     let all =
                         Vec::from_iter(homes.map(|it| format!("'{} {}'", it.name(), name.text)));
                     message = message.help(format!("{} is there", all.join(" or ")));

@@ -99,6 +99,20 @@ pub fn find(level: Level, word: &str, guess: bool) -> Found {
     Found::None(nearest(&lower, available(level).map(|c| c.name)).into_iter().collect())
 }
 
+/// What to use for a verb that users know from pcs. The command with the nearest spelling often does the opposite.
+pub fn advice_instead_of(level: Level, word: &str) -> Option<&'static str> {
+    Some(match (level, word) {
+        (Level::Resource, "delete" | "remove") => "'configure delete ID' deletes a resource",
+        (Level::Resource | Level::Configure, "ungroup") => {
+            "'configure delete GROUP' dissolves a group, and its members keep running"
+        }
+        (Level::Resource | Level::Configure, "unclone") => {
+            "'configure delete --force CLONE' deletes only the clone, and one instance of its resource keeps running"
+        }
+        _ => return None,
+    })
+}
+
 /// Whether a word is a command of a level, or its unique beginning.
 pub fn names_command(level: Level, word: &str) -> bool {
     matches!(find(level, word, false), Found::Exact(_) | Found::Old(_))

@@ -129,3 +129,11 @@ fn lvs_follows_the_rules_of_a_batch() {
     let (_, output) = shell.batch("lvs check /no/such/file\nlvs reload");
     assert!(output.contains("not run, because an earlier command has failed"), "{output}");
 }
+
+#[test]
+fn a_verb_of_pcs_is_answered_with_its_equivalent() {
+    for line in ["resource delete db", "configure ungroup db", "configure unclone db"] {
+        let (status, said) = with_db().batch(line);
+        assert!(status == 1 && said.contains("'configure delete "), "{said}");
+    }
+}

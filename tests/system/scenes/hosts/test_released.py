@@ -1,8 +1,9 @@
-"""Runs the same scripts on a cluster of the last release and on one of this build, and compares what they do."""
+"""Runs the same scripts on a cluster of a release and on one of this build, and compares what they do."""
 
 import json
 import re
 import unittest
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
@@ -26,7 +27,9 @@ PAGES = ["assess", "automation", "changes", "layouts", "monitoring", "nodes", "u
 UNFIT = r"cluster (init|join|remove|st|restart|roll|rotate|address)|node (rename|fence)|timeout |until |&$|--listen|--watch|REVISION|\b(PT)?\d+[hHmM]$"
 API = """api() { curl -sk -H "Authorization: Bearer $(cat /root/token)" -H 'Content-Type: application/json' https://localhost:7630/api/v1/$1 ${2:+-d "$2"}; }"""
 RESET = "cibadmin -Q -o configuration | cmp -s /root/base.xml || { cibadmin --replace -o configuration -x /root/base.xml; crm -w resource cleanup; }"
-SEPARATOR = "\n=== the configuration\n"
+SEPARATOR = "\n=== the CIB before and after\n"
+# The release whose results are binding. A later one may differ where it has guessed a rename.
+FIRST = "0.3.0"
 
 
 def lines(name):
@@ -68,33 +71,73 @@ def meaning(element, path=""):
             yield from meaning(child, path)
 
 
+def instances(cib):
+    """Maps each running instance to its resource. The key of a start identifies it, even after a rename."""
+    running = {}
+    for node in cib.iter("node_state"):
+        for history in node.iter("lrm_resource"):
+            for last in (op for op in history if op.get("id").endswith("_last_0") and op.get("rc-code") == "0"):
+                if last.get("operation") == "start":
+                    running[last.get("transition-key")] = history.get("id").partition(":")[0]
+    return running
+
+
+@dataclass
+class Work:
+    """The resources that a command has started and stopped, once for each instance."""
+
+    started: Counter
+    stopped: Counter
+    commits: int
+
+    @classmethod
+    def between(cls, before, after):
+        old, new = instances(before), instances(after)
+        started = Counter(name for key, name in new.items() if key not in old)
+        stopped = Counter(name for key, name in old.items() if key not in new)
+        return cls(started, stopped, int(after.get("epoch")) - int(before.get("epoch")))
+
+    def summary(self, with_restarts):
+        started = self.started if with_restarts else self.started - self.stopped
+        stopped = self.stopped if with_restarts else self.stopped - self.started
+        return f"started {sorted(started.elements())} and stopped {sorted(stopped.elements())}"
+
+
 @dataclass
 class Outcome:
     status: int
     output: str
     effect: set
     fields: set
+    work: Work
 
-    def breaks(self, old):
+    def breaks(self, old, is_awaited):
         if self.status:
             return f"exits with {self.status}: {self.output}"
         if self.effect != old.effect:
             return f"has another effect: lost {old.effect - self.effect}, new {self.effect - old.effect}"
+        # If a command reverts its own commit without waiting, a restart depends on the timing.
+        with_restarts = is_awaited or old.work.commits <= 1
+        if self.work.summary(with_restarts) != old.work.summary(with_restarts):
+            return f"has {self.work.summary(with_restarts)}, but the release has {old.work.summary(with_restarts)}"
         objects = {"", *(path for path, _ in self.fields)}
         lost = sorted(f"{path}.{name}" for path, name in old.fields - self.fields if path in objects)
         return f"lacks the fields {lost}" if lost else None
 
 
 def run(host, command, reset):
-    after = f"crm cluster wait 60 > /dev/null; printf '{SEPARATOR}'; cibadmin -Q -o configuration"
-    result = host.attempt(f"set +e; cd /root; {API}\n{{ {RESET if reset else ':'}; }} > /dev/null 2>&1\n(\n{command}\n)\nstatus=$?; {after}; exit $status")
-    printed, _, configuration = result.stdout.rpartition(SEPARATOR)
+    before = f"{{ {RESET if reset else ':'}; }} > /dev/null 2>&1; cibadmin -Q > /root/before.xml"
+    after = f"crm cluster wait 60 > /dev/null; printf '{SEPARATOR}<pair>'; cat /root/before.xml; cibadmin -Q; echo '</pair>'"
+    result = host.attempt(f"set +e; cd /root; {API}\n{before}\n(\n{command}\n)\nstatus=$?; {after}; exit $status")
+    printed, _, documents = result.stdout.rpartition(SEPARATOR)
+    earlier, later = ElementTree.fromstring(documents)
     names = set()
     for line in printed.splitlines():
         with suppress(ValueError):
             names |= set(fields(json.loads(line)))
     shadow = re.search(r"(?s)<configuration>.*</configuration>", printed) if "crm -c e" in command else None
-    return Outcome(result.status, printed + result.stderr, set(meaning(ElementTree.fromstring(shadow[0] if shadow else configuration))), names)
+    configuration = ElementTree.fromstring(shadow[0]) if shadow else later.find("configuration")
+    return Outcome(result.status, printed + result.stderr, set(meaning(configuration)), names, Work.between(earlier, later))
 
 
 def prepare(lab, package):
@@ -114,15 +157,19 @@ class ReleasedScripts(unittest.TestCase):
         broken, compared = {}, 0
         with Lab(2, mtu=OLD_MTU) as old_lab, Lab(2) as new_lab, ThreadPoolExecutor() as pool:
             hosts = list(pool.map(prepare, [old_lab, new_lab], [OLD, CURRENT]))
+            release = hosts[0].run("crm --version").split()[1]
             for script in corpus(hosts[0]):
                 for number, command in enumerate(script):
                     old, new = pool.map(run, hosts, [command] * 2, [number == 0] * 2)
                     compared += old.status == 0
-                    if old.status == 0 and (reason := new.breaks(old)):
+                    if old.status == 0 and (reason := new.breaks(old, command.startswith(("crm -w ", "crm -F -w ")))):
                         broken[command] = reason
                     if old.effect != new.effect:
                         break
-        print(f"{compared} commands have succeeded with the last release")
+        print(f"{compared} commands have succeeded with release {release}")
         self.assertGreater(compared, 200)
-        self.assertEqual({command: reason for command, reason in broken.items() if command not in lines("corrected")}, {})
-        self.assertEqual(sorted(broken), sorted(lines("corrected")), "a listed correction makes no difference")
+
+        excused = lines("corrected") + ([] if release == FIRST else lines("guessed"))
+        self.assertEqual({command: reason for command, reason in broken.items() if command not in excused}, {})
+        if release == FIRST:
+            self.assertEqual(sorted(broken), sorted(excused), "a listed correction makes no difference")

@@ -1,22 +1,31 @@
 //! The client's part of a change: its guards, the wait for its outcome, and its rollback. The cluster itself carries out
 //! removals and renames; see [`crm_core::model::change`].
+//!
+//! Statements are committed with [`Client::submit`] and awaited with [`Client::await_change`]. A declaration has a preview
+//! and guards, and [`Client::execute`] does both for it. All have the same wait. A declaration is a complete result, so it
+//! also fails if one of its own resources has no node to run on; after a statement that is a warning, since the next
+//! one may allow a node.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_api::proto::CleanupRequest;
 use crm_core::cib::Element;
+use crm_core::model::change;
 use crm_core::model::status::{self, failures};
 use crm_language::Kind;
+use crm_language::configuration::Configuration;
 use crm_language::diff::{Change, Fate};
 use crm_language::message::Message;
 
 use crate::action::Action;
+use crate::changeset::Changeset;
 use crate::client::{Client, WAIT};
 use crate::commit::{Commit, Terms};
 use crate::error::{Reason, Result};
 use crate::outcome::{UNDO, in_force, with_way_back};
 use crate::predict::{Effect, Outlook};
+use crate::preview::Preview;
 use crate::revisions::number;
 
 /// The part of the time for a rollback that is left for the confirmation.
@@ -42,14 +51,27 @@ pub enum Watched {
     RolledBack,
 }
 
-/// The resources that are predicted to run, and the new ones, which may have nowhere to run.
-fn expected_to_run(changes: &[Change], outlook: &Outlook) -> BTreeSet<String> {
-    let placed = outlook.placement.iter().filter(|it| !it.after.is_empty()).map(|it| &it.resource);
-    placed.chain(resources(changes, Fate::Added)).cloned().collect()
+/// The primitives that are predicted to run, and the new clones that are predicted to be promoted.
+fn expected_to_run(
+    wanted: &Configuration,
+    changes: &[Change],
+    outlook: &Outlook,
+) -> BTreeSet<String> {
+    let placed = outlook.placement.iter().filter(|placement| !placement.after.is_empty());
+
+    let promoted = outlook.after.iter().filter(|place| place.is_promoted);
+    let promoted: BTreeSet<&str> = promoted.map(|place| place.primitive.as_str()).collect();
+    let is_promoted = |id: &&String| {
+        let parts = wanted.find_resource(id).map(|found| change::primitives(found.element));
+        parts.into_iter().flatten().any(|part| promoted.contains(part))
+    };
+    let clones = resources(changes, Fate::Added).filter(is_promoted);
+
+    placed.map(|placement| &placement.resource).chain(clones).cloned().collect()
 }
 
 fn resources(changes: &[Change], fate: Fate) -> impl Iterator<Item = &String> {
-    let kinds = [Kind::Primitive, Kind::Clone];
+    let kinds = [Kind::Primitive, Kind::Clone, Kind::Master];
     let is_meant =
         move |it: &&Change| it.change == fate && kinds.iter().any(|kind| kind.keyword() == it.kind);
     changes.iter().filter(is_meant).map(|it| &it.id)
@@ -104,6 +126,64 @@ impl Guards {
 }
 
 impl Client<'_> {
+    /// Commits a configuration that has passed the checks. Returns the CIB before it, for
+    /// [`await_change`](Self::await_change).
+    ///
+    /// # Errors
+    /// Those of [`commit`](Self::commit).
+    pub fn submit(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<Element> {
+        // A draft may have been open for hours, and what has failed meanwhile is not its result.
+        let before = match self.settings.wait && self.access.is_live() {
+            true => self.cib()?,
+            false => commit.base.clone(),
+        };
+
+        self.commit(commit, terms)?;
+        Ok(before)
+    }
+
+    /// If the settings ask for it, [`await_services`](Self::await_services). An error names the way back.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn await_change(&mut self, before: &Element) -> Result<()> {
+        if !self.settings.wait || !self.access.is_live() {
+            return Ok(());
+        }
+
+        let has_committed = self.cib()?.child("configuration") != before.child("configuration");
+        self.await_services(before)
+            .map_err(|error| with_way_back(error, has_committed.then(|| UNDO.into())))
+    }
+
+    /// Waits until the cluster has carried out what was committed since the CIB `before`.
+    ///
+    /// # Errors
+    /// Those of [`wait`](Self::wait); [`Error::Failed`](crate::Error::Failed) if a failure has left a resource down, or
+    /// one that was predicted to run does not.
+    pub fn await_services(&mut self, before: &Element) -> Result<()> {
+        let expected = self.expected_since(before)?;
+        in_force(self.miss(before, &expected, WAIT)?)
+    }
+
+    /// What should run after the commits since the CIB `before`, including those of others.
+    pub(crate) fn expected_since(&mut self, before: &Element) -> Result<BTreeSet<String>> {
+        let mut changeset = Changeset::new(before.clone());
+        changeset.draft.now = Configuration::new(&self.cib()?);
+
+        match self.preview_changeset(&changeset) {
+            Ok(Preview { changes, outlook, .. }) => {
+                Ok(expected_to_run(&changeset.draft.now, &changes, &outlook))
+            }
+            Err(error) => {
+                self.warn(format!(
+                    "the outcome cannot be predicted, so only failures count: {error}"
+                ));
+                Ok(BTreeSet::new())
+            }
+        }
+    }
+
     /// Commits a configuration that has passed the checks and [`Guards::refusal`], and watches its outcome. Without
     /// `changes` it still waits, because an earlier attempt may have made them and failed.
     ///
@@ -120,7 +200,9 @@ impl Client<'_> {
         let expected = if changes.is_empty() {
             guards.subjects.clone()
         } else {
-            expected_to_run(changes, outlook)
+            let mut expected = expected_to_run(commit.wanted, changes, outlook);
+            expected.extend(resources(changes, Fate::Added).cloned());
+            expected
         };
         // Unchanged files can still declare a value as a secret. That can wait, whatever prevents the commit: scripts apply
         // unchanged files during a failover, without write access, and to read-only CIB files.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use crm_core::cib::{Element, Version, upgrade};
+use crm_core::cib::{Element, upgrade};
 use crm_core::model::status::{self, Standing, history::base};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
@@ -64,8 +64,12 @@ impl Earlier<'_> {
         let mut primitives = primitives_of(current, &[resource.into()]);
         primitives.insert(resource.into());
 
-        let is_new = |id: &str| !failure_keys(current, id).is_subset(&failure_keys(self.cib, id));
-        primitives.iter().any(|id| has_failed(problems, id) && is_new(id))
+        primitives.iter().any(|id| has_failed(problems, id) && self.lacks_failure(current, id))
+    }
+
+    /// Whether the `current` CIB records a failure of this primitive that the earlier one does not.
+    fn lacks_failure(&self, current: &Element, primitive: &str) -> bool {
+        !failure_keys(current, primitive).is_subset(&failure_keys(self.cib, primitive))
     }
 }
 
@@ -94,6 +98,11 @@ fn subject(problem: &Problem) -> &str {
 
 fn has_failed(problems: &[Problem], resource: &str) -> bool {
     problems.iter().any(|it| it.code == Code::OperationFailed && subject(it) == resource)
+}
+
+/// Unlike other failures, this one is normal on a node that lacks the software, so it must not end the wait for a promotion.
+fn has_failed_probe(problems: &[Problem], resource: &str) -> bool {
+    problems.iter().any(|problem| problem.code == Code::ProbeFailed && subject(problem) == resource)
 }
 
 /// A fencing or a failed operation that a CIB records.
@@ -163,22 +172,6 @@ pub(crate) fn with_way_back(error: Error, way_back: Option<String>) -> Error {
 }
 
 impl Client<'_> {
-    /// If the settings ask for it, waits for the cluster after a change of the CIB `before`.
-    ///
-    /// # Errors
-    /// Those of [`wait`](Self::wait); [`Error::Failed`] if the change has left a resource down because of a failure.
-    pub fn await_change(&mut self, before: &Element) -> Result<()> {
-        if !self.settings.wait {
-            return Ok(());
-        }
-
-        self.await_goal(before, &Goal::default()).map_err(|error| {
-            let epoch = |cib: &Element| Version::of(cib).epoch;
-            let has_committed = self.cib().is_ok_and(|cib| epoch(&cib) != epoch(before));
-            with_way_back(error, has_committed.then(|| UNDO.into()))
-        })
-    }
-
     /// The wait that `-w` asks for.
     pub(crate) fn await_goal(&mut self, before: &Element, goal: &Goal) -> Result<()> {
         in_force(self.await_outcome(before, goal, WAIT)?)?;
@@ -186,20 +179,7 @@ impl Client<'_> {
     }
 
     /// Waits until the cluster is idle after a change of the CIB `before`, and the `expected` resources are up. An idle cluster
-    /// may still be waiting for a promotion score, so only a failure ends the wait early.
-    ///
-    /// # Errors
-    /// As [`await_change`](Self::await_change), and if an expected resource is down after the timeout.
-    pub fn await_services(
-        &mut self,
-        before: &Element,
-        expected: &BTreeSet<String>,
-        timeout: Duration,
-    ) -> Result<()> {
-        in_force(self.await_shortfall(before, expected, timeout)?)
-    }
-
-    /// The same, with what is down as the result.
+    /// may still be waiting for a promotion score, so only a failure ends the wait early. Returns what is down.
     ///
     /// # Errors
     /// Those of [`wait`](Self::wait).
@@ -222,6 +202,7 @@ impl Client<'_> {
         let deadline = Instant::now() + timeout;
         let mut idle_since = None;
         let mut is_held_down = false;
+        let mut is_promotion_allowed = None;
 
         loop {
             self.wait(deadline.saturating_duration_since(Instant::now()).max(POLL))?;
@@ -254,9 +235,12 @@ impl Client<'_> {
             let idle_time = idle_since.get_or_insert_with(Instant::now).elapsed();
             let lacks_promotion =
                 outages.iter().any(|problem| problem.code == Code::ResourceNotPromoted);
-            let may_be_promoted = lacks_promotion
-                && Instant::now() < deadline
-                && (missed.is_some() || idle_time < PROMOTION_WAIT);
+            if lacks_promotion && is_promotion_allowed.is_none() {
+                is_promotion_allowed = Some(self.allows_promotion(&current, &outages)?);
+            }
+            let awaits_score = is_promotion_allowed == Some(true) && idle_time < PROMOTION_WAIT;
+            let may_be_promoted =
+                lacks_promotion && Instant::now() < deadline && (missed.is_some() || awaits_score);
             if may_be_promoted && (missed.is_some() || interrupted.is_some() || is_held_down) {
                 std::thread::sleep(POLL);
                 continue;
@@ -265,7 +249,15 @@ impl Client<'_> {
             if let Some(problem) = missed {
                 return Ok(Some(reason(problem)));
             }
-            match self.held_down_by_failure(&earlier, current, &outages, goal)? {
+            let unprobed = outages.iter().copied().find(|problem| {
+                has_failed_probe(&all, subject(problem))
+                    && earlier.lacks_failure(&current, subject(problem))
+            });
+            let held_down = match unprobed {
+                Some(problem) => Some(problem),
+                None => self.held_down_by_failure(&earlier, current, &outages, goal)?,
+            };
+            match held_down {
                 Some(_) if may_be_promoted => is_held_down = true,
                 Some(problem) => return Ok(Some(reason(problem))),
                 None => {
@@ -276,12 +268,24 @@ impl Client<'_> {
         }
     }
 
+    /// Whether a promotion score would end one of these outages. None does if the constraints forbid the promotion.
+    fn allows_promotion(&mut self, current: &Element, outages: &[&Problem]) -> Result<bool> {
+        let current = Snapshot::new(current.clone());
+        let predictor = Predictor::new(self.access, &current)?;
+        let scored = predictor.load_after(&current, Repair::OperationsAndReplicas)?;
+
+        let mut unpromoted =
+            outages.iter().filter(|problem| problem.code == Code::ResourceNotPromoted);
+        Ok(unpromoted.any(|problem| scored.serves(subject(problem))))
+    }
+
     /// An outage may be the purpose of a change, as when the last node is put into standby, or have nothing to do with it.
     fn warn_of_outage(&mut self, earlier: &Earlier<'_>, outages: &[&Problem]) {
-        let new = outages.iter().find(|problem| earlier.load.serves(subject(problem)));
+        let interrupted = outages.iter().find(|problem| earlier.load.serves(subject(problem)));
+        let new = outages.iter().find(|problem| !earlier.down.contains(subject(problem)));
         let old = outages.iter().find(|problem| earlier.down.contains(subject(problem)));
 
-        if let Some(problem) = new {
+        if let Some(problem) = interrupted.or(new) {
             self.report(Message::warning(&problem.text).help(&problem.help));
         } else if let Some(problem) = old {
             let text = format!("as before the change, {}", problem.text);
@@ -371,12 +375,12 @@ impl Client<'_> {
     /// One of these resources that is down after a failure, whenever that was.
     pub(crate) fn failed_among(&mut self, resources: &BTreeSet<String>) -> Result<Option<Reason>> {
         let all = self.current_problems()?;
-        Ok(all
-            .iter()
-            .find(|it| {
-                is_outage(it) && resources.contains(subject(it)) && has_failed(&all, subject(it))
-            })
-            .map(reason))
+        let is_broken = |id: &str| has_failed(&all, id) || has_failed_probe(&all, id);
+
+        let mut outages = all.iter().filter(|problem| is_outage(problem));
+        let failed = outages
+            .find(|problem| resources.contains(subject(problem)) && is_broken(subject(problem)));
+        Ok(failed.map(reason))
     }
 
     /// None for a file, and for a user who may not read the status.

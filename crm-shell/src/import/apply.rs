@@ -181,7 +181,7 @@ fn commit_whole(
         if is_first && needs_maintenance(import) {
             wanted.text += &format!("property {MAINTENANCE}=true\n");
         }
-        Ok(Wanted { is_repeated: was_member && !is_first, predicts: true, ..wanted })
+        Ok(Wanted { is_repeated: was_member && !is_first, ..wanted })
     })?;
     if !is_first && committed.as_ref().is_none_or(|it| it.changes.is_empty()) {
         session.note("the cluster already has the configuration");
@@ -202,9 +202,7 @@ fn commit_whole(
             import.system
         ));
     } else if let Some(committed) = &committed {
-        let Committed { before, expected, .. } = committed;
-        let wait = crm_client::WAIT;
-        match with_client(session, |client| client.await_services(before, expected, wait)) {
+        match with_client(session, |client| client.await_services(&committed.before)) {
             Ok(()) => {}
             Err(error @ crm_client::Error::Failed(_)) if is_first => {
                 session.printer.say(&error.to_message());

@@ -43,8 +43,6 @@ pub struct Wanted {
     pub unset: Vec<Setting>,
     /// It changes an earlier import, so the difference and its effects are shown.
     pub is_repeated: bool,
-    /// [`Committed::expected`] is needed.
-    pub predicts: bool,
 }
 
 /// A commit that was made.
@@ -53,8 +51,6 @@ pub struct Committed {
     pub before: Element,
     /// What it has changed of an earlier import.
     pub changes: Vec<Change>,
-    /// The resources that are predicted to run.
-    pub expected: BTreeSet<String>,
     version: Option<Version>,
 }
 
@@ -160,7 +156,7 @@ pub fn commit(
         let wanted = wanted_for(session, &before, &start)?;
         let prepared = prepare(session, &wanted);
         let editor = session.editor.take();
-        let (Some((changes, expected)), Some(editor)) = (prepared?, editor) else {
+        let (Some(changes), Some(editor)) = (prepared?, editor) else {
             return Ok(None);
         };
         let revision = with_client(session, |client| client.revision(&before))?;
@@ -169,8 +165,8 @@ pub fn commit(
         let note = Note { command: "crm import --apply".into(), ..Note::default() };
         let terms = Terms { expected: Some(revision), note };
         let commit = Commit { base: &before, start: &start, wanted: &editor.now, replaces: false };
-        match with_client(session, |client| client.commit(commit, &terms)) {
-            Ok(()) => return Ok(Some(Committed { before, changes, expected, version })),
+        match with_client(session, |client| client.submit(commit, &terms)) {
+            Ok(before) => return Ok(Some(Committed { before, changes, version })),
             Err(error) if Instant::now() >= end || crm_client::sys::interrupted() => {
                 let help = "this host is a member; run the same import again";
                 return Err(error.to_message().help(help).into());
@@ -183,33 +179,27 @@ pub fn commit(
     }
 }
 
-/// The changes to show, and the resources that are predicted to run.
-type Prepared = (Vec<Change>, BTreeSet<String>);
-
-/// Edits the open configuration. `None` if it stays as it is.
-fn prepare(session: &mut Session, wanted: &Wanted) -> Result<Option<Prepared>, Failure> {
+/// Edits the open configuration, and returns the changes to show. `None` if it stays as it is.
+fn prepare(session: &mut Session, wanted: &Wanted) -> Result<Option<Vec<Change>>, Failure> {
     editor::edit(session, |editing| edit(editing, wanted))?;
     let hidden = session.options.hidden();
     let editor = editor::open(session)?;
     if !editor.is_changed() {
         return Ok(None);
     }
-    let mut prepared = Prepared::default();
-    if wanted.is_repeated {
-        prepared.0 = diff::changes(&editor.start, &editor.now, &hidden);
+    if !wanted.is_repeated {
+        return Ok(Some(Vec::new()));
     }
-    if wanted.is_repeated || wanted.predicts {
-        let outlook = editor::outlook(session)?;
-        let placed = outlook.placement.iter().filter(|it| !it.after.is_empty());
-        prepared.1 = placed.map(|it| it.resource.clone()).collect();
-        if wanted.is_repeated && outlook.disturbs() {
-            session.note(format!("effects:\n{}", outlook.text(false).trim_end()));
-            if session.attended && !session.ask("This affects running resources. Apply") {
-                return Err("nothing was changed".into());
-            }
+
+    let changes = diff::changes(&editor.start, &editor.now, &hidden);
+    let outlook = editor::outlook(session)?;
+    if outlook.disturbs() {
+        session.note(format!("effects:\n{}", outlook.text(false).trim_end()));
+        if session.attended && !session.ask("This affects running resources. Apply") {
+            return Err("nothing was changed".into());
         }
     }
-    Ok(Some(prepared))
+    Ok(Some(changes))
 }
 
 /// Merges this host's keepalived.conf into the cluster. Returns the translation that was committed, which is passed to

@@ -153,6 +153,7 @@ impl Client<'_> {
             | Action::Refresh(Scope { resource: Some(resource), .. }) => {
                 goal.subjects = primitives_of(before, std::slice::from_ref(resource));
             }
+            Action::Undo(_) | Action::Rollback(_) => goal.expected = self.expected_since(before)?,
             _ => {}
         }
 

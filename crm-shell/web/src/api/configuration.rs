@@ -2,7 +2,7 @@
 
 use crm_client::access::Note;
 use crm_client::predict::Outlook;
-use crm_client::{Changeset, Commit, Edit, Terms, revisions};
+use crm_client::{Changeset, Edit, Terms, revisions};
 use crm_language::configuration::Configuration;
 use crm_language::{diff, is_bare, message, quote_word};
 use schemars::JsonSchema;
@@ -211,10 +211,8 @@ pub fn commit(call: &Call, request: CommitRequest) -> Result<Written> {
     connection.settings.wait = request.wait;
     if changeset.is_changed() {
         writes::check(&mut connection, &mut changeset)?;
-        let Changeset { cib, draft } = &changeset;
-        let commit = Commit { base: cib, start: &draft.start, wanted: &draft.now, replaces: false };
-        connection
-            .with(|client| client.commit(commit, &terms).and_then(|()| client.await_change(cib)))?;
+        let before = connection.with(|client| client.submit(changeset.as_commit(), &terms))?;
+        connection.with(|client| client.await_change(&before))?;
     }
     Ok(written(connection))
 }

@@ -1,15 +1,15 @@
 //! Editing the configuration in a session: opening, checking, committing.
 
 mod state;
+mod steps;
 
 use std::rc::Rc;
 
 use crm_client::predict::{Outlook, Predictor};
-use crm_client::{Commit, Terms};
 use crm_core::cib::Element;
 use crm_core::model::properties::name::VERSION;
 use crm_core::rules::Moment;
-use crm_language::configuration::Consequence;
+use crm_language::configuration::{Configuration, Consequence};
 use crm_language::draft::{self, Editing, Verdict};
 use crm_language::message::Source;
 use crm_language::{Reference, SchemaVersion, Statement, Word, World as _, legacy};
@@ -19,6 +19,7 @@ use crate::request::{advise, with_client};
 use crate::session::Session;
 
 pub use state::Editor;
+use steps::Step;
 
 /// The configuration that is being edited; read now if it was not yet.
 ///
@@ -170,35 +171,87 @@ pub fn commit(session: &mut Session, force: bool) -> Outcome {
     if batch { Ok(()) } else { flush(session) }
 }
 
-/// Writes what was committed.
+/// Writes what was committed. With `-w`, each `commit` of a batch is carried out before the next one is written.
 ///
 /// # Errors
-/// It cannot be written, or somebody else committed meanwhile.
+/// It cannot be written, somebody else committed meanwhile, or the wait has failed.
 pub fn flush(session: &mut Session) -> Outcome {
     let Some(mut editor) = session.editor.take_if(|editor| editor.pending.is_some()) else {
         return Ok(());
     };
-    let Some(wanted) = editor.pending.take() else { return Ok(()) };
-    let mut terms = Terms { expected: None, note: editor.note.clone() };
-    terms.note.command = editor.command(&session.line);
-    if terms.note.reason.is_empty() {
-        terms.note.reason = session.options.reason.clone();
+    let mut steps = editor.take_steps(&session.line);
+    for step in steps.iter_mut().filter(|step| step.note.reason.is_empty()) {
+        step.note.reason.clone_from(&session.options.reason);
     }
-    let (base, start, replaces) = (&editor.base, &editor.start, editor.replaces);
-    let commit = Commit { base, start, wanted: &wanted, replaces };
-    if let Err(error) = with_client(session, |client| client.commit(commit, &terms)) {
-        // What was typed is kept, so that the user can inspect it and try again.
-        session.editor = Some(editor);
-        return Err(advise(session, error));
+
+    let mut previous: Option<&Step> = None;
+    let mut outcome = Ok(());
+    for (index, step) in steps.iter().enumerate() {
+        if outcome.is_err() && (!session.options.force || session.lost) {
+            warn_of_unwritten(session, &steps[index..]);
+            return outcome;
+        }
+        if let Err(failure) = outcome {
+            session.report(failure, None);
+        }
+
+        let before = match write(session, &editor, previous, step) {
+            Ok(before) => before,
+            Err(failure) if previous.is_none() => {
+                // What was typed is kept, so that the user can inspect it and try again.
+                session.editor = Some(editor);
+                return Err(failure);
+            }
+            Err(failure) => {
+                warn_of_unwritten(session, &steps[index..]);
+                return Err(failure);
+            }
+        };
+        outcome = await_step(session, step, &before);
+        previous = Some(step);
     }
-    if !session.interactive && wanted.root() != editor.start.root() {
-        session.carried_out.push(terms.note.command);
-    }
-    if editor.now.root() != wanted.root() {
+
+    if let Some(last) = previous.filter(|last| last.wanted.root() != editor.now.root()) {
         let next = open(session)?;
-        (next.now, next.is_previewed) = (editor.draft.now.after(&wanted), editor.is_previewed);
+        next.now = steps::rebase(&next.start, &last.wanted, &editor.now).wanted;
+        next.is_previewed = editor.is_previewed;
     }
-    Ok(with_client(session, |client| client.await_change(&editor.base))?)
+    outcome
+}
+
+/// Commits one step, and returns the CIB before it.
+fn write(
+    session: &mut Session,
+    editor: &Editor,
+    previous: Option<&Step>,
+    step: &Step,
+) -> Result<Element, Failure> {
+    let submitted = with_client(session, |client| {
+        client.settings.wait |= step.is_awaited;
+        match previous {
+            None => step.submit(client, &editor.base, &editor.start),
+            Some(previous) => step.submit_after(client, previous),
+        }
+    });
+    let before = submitted.map_err(|error| advise(session, error))?;
+
+    let start = previous.map_or(&editor.start, |previous| &previous.wanted);
+    if !session.interactive && step.wanted.root() != start.root() {
+        session.carried_out.push(step.note.command.clone());
+    }
+    Ok(before)
+}
+
+fn await_step(session: &mut Session, step: &Step, before: &Element) -> Outcome {
+    Ok(with_client(session, |client| {
+        client.settings.wait |= step.is_awaited;
+        client.await_change(before)
+    })?)
+}
+
+fn warn_of_unwritten(session: &mut Session, steps: &[Step]) {
+    let commands: Vec<&str> = steps.iter().map(|step| step.note.command.as_str()).collect();
+    session.warn(format!("not committed:\n  {}", commands.join("\n  ")));
 }
 
 /// Before a command that works on the configuration in force: write what a batch committed.
@@ -245,11 +298,7 @@ pub fn leave(session: &mut Session, ask: bool) -> Outcome {
 /// # Errors
 /// See [`flush`].
 pub fn finish(session: &mut Session) -> Outcome {
-    let changed = session
-        .editor
-        .as_ref()
-        .and_then(|e| e.pending.as_ref().map(|p| p.root() != e.start.root()))
-        .unwrap_or(false);
+    let changed = session.editor.as_ref().is_some_and(Editor::has_unwritten_commits);
     if session.is_aborted() {
         if changed {
             session.note("nothing was committed, because there were errors");
@@ -293,6 +342,29 @@ pub fn outlook(session: &mut Session) -> Result<Outlook, Failure> {
     };
     let predictor = Predictor::new(access.as_mut(), &editor.base)?;
     Ok(predictor.commit(&editor.now)?)
+}
+
+/// Prints the result of a dry run.
+///
+/// # Errors
+/// It has no form in JSON.
+pub fn print_preview(
+    session: &mut Session,
+    start: &Configuration,
+    wanted: &Configuration,
+    outlook: &Outlook,
+) -> Outcome {
+    let hidden = session.options.hidden();
+    if session.printer.json {
+        let changes = crm_language::diff::changes(start, wanted, &hidden);
+        let Outlook { effects, notes, .. } = outlook;
+        let value = serde_json::json!({ "changes": changes, "effects": effects, "notes": notes });
+        return session.printer.print_json(&value);
+    }
+
+    let difference = crm_language::diff::configurations(start, wanted, &hidden);
+    session.printer.print(&format!("{difference}\nWhat it would cause:\n{}", outlook.text(false)));
+    Ok(())
 }
 
 /// Shows the difference and its consequences; true if something that runs would be touched.

@@ -227,22 +227,15 @@ pub fn uncommitted(session: &mut Session, call: &Call<'_>) -> Outcome {
 /// `commit --dry-run`: the difference and what it would cause.
 pub fn preview(session: &mut Session) -> Outcome {
     let verdict = editor::verify(session, false)?;
-    let (hidden, json) = (session.options.hidden(), session.printer.json);
     let editor = open(session)?;
-    let changes = crm_language::diff::changes(&editor.start, &editor.now, &hidden);
-    let mut out = crm_language::diff::configurations(&editor.start, &editor.now, &hidden);
+    let start = editor.start.clone();
+    let wanted = editor.now.clone();
     let outlook = editor::outlook(session)?;
-    out.push_str(&format!("\nWhat it would cause:\n{}", outlook.text(false)));
     if let (false, Some(editor)) = (session.interactive, &mut session.editor) {
         // The end of a batch must not commit what it only wanted to see.
         (editor.pending, editor.is_previewed) = (editor.explicit.clone(), true);
     }
-    if json {
-        let value = serde_json::json!({ "changes": changes, "effects": outlook.effects, "notes": outlook.notes });
-        session.printer.print_json(&value)?;
-    } else {
-        session.printer.print(&out);
-    }
+    editor::print_preview(session, &start, &wanted, &outlook)?;
     if verdict.shape + verdict.other > 0 {
         return Err("the checks found errors; a commit would be refused".into());
     }

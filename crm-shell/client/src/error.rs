@@ -93,11 +93,14 @@ pub struct Reason {
 }
 
 impl Reason {
-    pub(crate) fn new(text: impl Into<String>) -> Reason {
+    /// A reason without advice.
+    pub fn new(text: impl Into<String>) -> Reason {
         Reason { text: text.into(), ..Reason::default() }
     }
 
-    pub(crate) fn help(self, help: impl Into<String>) -> Reason {
+    /// The same with advice on what to do next.
+    #[must_use]
+    pub fn help(self, help: impl Into<String>) -> Reason {
         Reason { help: Some(help.into()), ..self }
     }
 

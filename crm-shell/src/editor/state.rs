@@ -12,6 +12,8 @@ use crm_language::configuration::{Configuration, Object};
 use crm_language::draft::{Draft, Secret};
 use crm_language::{Kind, is_member};
 
+use super::steps::Step;
+
 /// A configuration that is being edited.
 pub struct Editor {
     /// The `cib` element that was read.
@@ -22,6 +24,8 @@ pub struct Editor {
     pub pending: Option<Configuration>,
     /// The part of `pending` that a `commit` has asked for. The rest was committed by leaving the level.
     pub explicit: Option<Configuration>,
+    /// The commits within `pending` that are written and awaited one by one, oldest first.
+    steps: Vec<Step>,
     /// A dry run in a batch has shown the changes, so only a `commit` applies them.
     pub is_previewed: bool,
     /// What others commit meanwhile is replaced instead of kept: `commit replace`.
@@ -71,6 +75,7 @@ impl Editor {
             base: Snapshot::new(base),
             pending: None,
             explicit: None,
+            steps: Vec::new(),
             is_previewed: false,
             replaces: false,
             note: Note::default(),
@@ -80,8 +85,43 @@ impl Editor {
 
     /// True if something was changed and not committed.
     pub fn is_changed(&self) -> bool {
-        let committed = self.pending.as_ref().unwrap_or(&self.start);
-        self.now.root() != committed.root() || self.now.schema_name() != committed.schema_name()
+        differ(&self.now, self.pending.as_ref().unwrap_or(&self.start))
+    }
+
+    /// Whether a batch has committed something that is not written yet.
+    pub fn has_unwritten_commits(&self) -> bool {
+        !self.steps.is_empty()
+            || self.pending.as_ref().is_some_and(|pending| differ(pending, &self.start))
+    }
+
+    /// Makes what was committed since the last step a commit of its own, which is awaited. `line` is the current one.
+    pub fn end_step(&mut self, line: &str) {
+        let previous = self.steps.last().map_or(&self.start, |step| &step.wanted);
+        let Some(wanted) = self.pending.clone().filter(|pending| differ(pending, previous)) else {
+            return;
+        };
+
+        let step = Step { is_awaited: true, ..self.step(wanted, line) };
+        self.steps.push(step);
+        self.typed.clear();
+        self.note = Note::default();
+        self.replaces = false;
+    }
+
+    /// Removes what was committed, in the order in which it is to be written.
+    pub(super) fn take_steps(&mut self, line: &str) -> Vec<Step> {
+        let mut steps = std::mem::take(&mut self.steps);
+        let is_new =
+            |pending: &Configuration| steps.last().is_none_or(|step| differ(pending, &step.wanted));
+        let rest = self.pending.take().filter(is_new);
+
+        steps.extend(rest.map(|wanted| self.step(wanted, line)));
+        steps
+    }
+
+    fn step(&self, wanted: Configuration, line: &str) -> Step {
+        let note = Note { command: self.command(line), ..self.note.clone() };
+        Step { wanted, note, replaces: self.replaces, is_awaited: false }
     }
 
     /// The number of objects that were added, changed or deleted.
@@ -103,7 +143,7 @@ impl Editor {
     }
 
     /// The command that a commit is made by: the lines that changed something, as they were typed.
-    pub(super) fn command(&self, line: &str) -> String {
+    fn command(&self, line: &str) -> String {
         /// Of more than these the number is kept.
         const LINES: usize = 10;
         let mut lines: Vec<&str> = self.typed.iter().map(String::as_str).collect();
@@ -119,6 +159,10 @@ impl Editor {
             (false, more) => format!("crm {}; and {more} more", lines.join("; ")),
         }
     }
+}
+
+fn differ(one: &Configuration, other: &Configuration) -> bool {
+    one.root() != other.root() || one.schema_name() != other.schema_name()
 }
 
 /// What differs: `+` with the name of what is new, `~` of what has changed, `-` of what is gone. A

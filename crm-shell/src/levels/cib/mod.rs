@@ -49,9 +49,9 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "commit",
-        "commit [<name>]",
+        "commit [<name>] [--dry-run]",
         "commit a shadow copy to the cluster",
-        (0, Some(1)),
+        (0, Some(2)),
         SHADOW,
         Action::Run(commit),
     ),
@@ -210,7 +210,12 @@ fn diff(session: &mut Session, _call: &Call<'_>) -> Outcome {
 }
 
 fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let Some(name) = call.get(0).map(str::to_string).or(session.shadow.clone()) else {
+    let (options, mut names): (Vec<_>, Vec<_>) =
+        call.texts().into_iter().partition(|word| word == "--dry-run");
+    if names.len() > 1 {
+        return Err(call.usage());
+    }
+    let Some(name) = names.pop().or(session.shadow.clone()) else {
         return Err("no copy is in use, and none is named".into());
     };
     let file = existing(call, &name)?;
@@ -219,6 +224,9 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
         .map_err(|e| Failure::from(format!("could not open {}: {e}", file.display())))?;
     let shadow =
         cib::parse(&text).map_err(|e| Failure::from(format!("{}: {e}", file.display())))?;
+    if !options.is_empty() {
+        return preview_copy(session, &shadow);
+    }
     let in_use = std::mem::replace(&mut session.access, origin());
     let committed = commit_copy(session, &shadow, &name);
     session.access = in_use;
@@ -232,6 +240,20 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
     let outcome = with_client(session, |client| client.await_change(&before));
     session.access = in_use;
     Ok(outcome?)
+}
+
+/// Shows what a commit of the copy would change and cause.
+fn preview_copy(session: &mut Session, copy: &Element) -> Outcome {
+    let in_use = std::mem::replace(&mut session.access, origin());
+    let predicted = with_client(session, |client| {
+        let changeset = client.changeset_of_copy(copy, revision_of(copy))?;
+        let preview = client.preview_changeset(&changeset)?;
+        Ok((changeset.draft, preview.outlook))
+    });
+    session.access = in_use;
+
+    let (draft, outlook) = predicted?;
+    editor::print_preview(session, &draft.start, &draft.now, &outlook)
 }
 
 /// Returns the CIB that it has replaced.

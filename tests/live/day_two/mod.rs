@@ -3,6 +3,7 @@
 mod cluster;
 mod guard;
 mod resources;
+mod routes;
 
 use libtest_mimic::Failed;
 
@@ -15,6 +16,9 @@ const SCENES: &[Scene] = &[
     scene("mistakes_are_refused_and_change_nothing", resources::mistakes),
     scene("a_cleanup_disturbs_nothing_that_is_healthy", resources::cleanups),
     scene("waiting_fails_if_a_service_is_left_down", resources::failed_takeover),
+    scene("routes_delete_and_release_what_crmsh_does", routes::deletions),
+    scene("routes_write_and_await_each_commit_of_a_batch", routes::steps),
+    scene("routes_report_the_same_outcome", routes::outcomes),
     scene("work_that_leaves_a_service_down_warns_and_asks", guard::warnings),
     scene("a_standby_with_a_broken_replica_warns_and_its_wait_fails", guard::broken_replica),
     scene("a_roll_stops_if_its_command_has_broken_a_node", guard::harmful_roll),
@@ -27,13 +31,13 @@ const SCENES: &[Scene] = &[
 ];
 
 /// Appends each start, stop, promotion and demotion to `/srv/record`. `/srv/fail-ACTION-NAME` makes one fail, and
-/// `/srv/hold-ACTION-NAME` delays it.
+/// `/srv/hold-ACTION-NAME` delays it. With `/srv/absent-NAME`, a probe reports that the software is not installed.
 const AGENT: &str = r#"#!/bin/sh
 name=${OCF_RESOURCE_INSTANCE%:*} state=/run/state-${OCF_RESOURCE_INSTANCE%:*}
 case $1 in
 meta-data) echo '<resource-agent name="Recorded"><parameters><parameter name="colour"/></parameters>
     <actions><action name="monitor"/></actions></resource-agent>'; exit;;
-monitor) [ -e "$state" ] || exit 7; exit "$(cat "$state")";;
+monitor) [ ! -e "/srv/absent-$name" ] || exit 5; [ -e "$state" ] || exit 7; exit "$(cat "$state")";;
 start | stop | promote | demote) echo "$1 $name" >> /srv/record;;
 *) exit 3;;
 esac

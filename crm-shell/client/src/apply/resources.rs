@@ -9,10 +9,10 @@ use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Reason, Result};
 use crate::question::Question;
-use crate::resources::cleanup;
 use crate::resources::names::{
     is_promotable, members, owner, require_node, require_resource, targets,
 };
+use crate::resources::{cleanup, is_orphan};
 
 impl Client<'_> {
     pub(super) fn set_meta(
@@ -78,6 +78,7 @@ impl Client<'_> {
         let cib = self.cib_for_change()?;
         let configuration = Configuration::new(&cib);
         let ids = match &scope.resource {
+            Some(id) if configuration.find(id).is_none() && is_orphan(&cib, id) => vec![id.clone()],
             Some(id) => targets(&configuration, id)?,
             // An empty name means every resource.
             None => vec![String::new()],

@@ -1,5 +1,6 @@
 //! Resources: their names, places, operations, constraints and restarts.
 
+pub mod deletion;
 pub mod moves;
 pub mod names;
 pub mod operations;
@@ -51,6 +52,15 @@ pub fn primitives(cib: &Element, id: &str) -> Vec<String> {
     if names.is_empty() { vec![id.to_owned()] } else { names }
 }
 
+/// Whether the status records a resource of this name that the configuration no longer has.
+pub fn is_orphan(cib: &Element, id: &str) -> bool {
+    let cluster = status(cib);
+    let is_named = |resource: &RscIx| base_name(&cluster[*resource].id) == id;
+
+    let mut named = cluster.all_resources().filter(is_named).peekable();
+    named.peek().is_some() && named.all(|resource| cluster[resource].orphan)
+}
+
 /// The constraints that name a resource, as JSON.
 pub fn constraints(configuration: &Configuration, id: &str) -> Vec<serde_json::Value> {
     let mut objects = configuration.objects();
@@ -60,6 +70,8 @@ pub fn constraints(configuration: &Configuration, id: &str) -> Vec<serde_json::V
 
 /// [`Access::cleanup`] for every primitive in the resources of the request, in one step. A plan that saw only one member of a
 /// group without its failures could move the group for nothing.
+///
+/// An orphan is forgotten even if it has not failed, as in Pacemaker. That releases a service from the cluster.
 ///
 /// # Errors
 /// See [`AccessError`].
@@ -71,7 +83,11 @@ pub fn cleanup(
     let named = std::iter::once(&request.resource).chain(&request.others);
     let mut all = named.flat_map(|id| primitives(cib, id));
     let resource = all.next().unwrap_or_default();
-    access.cleanup(&CleanupRequest { resource, others: all.collect(), ..request.clone() })
+    let others = all.collect();
+
+    let releases = request.operation.is_empty() && is_orphan(cib, &request.resource);
+    let failed_only = request.failed_only && !releases;
+    access.cleanup(&CleanupRequest { resource, others, failed_only, ..request.clone() })
 }
 
 /// Applies a change to the current CIB and commits its configuration, again if another commit came first.

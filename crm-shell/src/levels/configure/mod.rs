@@ -1,16 +1,15 @@
 //! Editing the configuration.
 
+mod delete;
 pub mod listing;
 pub mod load;
 pub mod revisions;
 pub mod rsctest;
 
-use crm_client::resources::places::Places;
 use crm_core::cib::Element;
 use crm_core::cib::schema::Schema;
 use crm_core::rules::Moment;
 use crm_language::configuration::Configuration;
-use crm_language::draft::erased;
 use crm_language::message::Message;
 use crm_language::{Kind, Style, World};
 
@@ -68,7 +67,9 @@ pub const COMMANDS: &[Command] = &[
         .help("'ids' keeps every id that is not automatic, so that nothing is lost; 'save' and 'edit' always do."),
     Command::new("edit", "edit [xml] [<id> ...]", "edit objects in $EDITOR", (0, None), &[Argument::Object], Action::Run(load::edit)),
     Command::new("filter", "filter <program> [xml] [<id> ...]", "pass objects as text through a program", (1, None), &[Argument::Any, Argument::Object], Action::Run(load::filter)),
-    Command::new("delete", "delete [--force] <id> [<id> ...]", "delete objects", (1, None), &[Argument::Object], Action::Run(delete)).old(&["rm"]),
+    Command::new("delete", "delete [--force] <id> [<id> ...]", "delete objects", (1, None), &[Argument::Object], Action::Run(delete::delete)).old(&["rm"])
+        .help("A running resource is deleted only with --force, or if it is unmanaged, is being stopped, or the cluster is in\n\
+               maintenance mode. A group is dissolved, and its members keep running."),
     Command::new("default-timeouts", "default-timeouts <id> [<id> ...]", "set the timeouts that the agents \
                         recommend", (1, None), &[Argument::Resource], Action::Run(default_timeouts)).aliases(&["default_timeouts"]),
     Command::new("rename", "rename <old> <new>", "rename an object", (2, Some(2)), &[Argument::Object], Action::Run(rename))
@@ -78,7 +79,7 @@ pub const COMMANDS: &[Command] = &[
     Command::new("set", "set <id>.[<operation>.][<interval>.]<name> <value>", "change one value that exists", (2, Some(2)), &[Argument::Object], Action::Run(set)),
     Command::new("get_property", "get_property [--true] [<name> ...]", "print cluster properties", (0, None), &[Argument::Property], Action::Run(get_property)).old(&["get-property"]),
     Command::new("refresh", "refresh", "discard uncommitted changes and reload the configuration", (0, Some(0)), &[], Action::Run(refresh)),
-    Command::new("erase", "erase [nodes]", "delete everything, or the nodes", (0, Some(1)), &[Argument::OneOf(&["nodes"])], Action::Run(erase)),
+    Command::new("erase", "erase [nodes]", "delete everything, or the nodes", (0, Some(1)), &[Argument::OneOf(&["nodes"])], Action::Run(delete::erase)),
     Command::new("load", "load [xml] [--compat] {replace|update|push} <file>", "read objects from a file", (0, Some(4)), &[Argument::OneOf(&["replace", "update", "push", "xml", "--compat"]), Argument::File], Action::Run(load::load))
         .help("With --compat a dump of an older cluster is converted to the current syntax: ms becomes a promotable clone, Master\n\
                and Slave become Promoted and Unpromoted, obsolete properties are moved or dropped; each change is reported."),
@@ -199,46 +200,6 @@ fn listed(session: &Session, text: String) -> Result<String, Failure> {
     }
     let scheme = session.options.value("colorscheme");
     Ok(listing::Scheme::parse(&scheme)?.paint(&text))
-}
-
-/// What runs where now: that may have changed since the editing began.
-fn status_now(session: &mut Session) -> Result<Places, Failure> {
-    if session.access.is_live() && session.shadow.is_none() {
-        return Ok(Places::of(&session.access.cib()?));
-    }
-    Ok(Places::of(&open(session)?.base))
-}
-
-fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let force = session.options.force || call.texts().iter().any(|a| a == "-f" || a == "--force");
-    let ids: Vec<String> =
-        call.texts().into_iter().filter(|a| a != "-f" && a != "--force").collect();
-    let status = status_now(session)?;
-    let editor = open(session)?;
-    let mut known = Vec::new();
-    let mut missing = None;
-    for (at, id) in ids.iter().enumerate() {
-        match editor.now.require(id) {
-            Ok(o) if o.kind.is_resource() && status.is_running(id) && !force => {
-                let text = format!("resource {id} is running, it cannot be deleted");
-                return Err(Message::error(text)
-                    .at(call.place(at))
-                    .help(format!(
-                        "'delete --force' stops and deletes it; or run 'resource stop {id}' first"
-                    ))
-                    .into());
-            }
-            Ok(_) => known.push(id.clone()),
-            Err(_) if force => {}
-            Err(e) => missing = Some(Message::error(e.to_string()).at(call.place(at))),
-        }
-    }
-    if let Some(message) = missing {
-        return Err(message.into());
-    }
-    let report = editor.now.delete(&known)?;
-    say_consequences(session, &report);
-    Ok(())
 }
 
 fn default_timeouts(session: &mut Session, call: &Call<'_>) -> Outcome {
@@ -473,30 +434,6 @@ fn refresh(session: &mut Session, _call: &Call<'_>) -> Outcome {
     Ok(())
 }
 
-fn erase(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let force = session.options.force;
-    let status = status_now(session)?;
-    let editor = open(session)?;
-    match call.get(0) {
-        Some("nodes") => editor.now.erase_nodes(),
-        Some(_) => {
-            return Err(Message::error("erase: expected 'nodes' or nothing")
-                .at(call.place(0))
-                .into());
-        }
-        None => {
-            let objects = editor.now.objects();
-            let up = objects.iter().find(|o| o.kind == Kind::Primitive && status.is_running(o.id));
-            if let Some(o) = up.filter(|_| !force) {
-                return Err(format!("resource {} is running; nothing was erased", o.id).into());
-            }
-            let gone = editor.now.erase();
-            erased(gone, call.place(0)).for_each(|message| session.printer.say(&message));
-        }
-    }
-    Ok(())
-}
-
 fn verify(session: &mut Session, _call: &Call<'_>) -> Outcome {
     verify_all(session)
 }
@@ -574,12 +511,15 @@ fn do_commit(session: &mut Session, call: &Call<'_>) -> Outcome {
     if !reason.is_empty() {
         editor.note.reason = reason;
     }
-    // What a batch commits in steps is written at once.
+    // Without a wait, what a batch commits in steps is written at once.
     editor.note.trial = trial.or(editor.note.trial);
     editor.is_previewed = false;
     commit(session, force)?;
     if let Some(editor) = &mut session.editor {
         editor.explicit = editor.pending.clone();
+        if session.options.wait && session.access.is_live() {
+            editor.end_step(&session.line);
+        }
     }
     Ok(())
 }

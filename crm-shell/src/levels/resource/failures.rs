@@ -19,13 +19,16 @@ use crate::session::Session;
 
 fn forget(session: &mut Session, call: &Call<'_>, action: fn(Scope) -> Action) -> Outcome {
     editor::settle(session)?;
-    let configuration = &open(session)?.now;
+    let editor = open(session)?;
+    let configuration = &editor.now;
     let mut scope = Scope::default();
     for (at, word) in call.texts().into_iter().filter(|w| w != "force").enumerate() {
         if at == 0 && !named(configuration, &word).is_empty() {
             scope.resource = Some(word);
         } else if configuration.has_node(&word) {
             scope.node = Some(word);
+        } else if at == 0 && resources::is_orphan(&editor.base, &word) {
+            scope.resource = Some(word);
         } else if at == 0 {
             return Err(not_found(&word, call, at));
         } else {

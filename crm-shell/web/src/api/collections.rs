@@ -2,7 +2,7 @@
 
 use crm_client::Edit;
 use crm_client::overview::{NodeRow, ResourceRow};
-use crm_client::resources::places::Places;
+use crm_client::resources::deletion::{Deletion, InUse};
 use crm_core::cib::Element;
 use crm_core::model::status;
 use crm_language::configuration::{Configuration, Object};
@@ -220,10 +220,9 @@ pub(super) fn delete<C: Collection>(call: &Call, options: Options) -> Result<App
     delete_target(&Target::new(call, C::KINDS), Write::begin(call, options)?)
 }
 
-/// Why an object is not deleted without force.
+/// Why an object is not deleted without force, besides a resource that is known to run.
 fn usage(cib: &Element, configuration: &Configuration, object: &Object<'_>) -> Option<String> {
     let id = object.element.attr("uname").unwrap_or(object.id);
-    let places = Places::of(cib);
     match object.kind {
         Kind::Node => status::node_states(cib).any(|state| state.name() == Some(id)).then(|| {
             format!("the cluster has a state for the node {id}; remove it from the cluster first")
@@ -233,11 +232,32 @@ fn usage(cib: &Element, configuration: &Configuration, object: &Object<'_>) -> O
             let user = all.iter().find(|it| it.element.attr("template") == Some(id))?;
             Some(format!("{} uses the template {id}, and would be deleted with it", user.id))
         }
+        Kind::Group => None,
         kind if kind.is_resource() && crm_client::problems::require_status(cib).is_err() => {
             Some(format!("{id} may be running, which your access control lists do not let you see"))
         }
-        kind => (kind.is_resource() && places.is_running(id))
-            .then(|| format!("{id} is running; stop it first")),
+        _ => None,
+    }
+}
+
+/// Refuses the staged deletion of a resource that runs.
+fn require_unused(write: &mut Write<'_>, id: &str) -> Result<()> {
+    let Write { connection, changeset, options, .. } = write;
+    let deletion = Deletion {
+        base: &changeset.cib,
+        committed: None,
+        draft: &changeset.draft.start,
+        ids: &[id.into()],
+        result: &changeset.draft.now,
+        force: options.force,
+    };
+
+    match connection.with(|client| client.check_deletion(&deletion))? {
+        None => Ok(()),
+        Some(InUse { id, if_forced }) => {
+            let text = format!("{id} is running; stop it first, or use 'force', which {if_forced}");
+            Err(Error::invalid(text).code(Code::InUse))
+        }
     }
 }
 
@@ -250,6 +270,9 @@ fn delete_target(target: &Target<'_>, mut write: Write<'_>) -> Result<Applied> {
             return Err(Error::invalid(format!("{why}, or use 'force'")).code(Code::InUse));
         }
         stage(&mut write, Some(Edit::Delete(object.kind, object.id.into())), false)?;
+        if object.kind.is_resource() {
+            require_unused(&mut write, object.id)?;
+        }
         if target.find(&write.changeset.draft.now).is_some() {
             return Err(Error::invalid(format!(
                 "{0} is what an agent or a fence handler has recorded; if it is certainly outdated, run 'crm configure delete {0}'",

@@ -47,7 +47,11 @@ pub(super) fn cleanup(run: &mut Run<'_>) -> Done {
 
 /// What is cleaned up: the group or clone that a resource is in, or with `--force` only the resource.
 fn extent(run: &Run<'_>, cib: &Element, name: &str) -> Result<String, Failure> {
-    configured(cib, name).ok_or_else(|| not_found("Resource", name))?;
+    if configured(cib, name).is_none() {
+        let is_orphan = crm_client::resources::is_orphan(cib, name);
+        return if is_orphan { Ok(name.into()) } else { Err(not_found("Resource", name)) };
+    }
+
     let cluster = cluster(cib);
     let rsc = named(&cluster, name).first().copied().filter(|_| !run.options.has("force"));
     Ok(rsc.map_or(name, |rsc| &*cluster[cluster.top_of(rsc)].id).to_string())

@@ -1,0 +1,101 @@
+//! `configure delete` and `erase`
+
+use crm_client::resources::deletion::{Deletion, InUse};
+use crm_language::Kind;
+use crm_language::configuration::Configuration;
+use crm_language::draft::erased;
+use crm_language::message::Message;
+
+use crate::command::Call;
+use crate::editor::{open, say_consequences};
+use crate::failure::{Failure, Outcome};
+use crate::request::with_client;
+use crate::session::Session;
+
+/// The running resource that prevents the deletion of `ids` from the open configuration, which would leave `result`.
+fn obstacle(
+    session: &mut Session,
+    ids: &[String],
+    result: &Configuration,
+    force: bool,
+) -> Result<Option<InUse>, Failure> {
+    let Some(editor) = session.editor.take() else { return Ok(None) };
+    let deletion = Deletion {
+        base: &editor.base,
+        committed: editor.pending.as_ref(),
+        draft: &editor.now,
+        ids,
+        result,
+        force,
+    };
+
+    let found = with_client(session, |client| client.check_deletion(&deletion));
+    session.editor = Some(editor);
+    Ok(found?)
+}
+
+pub(super) fn delete(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let words = call.texts();
+    let is_option = |word: &String| word == "-f" || word == "--force";
+    let force = session.options.force || words.iter().any(is_option);
+
+    let mut result = open(session)?.now.clone();
+    let mut ids = Vec::new();
+    let mut missing = None;
+    for (at, id) in words.iter().enumerate().filter(|(_, word)| !is_option(word)) {
+        match result.require(id) {
+            Ok(_) => ids.push(id.clone()),
+            Err(_) if force => {}
+            Err(error) => missing = Some(Message::error(error.to_string()).at(call.place(at))),
+        }
+    }
+    if let Some(message) = missing {
+        return Err(message.into());
+    }
+
+    let consequences = result.delete(&ids)?;
+    if let Some(InUse { id, if_forced }) = obstacle(session, &ids, &result, force)? {
+        let at = words.iter().position(|word| *word == id).unwrap_or(0);
+        let message = Message::error(format!("resource {id} is running, it cannot be deleted"));
+        let help = format!("run 'resource stop {id}' first; 'delete --force' {if_forced}");
+        return Err(message.at(call.place(at)).help(help).into());
+    }
+
+    open(session)?.now = result;
+    say_consequences(session, &consequences);
+    Ok(())
+}
+
+pub(super) fn erase(session: &mut Session, call: &Call<'_>) -> Outcome {
+    let force = session.options.force;
+    let editor = open(session)?;
+    match call.get(0) {
+        None => {}
+        Some("nodes") => {
+            editor.now.erase_nodes();
+            return Ok(());
+        }
+        Some(_) => {
+            let message = Message::error("erase: expected 'nodes' or nothing");
+            return Err(message.at(call.place(0)).into());
+        }
+    }
+
+    let objects = editor.now.objects().into_iter();
+    let primitives = objects.filter(|object| object.kind == Kind::Primitive);
+    let ids: Vec<String> = primitives.map(|object| object.id.to_string()).collect();
+    let mut result = editor.now.clone();
+    let gone = result.erase();
+
+    if let Some(InUse { id, if_forced }) = obstacle(session, &ids, &result, force)? {
+        let message = Message::error(format!("resource {id} is running; nothing was erased"));
+        let help = format!(
+            "run 'configure property stop-all-resources=true' first; 'erase --force' {if_forced}"
+        );
+        return Err(message.help(help).into());
+    }
+
+    open(session)?.now = result;
+    erased(gone, call.place(0)).for_each(|message| session.printer.say(&message));
+    Ok(())
+}

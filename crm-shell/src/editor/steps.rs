@@ -28,7 +28,7 @@ pub struct Rebased {
 /// Applies the difference between two states of one draft to the `current` configuration. `written` has been committed,
 /// and `later` was made from it.
 pub fn rebase(current: &Configuration, written: &Configuration, later: &Configuration) -> Rebased {
-    let mut wanted = later.clone();
+    let mut wanted = later.clone().after(written);
     if current.root() == written.root() {
         return Rebased { wanted, conflicts: Vec::new() };
     }

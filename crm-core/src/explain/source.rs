@@ -145,11 +145,9 @@ pub(super) fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> Opt
         Cause::NextRoleStopped => "set target-role to Started, or clean up the failure",
         Cause::ShutdownLock => "start the node that it is locked to, or clear the lock",
         Cause::ExclusiveDiscovery => "allow discovery on this node",
-        // The instance is meant for the node that is missing.
-        Cause::NodeFull if plan.node_order.iter().any(|&other| !plan[other].available()) => {
-            return None;
-        }
-        Cause::NodeFull | Cause::EnoughInstances => "raise clone-node-max or clone-max",
+        // The instance is meant for another node, whose obstacle is the one to remove.
+        Cause::NodeFull => return None,
+        Cause::EnoughInstances => "raise clone-max",
         Cause::ParentBanned => "see its clone or bundle",
         Cause::Capacity => "give the node more capacity, or move something away",
         Cause::NodeUnavailable => "make the node available",

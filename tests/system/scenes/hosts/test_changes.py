@@ -52,14 +52,23 @@ class Changes(FilesTest):
         self.start_db(0)
         self.one.run("crm -w resource ban db node1")
         incidents = self.one.attempt("crm incident").stdout
-        renamed = DB.replace(" fs ", " db-fs ").replace(" store ", " server ").replace(" app", " task").replace(" db ", " shop ")
+        renamed = DB.replace(" fs ", " db-fs ").replace(" store ", " server ").replace(" db ", " shop ")
         self.assertIn("cli-ban-shop-on-node1", self.apply(renamed, "--wait --no-disruption"))
-        self.one.run("crm -w configure rename task job; crm -w resource refresh; crm -w resource clear shop; crm cluster health")
+        self.assertEqual(self.one.attempt("crm incident").stdout.count("\n"), incidents.count("\n"))
+        self.assertIn("renaming app restarts it", self.one.run("crm -w configure rename app job 2>&1"))
+        self.one.run("crm -w resource refresh; crm -w resource clear shop; crm cluster health")
         self.assertEqual(self.one.run("crm_resource --list-raw").split(), ["power", "db-fs", "server", "job"])
         self.assertFalse(self.two.succeeds("test -e /run/stopping"))
-        self.assertEqual(self.one.attempt("crm incident").stdout.count("\n"), incidents.count("\n"))
         self.one.run("crm -w resource move shop node1; findmnt /srv/data")
         self.assertEqual(self.two.run("findmnt /srv/data || find /run -name 'Dummy-*'"), "")
+
+    def test_a_rename_in_a_shadow_copy_keeps_the_service_and_its_secret(self):
+        self.start_db(0)
+        self.one.run("crm -w resource secret app set passwd hidden")
+        self.one.run("crm cib new renaming; crm -c renaming configure", "rename store my--server\nrename app job\ncommit\n")
+        self.one.run("crm -w cib commit renaming; crm cib delete renaming; crm cluster health")
+        self.assertFalse(self.two.succeeds("test -e /run/stopping"))
+        self.two.wait_for("grep -x hidden /var/lib/crm/secrets/job/passwd && ! test -e /var/lib/crm/secrets/app/passwd")
 
     def test_a_file_leaves_nothing_behind(self):
         self.start_db(0)

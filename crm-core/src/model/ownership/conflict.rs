@@ -28,8 +28,15 @@ pub fn listed(root: &Element) -> Vec<(&str, &str)> {
 /// Adds a conflict to that list.
 pub fn record(configuration: &mut Element, revision: &str, what: &str) {
     let before = configuration.clone();
-    let all = listed(&before).into_iter().chain([(revision, what)]);
-    let all: Vec<_> = all.map(|(revision, what)| (format!("{REVISION}{revision}"), what)).collect();
+    let mut all = listed(&before);
+    all.push((revision, what));
+    replace(configuration, &all);
+}
+
+/// Replaces that list.
+pub fn replace(configuration: &mut Element, conflicts: &[(&str, &str)]) {
+    let all: Vec<_> =
+        conflicts.iter().map(|(revision, what)| (format!("{REVISION}{revision}"), *what)).collect();
     let newest = all.iter().skip(all.len().saturating_sub(LISTED));
     let pairs: Vec<_> = newest.map(|(name, what)| (name.as_str(), *what)).collect();
     written::replace_set(configuration, MARKER, &pairs);

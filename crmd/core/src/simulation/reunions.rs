@@ -1,12 +1,12 @@
 //! A node returns to a peer that has continued without it.
 
-use crm_core::cib::{Element, parse};
+use crm_core::cib::{Element, Version, merge, parse};
 use crm_core::model::ownership::conflict;
 
 use super::chaos::{dismiss_conflicts, set_property};
 use super::edits::{set_meta, set_node_attribute};
 use super::scenario::{Fencing, Quorum, Scenario};
-use super::survival::{Answer, add, answer, reunite, set, value};
+use super::survival::{Answer, add, answer, reunite, set, unfenced_pair, value};
 use super::*;
 
 const N1: NodeId = NodeId(1);
@@ -214,13 +214,9 @@ fn an_old_hold_or_device_is_kept_in_a_revision_and_disturbs_nothing() {
         dismiss_conflicts(&mut now);
         assert_eq!(now, serving);
         change(&mut serving);
-        assert_eq!(
-            crm_core::cib::changed_objects(
-                w.set_aside()[0].child("configuration").unwrap(),
-                &serving
-            ),
-            [""; 0]
-        );
+        let mut kept = w.set_aside()[0].child("configuration").unwrap().clone();
+        dismiss_conflicts(&mut kept);
+        assert_eq!(crm_core::cib::changed_objects(&kept, &serving), [""; 0]);
     }
 }
 
@@ -349,6 +345,65 @@ fn changes_that_do_not_fit_together_are_set_aside_whole() {
         [value(&cib, winning), value(&cib, losing), value(kept, losing)],
         [Some("1"), None, Some("1")]
     );
+}
+
+/// The configuration that `crm configure undo` makes of the present one.
+fn undone(w: &World, revision: &str) -> Element {
+    let replica = w.coordinator().replica();
+    let version = Version { epoch: revision.parse().unwrap(), ..Version::default() };
+    let (before, after) =
+        replica.revisions().around(replica.cib(), replica.chain(), version).unwrap();
+
+    let [before, after, current] =
+        [&before, &after, replica.cib()].map(|cib| cib.child("configuration").unwrap());
+    merge(after, current, before).unwrap()
+}
+
+#[test]
+fn what_both_sides_have_set_aside_earlier_can_still_be_applied() {
+    let scenario = Scenario::new(4, Quorum::Majority, Fencing::Off);
+    let mut w = Scenario { policy: "ignore", ..scenario }.build(1);
+    w.rest();
+    w.scatter();
+    w.run_for(LONG);
+    let changes = [("left", "1"), ("left", "2"), ("right", "3"), ("right", "4")];
+    for (name, node) in changes {
+        assert_eq!(set(&mut w, NodeId(node.parse().unwrap()), name, node), Answer::Provisional);
+    }
+    w.split(&[N1, N2]);
+    w.run_for(LONG);
+
+    let cib = reunite(&mut w);
+
+    let listed = conflict::listed(&cib);
+    assert_eq!(listed.len(), 2, "{listed:?}");
+    let mut reachable = Vec::from_iter(listed.iter().map(|(revision, _)| undone(&w, revision)));
+    reachable.push(cib.clone());
+    for (name, node) in changes {
+        let is_reachable = reachable.iter().any(|document| value(document, name) == Some(node));
+        assert!(is_reachable, "{name}={node} is lost: {listed:?}");
+    }
+}
+
+#[test]
+fn a_conflict_that_either_side_has_dismissed_does_not_return() {
+    for node in [N1, N2] {
+        let mut w = unfenced_pair();
+        w.split(&[N2]);
+        w.run_for(5_000);
+        set(&mut w, N1, "batch-limit", "1");
+        set(&mut w, N2, "batch-limit", "2");
+        assert_eq!(conflict::listed(&reunite(&mut w)).len(), 1);
+
+        w.split(&[N2]);
+        w.run_for(5_000);
+        set(&mut w, N1, "left", "1");
+        set(&mut w, N2, "right", "1");
+        let dismiss = |configuration: &mut Element| conflict::replace(configuration, &[]);
+        assert_eq!(answer(&mut w, node, dismiss), Answer::Provisional);
+
+        assert_eq!(conflict::listed(&reunite(&mut w)), []);
+    }
 }
 
 /// Both nodes are promoted, and only the new primary has recorded that.

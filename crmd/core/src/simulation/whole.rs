@@ -302,4 +302,6 @@ fn seeds_that_have_found_faults() {
     life(81_258, None);
     // The view changes twice while the write of a provisional commit is stalled.
     life(81_677, None);
+    // A side that has set changes aside loses a later reunion.
+    life(81_862, None);
 }

@@ -2,9 +2,11 @@
 //!
 //! Only the first holder does this, and all members adopt its result before anything is scheduled. The changes of a side are
 //! applied together, if they [disturb](disturbance) nothing. Otherwise one commit has them and the next takes them back, so
-//! that the history keeps them. The records about a replicated clone follow its [primary](primaries).
+//! that the history keeps them. The records about a replicated clone follow its [primary](primaries). What that side has
+//! set aside itself is [inherited].
 
 mod disturbance;
+mod inherited;
 mod primaries;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +23,7 @@ use crate::controller::context::Context;
 use crate::controller::membership::Branch;
 use crate::controller::outbox::Outbox;
 use crate::revisions::{name, version_of};
+use inherited::Inherited;
 pub use primaries::lifted_ban;
 
 const SCHEMA: &str = "validate-with";
@@ -49,7 +52,7 @@ pub fn merge(
         }
 
         let reunion = Reunion { cx, holders, returning: &returning, names: &names, other: &other };
-        merged = reunion.merge_into(merged);
+        merged = reunion.merge_into(merged, out);
     }
     merged
 }
@@ -131,6 +134,15 @@ fn is_far_behind(theirs: &Replica, ours: &Replica) -> bool {
         && ours.has((theirs.version().configuration(), theirs.chain()))
 }
 
+/// The document since which the changes of `theirs` are new to `ours`, if it is known.
+fn merge_base(ours: &Replica, theirs: &Replica) -> Option<Element> {
+    match common_ancestor(ours, theirs) {
+        _ if includes(ours, theirs) => Some(theirs.cib().clone()),
+        None if is_far_behind(theirs, ours) => Some(theirs.cib().clone()),
+        base => base,
+    }
+}
+
 /// Three documents, each with the schema and the configuration of a side.
 struct Versions {
     /// Their common ancestor, if it is known.
@@ -140,20 +152,16 @@ struct Versions {
 }
 
 impl Versions {
-    fn of(ours: &Replica, theirs: &Replica) -> Versions {
-        let base = match common_ancestor(ours, theirs) {
-            _ if includes(ours, theirs) => Some(theirs.cib().clone()),
-            None if is_far_behind(theirs, ours) => Some(theirs.cib().clone()),
-            base => base,
-        };
-        let mut versions =
-            Versions { base, ours: ours.cib().clone(), theirs: theirs.cib().clone() };
+    fn new(base: Option<Element>, ours: Element, theirs: Element) -> Versions {
+        let mut versions = Versions { base, ours, theirs };
 
         // The other side's restarts have ended with it, and the cluster maintains its facts by itself.
         let current = configuration(&versions.ours);
         for document in versions.base.iter_mut().chain([&mut versions.theirs]) {
             restart::finish_all(document);
             keep_facts(&current, document.child_or_insert("configuration"));
+            // Its conflicts name revisions of another history.
+            conflict::replace(document.child_or_insert("configuration"), &[]);
         }
         versions
     }
@@ -187,11 +195,20 @@ impl Versions {
             .map_err(|objects| format!("both sides have changed {}", objects.join(", ")))
     }
 
-    /// The changes of both sides, where theirs prevail.
-    fn preferring_theirs(&self) -> Option<Element> {
-        let base = configuration(self.base.as_ref()?);
-        let (both, _) = impose(&base, &configuration(&self.ours), &configuration(&self.theirs));
-        Some(self.combined(both))
+    /// The document that the history of `replica` keeps if their changes are set aside: the changes of both sides, where theirs
+    /// prevail, or else their whole document.
+    fn kept(&self, replica: &Replica) -> Element {
+        let ours = configuration(&self.ours);
+        let theirs = configuration(&self.theirs);
+        let preferring_theirs = |base: &Element| {
+            let (both, _) = impose(&configuration(base), &ours, &theirs);
+            self.combined(both)
+        };
+        let is_valid =
+            |new: &Element| replica.would_take(&with_configuration_of(replica.cib(), new));
+
+        let both = self.base.as_ref().map(preferring_theirs);
+        both.filter(is_valid).unwrap_or_else(|| self.theirs.clone())
     }
 }
 
@@ -206,17 +223,30 @@ struct Reunion<'a> {
 }
 
 impl Reunion<'_> {
-    fn merge_into(&self, mut replica: Replica) -> Replica {
-        let joint = self.joint_status(replica.cib());
-        let mut versions = Versions::of(&replica, self.other);
-        let their_version = versions.preferring_theirs();
+    fn merge_into(&self, mut replica: Replica, out: &mut Outbox) -> Replica {
+        let base = merge_base(&replica, self.other);
+        let conflicts = inherited::added(base.as_ref(), &replica, self.other);
+        let ours = inherited::without_dismissed(base.as_ref(), &replica, self.other);
 
-        let rulings = primaries::decide(self, &versions, &joint, &replica);
+        let versions = Versions::new(base, ours, self.other.cib().clone());
+        self.merge_changes(&mut replica, versions);
+        for conflict in &conflicts {
+            self.inherit(&mut replica, conflict, out);
+        }
+        replica
+    }
+
+    /// Applies the changes that are in force on the returning side, or sets them aside.
+    fn merge_changes(&self, replica: &mut Replica, mut versions: Versions) {
+        let joint = self.joint_status(replica.cib());
+        let kept = versions.kept(replica);
+
+        let rulings = primaries::decide(self, &versions, &joint, replica);
         for ruling in &rulings {
             versions.settle_records(&ruling.clone, ruling.keeps_theirs);
         }
 
-        let outcome = self.harmless_merge(&versions, &joint, &replica);
+        let outcome = self.harmless_merge(&versions, &joint, replica);
         let mut result = outcome.clone().unwrap_or_else(|_| versions.ours.clone());
         for ruling in &rulings {
             ruling.write_ban(self.cx, &mut result);
@@ -226,36 +256,60 @@ impl Reunion<'_> {
         if outcome.is_ok() && !rulings.iter().any(|ruling| ruling.drops_their_records) {
             let is_unchanged =
                 result.child("configuration") == replica.cib().child("configuration");
-            if !(is_unchanged && includes(&replica, self.other)) {
-                self.commit(&mut replica, &result, format!("crmd: merge the changes of {names}"));
+            if !(is_unchanged && includes(replica, self.other)) {
+                self.commit(replica, &result, format!("crmd: merge the changes of {names}"));
             }
-            return replica;
+            return;
         }
 
-        let is_valid =
-            |new: &Element| replica.would_take(&with_configuration_of(replica.cib(), new));
-        let their_version =
-            their_version.filter(is_valid).unwrap_or_else(|| versions.theirs.clone());
-        self.commit(
-            &mut replica,
-            &their_version,
-            format!("crmd: keep the changes of {names} in the history"),
-        );
+        let description = outcome.err().map(|reason| {
+            format!(
+                "the changes that {names} has made meanwhile ({}) are not applied, because {reason}",
+                changes_of_theirs(&versions)
+            )
+        });
+        self.set_aside(replica, kept, result, description.as_deref());
+    }
 
-        let command = match outcome {
-            Ok(_) => format!("crmd: set aside what the agents on {names} have recorded"),
-            Err(reason) => {
-                let text = format!(
-                    "the changes that {names} has made meanwhile ({}) are not applied, because {reason}",
-                    changes_of_theirs(&versions)
-                );
-                let revision = name(replica.version().next_epoch());
-                conflict::record(result.child_or_insert("configuration"), &revision, &text);
-                format!("crmd: set aside the changes of {names}")
-            }
+    /// Sets aside again what the returning side has set aside, unless all of it is in force.
+    fn inherit(&self, replica: &mut Replica, conflict: &Inherited, out: &mut Outbox) {
+        let Some(kept) = conflict.applied_to(replica) else {
+            let text = format!(
+                "a conflict is no longer listed, because the history of {} does not have its revision: {}",
+                self.names, conflict.description
+            );
+            return out.log_failure("commit", &self.cx.name_of(self.returning[0].0), "", text);
         };
-        self.commit(&mut replica, &result, command);
-        replica
+
+        let current = replica.cib().clone();
+        if with_configuration_of(&current, &kept) != current {
+            self.set_aside(replica, kept, current, Some(&conflict.description));
+        }
+    }
+
+    /// Commits `kept` and then `result`. With a description, the second commit is listed as a conflict.
+    fn set_aside(
+        &self,
+        replica: &mut Replica,
+        mut kept: Element,
+        mut result: Element,
+        description: Option<&str>,
+    ) {
+        if let Some(description) = description {
+            let newest = replica.version().max(self.other.version());
+            let revision = name(newest.next_epoch().next_epoch());
+            conflict::record(result.child_or_insert("configuration"), &revision, description);
+        }
+        // If the second commit changed the list, a later entry would prevent its undo.
+        conflict::replace(kept.child_or_insert("configuration"), &conflict::listed(&result));
+
+        let names = self.names;
+        let command = match description {
+            Some(_) => format!("crmd: set aside the changes of {names}"),
+            None => format!("crmd: set aside what the agents on {names} have recorded"),
+        };
+        self.commit(replica, &kept, format!("crmd: keep the changes of {names} in the history"));
+        self.commit(replica, &result, command);
     }
 
     /// The document with the changes of both sides, or why theirs are not applied.

@@ -172,7 +172,7 @@ fn survey(files: &(impl Files + ?Sized)) -> std::io::Result<Survey> {
         }
     };
     let mut damage = if digest == NOTHING { wrong.clone() } else { None };
-    match revisions::read(files) {
+    match revisions::read(files, replica.chain()) {
         Ok(revisions) => replica.remember(revisions),
         Err(remark) => remarks.push(remark),
     }

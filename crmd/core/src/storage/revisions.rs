@@ -8,10 +8,13 @@ use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
 use super::files::Files;
+use crate::controller::replica::Chain;
 use crate::revisions::Revisions;
 
 /// The file's name.
 const FILE: &str = "revisions";
+/// Those of the snapshot in force, while the next one is written. That one may be of another partition's history.
+const PREVIOUS: &str = "revisions.old";
 const DIGEST: usize = 32;
 
 /// Writes all of them in place of what is there.
@@ -19,16 +22,31 @@ pub(super) fn write(files: &(impl Files + ?Sized), revisions: &Revisions) -> std
     let content = peer::Revisions { all: revisions.to_wire(usize::MAX) }.encode_to_vec();
     let digest = Sha256::digest(&content);
     files.write("revisions.new", &[&digest[..], &content].concat())?;
+    if !files.has(PREVIOUS) {
+        files.rename(FILE, PREVIOUS)?;
+    }
     files.rename("revisions.new", FILE)
 }
 
-/// Reads them; without a file there are none.
+/// The snapshot for which they were last written is durable.
+pub(super) fn forget_previous(files: &(impl Files + ?Sized)) -> std::io::Result<()> {
+    files.remove(PREVIOUS)
+}
+
+/// Reads those that lead to the snapshot with this digest; without a file there are none.
 ///
 /// # Errors
 /// In words, why they cannot be used.
-pub(super) fn read(files: &(impl Files + ?Sized)) -> Result<Revisions, String> {
-    let file = files.place().join(FILE);
-    let bytes = files.read(FILE).map_err(|e| format!("{} cannot be read: {e}", file.display()))?;
+pub(super) fn read(files: &(impl Files + ?Sized), chain: Chain) -> Result<Revisions, String> {
+    let mut revisions = read_file(files, FILE)?;
+    revisions.back_to(chain);
+    let is_foreign = revisions.iter().next().is_none();
+    if is_foreign { read_file(files, PREVIOUS) } else { Ok(revisions) }
+}
+
+fn read_file(files: &(impl Files + ?Sized), name: &str) -> Result<Revisions, String> {
+    let file = files.place().join(name);
+    let bytes = files.read(name).map_err(|e| format!("{} cannot be read: {e}", file.display()))?;
     if bytes.is_empty() {
         return Ok(Revisions::default());
     }

@@ -65,6 +65,7 @@ pub(super) fn write(files: &(impl Files + ?Sized), replica: &Replica) -> std::io
     rotate(files)?;
     files.rename("cib.xml.new", FILE)?;
     files.sync()?;
+    revisions::forget_previous(files)?;
     Ok(digest.0)
 }
 

@@ -92,6 +92,10 @@ fn what_is_remembered_survives_restarts_snapshots_and_interrupted_writes() {
     // Power is lost when the revisions of the next snapshot are on disk, and it is not.
     revisions::write(dir.path(), stored.revisions()).unwrap();
     assert_eq!(recover(dir.path()).unwrap().0.revisions(), stored.revisions());
+    // The same when the node was about to adopt the history of another partition.
+    let other = store(tempfile::tempdir().unwrap().path(), &["x"]);
+    revisions::write(dir.path(), other.revisions()).unwrap();
+    assert_eq!(recover(dir.path()).unwrap().0.revisions(), stored.revisions());
     // Damage costs what is remembered, and nothing else.
     std::fs::write(dir.path().join("revisions"), "x").unwrap();
     let (without, remarks) = recover(dir.path()).unwrap();

@@ -11,10 +11,10 @@ use super::order;
 use super::removal::{Awaited, Successor};
 use super::rename::Renames;
 use super::thing::Thing;
-use super::tree::{primitives, resources};
+use super::tree::{Resources, primitives, resources};
 use crate::cib::Element;
 
-/// How many removed resources of its own service a successor names. If there are more, it waits for all removals.
+/// How many related resources a successor names. If there are more, it waits for all removals.
 const MAX_NAMED: usize = 64;
 
 /// The successors of a change. `leaving` are the primitives of `old` whose instances have to stop, and `renames` those
@@ -32,9 +32,11 @@ pub(super) fn of(
 
     let mut leaving_by_thing: BTreeMap<Thing, Vec<&str>> = BTreeMap::new();
     let mut leaving_by_service: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for &id in leaving {
-        if let Some(thing) = before.get(id).and_then(|primitive| Thing::of(primitive, &before)) {
-            leaving_by_thing.entry(thing).or_default().push(id);
+    let mut leaving_by_agent: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for (&id, primitive) in before.iter().filter(|(id, _)| leaving.contains(*id)) {
+        match Thing::of(primitive, &before) {
+            Some(thing) => leaving_by_thing.entry(thing).or_default().push(id),
+            None => leaving_by_agent.entry(agent(primitive, &before)).or_default().push(id),
         }
         leaving_by_service.entry(services.name(id)).or_default().push(id);
     }
@@ -54,9 +56,13 @@ pub(super) fn of(
         twins.remove(id);
 
         let service = services.name(id);
-        let is_added = former.is_none();
-        let related =
-            leaving_by_service.get(service).filter(|_| is_added).map_or(&[][..], Vec::as_slice);
+        let mut related = Vec::new();
+        if former.is_none() {
+            // What an unknown agent manages may have moved here from another service.
+            let same_agent = leaving_by_agent.get(&agent(primitive, &after));
+            let lists = [leaving_by_service.get(service), same_agent].into_iter().flatten();
+            related.extend(lists.flatten().copied().take(MAX_NAMED + 1));
+        }
         let is_new_service = twins.is_empty() && !existing.contains(service);
 
         let awaited = if is_new_service || related.len() > MAX_NAMED {
@@ -71,6 +77,11 @@ pub(super) fn of(
         successors.push(Successor { id: id.into(), awaited, renamed_from });
     }
     successors
+}
+
+/// The class and the type of a primitive's agent.
+fn agent(primitive: &Element, all: &Resources<'_>) -> Option<(String, String)> {
+    Identity::of(primitive, all).map(|identity| (identity.class, identity.kind))
 }
 
 /// The primitives that groups, order constraints or renames connect, before or after a change.

@@ -266,7 +266,7 @@ impl Site {
             for Member { id, thing, options, is_known, .. } in &service.members {
                 let agent = match is_known {
                     true => format!("ocf:heartbeat:Filesystem params directory=/{thing}"),
-                    false => "ocf:sim:thing params by_name=1".into(),
+                    false => format!("ocf:sim:{thing} params by_name=1"),
                 };
                 text += &format!(
                     "primitive {id} {agent} manages={thing}{options} op monitor interval=10s op stop timeout=100s\n"

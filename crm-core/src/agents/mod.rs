@@ -4,6 +4,9 @@ mod table;
 
 use crate::cib::Element;
 
+/// How the IDs begin of the constraints with which DRBD's handlers keep an outdated node from being promoted.
+pub const DRBD_CONSTRAINT: &str = "drbd-fence-by-handler";
+
 /// What is known about one type of agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Facts {

@@ -50,7 +50,7 @@ pub fn carry_out(status: &mut StatusMut<'_>, old: &Element, stated: &Renames) ->
 
     let old = in_place.applied_to(old);
     let restarting = renames.iter().filter(|(id, _)| !in_place.contains(id)).collect();
-    if Properties::in_force(status.document()).is_on("stop-orphan-resources")
+    if Properties::in_force(status.document()).stops_removed_resources()
         && let Some(removal) = removal(&old, &new, &restarting)
     {
         status.begin_removal(&removal);
@@ -91,7 +91,8 @@ fn removal(old: &Element, new: &Element, renames: &Renames) -> Option<Removal> {
         let identities = identity(&before, id).zip(identity(&after, id));
         identities.is_some_and(|(former, present)| former != present)
     };
-    let replaced = BTreeSet::from_iter(renames.iter().map(|(id, _)| id).filter(is_replaced));
+    let mut replaced = BTreeSet::from_iter(renames.iter().map(|(id, _)| id).filter(is_replaced));
+    replaced.extend(thing::handed_over(&before, &after));
     if removed.is_empty() && replaced.is_empty() {
         return None;
     }

@@ -61,7 +61,7 @@ pub fn carry_out(status: &mut StatusMut<'_>, old: &Element) -> Renames {
 
     let renames = Renames::from_iter(guessed);
     let old = Renames::from_iter(in_place).applied_to(old);
-    if Properties::in_force(status.document()).is_on("stop-orphan-resources")
+    if Properties::in_force(status.document()).stops_removed_resources()
         && let Some(removal) = removal(&old, &new, &renames)
     {
         status.begin_removal(&removal);

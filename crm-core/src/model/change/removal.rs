@@ -9,7 +9,7 @@ use crate::cib::Element;
 pub struct Removal {
     /// A `resources` section that disables them.
     pub definitions: Element,
-    /// Renamed primitives whose IDs other primitives have got. The scheduler stops them as it does for changed parameters.
+    /// Primitives that stay configured, but whose instances pass to other IDs. The scheduler stops them for their changed parameters.
     pub replaced: BTreeSet<String>,
     /// What started first, and what then.
     pub order: Vec<(String, String)>,

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::tree::{is_resource, resources};
+use crate::agents::DRBD_CONSTRAINT;
 use crate::cib::{Element, requests, restart};
-use crate::model::ownership::DRBD_CONSTRAINT;
 
 /// Resources that get other IDs at the same moment, so two of them can swap theirs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -109,6 +109,25 @@ impl<'a> Parameters<'a> {
     }
 }
 
+/// The primitives that stay, but leave their thing to another one, as when two swap their addresses.
+pub(super) fn handed_over<'a>(before: &Resources<'a>, after: &Resources<'_>) -> Vec<&'a str> {
+    let mut left = Vec::new();
+    for (&id, former) in before {
+        let Some(present) = after.get(id).filter(|present| *present != former) else { continue };
+        let thing = Thing::of(former, before);
+        left.extend(
+            thing.filter(|thing| Thing::of(present, after).as_ref() != Some(thing)).zip(Some(id)),
+        );
+    }
+    if left.is_empty() {
+        return Vec::new();
+    }
+
+    let managed =
+        BTreeSet::from_iter(after.values().filter_map(|primitive| Thing::of(primitive, after)));
+    left.into_iter().filter(|(thing, _)| managed.contains(thing)).map(|(_, id)| id).collect()
+}
+
 /// Two primitives that would start and stop the same thing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Twins<'a> {

@@ -18,11 +18,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 pub use self::purpose::Purpose;
-pub use self::recognize::DRBD_CONSTRAINT;
 use super::change::rename;
 use super::change::resemblance::resembling;
 use super::change::tree::{primitives, resources};
 use super::properties::{SECTION as PROPERTIES, name};
+pub use crate::agents::DRBD_CONSTRAINT;
 use crate::cib::{Child, Element};
 
 /// The property set in which `cluster roll` records its progress.

@@ -1,7 +1,7 @@
 //! The names by which holds and records are recognized.
 
 use super::{Entry, Holder, Kind, PROPERTIES, RENAME, ROLL, conflict};
-use crate::agents::{self, Facts, Place, Record};
+use crate::agents::{self, DRBD_CONSTRAINT, Facts, Place, Record};
 use crate::cib::{Child, Element, requests, restart};
 use crate::model::change::tree::Resources;
 use crate::model::properties::name;
@@ -12,8 +12,6 @@ const AGENT_SETS: [&str; 2] = ["mysql_replication", "redis_replication"];
 /// The agents and hooks of SAP HANA name their properties and attributes after the database, not after a resource.
 const HANA_AGENT: &str = "SAPHana";
 const HANA_NAMES: [&str; 2] = ["hana_", "lpa_"];
-/// How the IDs begin of the constraints with which DRBD's handlers keep an outdated node from being promoted.
-pub const DRBD_CONSTRAINT: &str = "drbd-fence-by-handler";
 
 /// Whether an element as a whole is the record of a command in progress, or of an unresolved conflict.
 pub(super) fn is_progress(set: &Element) -> bool {

@@ -127,6 +127,11 @@ impl<'a> Properties<'a> {
         self.is_on(name::MAINTENANCE)
     }
 
+    /// Whether the cluster stops resources that have left the configuration.
+    pub fn stops_removed_resources(&self) -> bool {
+        self.is_on("stop-orphan-resources")
+    }
+
     /// `enable-startup-probes`.
     pub fn probes_at_startup(&self) -> bool {
         self.is_on("enable-startup-probes")

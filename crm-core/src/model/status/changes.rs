@@ -135,7 +135,7 @@ impl<'a> Recorded<'a> {
         self.entry.children_named("removed").filter_map(|it| it.attr("resource")).collect()
     }
 
-    /// The IDs of removed or renamed primitives that other primitives have got before the old instances were stopped.
+    /// The IDs that are still configured, but whose old instances have to stop before a successor starts.
     pub fn replaced(self) -> impl Iterator<Item = &'a str> {
         self.entry.children_named(REPLACED).filter_map(instance).map(base)
     }

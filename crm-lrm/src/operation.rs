@@ -9,6 +9,8 @@ pub use crm_scalar::Implementation;
 
 use crate::metadata::Metadata;
 
+/// The action that gives a systemd unit back to the host without stopping it.
+pub const RELEASE: &str = "release";
 /// The ID with which an instance was started, if release 0.4 has renamed it since. Its agent gets that ID until it stops.
 pub const STARTED_AS: &str = "CRM_meta_started_as";
 /// The resource whose [`STARTED_AS`] is the ID of this operation's resource. The agent is then not called.

@@ -103,6 +103,7 @@ impl Systemd {
                 match operation.action.as_str() {
                     "start" => unit.start(deadline).await,
                     "stop" => unit.stop().await,
+                    crate::operation::RELEASE => unit.give_back().await,
                     "monitor" | "status" => {
                         unit.monitor(operation.interval.is_zero(), is_managed(operation)).await
                     }

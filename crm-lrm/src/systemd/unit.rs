@@ -132,6 +132,13 @@ impl<'a> Unit<'a> {
         Ok(SUCCESS)
     }
 
+    /// Removes the drop-in, and leaves the unit running.
+    pub(super) async fn give_back(&self) -> Reply<Verdict> {
+        let status = self.bus.status(self.name).await?;
+        self.release(&status);
+        Ok(SUCCESS)
+    }
+
     /// The failure to report if a stop job has not stopped the unit.
     async fn remains(&self, status: &Status) -> Reply<Option<Verdict>> {
         if status.is_stopped() {
@@ -299,7 +306,7 @@ impl<'a> Unit<'a> {
         Ok(())
     }
 
-    /// Removes the drop-in of a stopped unit. That cannot fail the stop.
+    /// Removes the drop-in. That cannot fail a stop.
     fn release(&self, status: &Status) {
         {
             let mut records = self.systemd.records();

@@ -9,7 +9,7 @@ use crm_core::model::change::{self, Renames, release_04};
 use crm_core::model::properties::Properties;
 use crm_core::model::status::changes::Recorded;
 use crm_core::model::status::history::{self, ResourceHistory, base};
-use crm_core::model::status::{self, changes, failures};
+use crm_core::model::status::{self, NodeState, changes, failures};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Commit, Forget};
 
@@ -114,7 +114,7 @@ pub fn unused<'a>(cx: &Context, former_ids: impl Iterator<Item = &'a str>) -> Ve
     // The resources on a member of release 0.4, and without orderly removals, stop as orphans.
     let is_tracked = || {
         cx.all_support(Capability::Release05)
-            && Properties::in_force(cx.document()).is_on("stop-orphan-resources")
+            && Properties::in_force(cx.document()).stops_removed_resources()
     };
     if ids.is_empty() || !is_tracked() {
         return Vec::new();
@@ -133,6 +133,16 @@ pub fn on_releases_known(cx: &mut StatusWriter<'_>) {
     if changes::are_recorded(cx.document()) && !cx.all_support(Capability::Release04) {
         cx.change(|status| status.forget_changes());
     }
+}
+
+/// Whether a cleanup has ended the removal of an instance on this node, so that it is left running.
+pub fn is_released(cx: &Context, name: &str) -> bool {
+    let mut own =
+        changes::removals(cx.document()).filter(|removal| removal.resources().contains(base(name)));
+    let is_here = |(state, other): (NodeState<'_>, &str)| {
+        other == name && state.number() == Some(cx.local().0)
+    };
+    own.any(|removal| !removal.remainder().any(is_here))
 }
 
 /// Whether an order was planned before its resource was renamed.

@@ -164,6 +164,12 @@ impl Controller {
         self
     }
 
+    /// Whether this node would stop a resource by itself, as after a loss of quorum.
+    #[cfg(test)]
+    pub(crate) fn runs(&self, resource: &str) -> bool {
+        self.execution.running().contains_key(resource)
+    }
+
     /// The resources that have secrets.
     #[cfg(test)]
     pub(crate) fn owners_of_secrets(&self) -> Vec<String> {

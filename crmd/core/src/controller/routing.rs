@@ -286,6 +286,9 @@ impl Controller {
             Event::HistoryErased { node, resource } => {
                 if node == Host::Member(cx.local()) {
                     self.execution.cancel_recurring(&resource, out);
+                    if changes::is_released(cx, &resource) {
+                        self.execution.release(&resource, out);
+                    }
                 }
                 self.remotes.on_erased(cx, &node, &resource, out);
                 operations::on_erased(node, resource, out);

@@ -70,6 +70,12 @@ class Changes(FilesTest):
         self.assertFalse(self.two.succeeds("test -e /run/stopping"))
         self.two.wait_for("grep -x hidden /var/lib/crm/secrets/job/passwd && ! test -e /var/lib/crm/secrets/app/passwd")
 
+    def test_a_released_unit_gets_its_own_settings_back(self):
+        self.start_db(0)
+        self.one.run("crm maintenance on; crm configure delete store; crm resource cleanup store; crm -w maintenance off")
+        self.two.wait_for("! test -e /run/systemd/system/store.service.d/zz-crm.conf")
+        self.two.run("systemctl is-active store; systemctl stop store")
+
     def test_a_file_leaves_nothing_behind(self):
         self.start_db(0)
         self.assertIn("app would keep running outside db", self.apply("group db fs store", "", 1))

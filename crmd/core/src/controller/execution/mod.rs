@@ -7,7 +7,7 @@ mod renames;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::model::status::history;
-use crm_lrm::operation::{ExecutionStatus, ExitCode, Operation, OperationResult};
+use crm_lrm::operation::{ExecutionStatus, ExitCode, Operation, OperationResult, RELEASE};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Order, Result as OpResult};
 
@@ -21,6 +21,8 @@ use orders::{
     ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, needs_running_service,
     operation_of, result_message, service_of,
 };
+
+const RELEASE_TIMEOUT_MS: u64 = 100_000;
 
 /// How a loss of quorum changes the handling of results.
 #[derive(Clone, Copy, Debug)]
@@ -158,6 +160,23 @@ impl Execution {
             .and_then(|service| service.implementation_for(&order.operation, order.interval_ms));
         out.push(Effect::Execute(Box::new(Operation { implementation, ..operation_of(&order) })));
         self.orders.insert(order.key.clone(), order);
+    }
+
+    /// Leaves a removed resource to the host: it is not stopped any more, and its unit gets its own settings back.
+    pub fn release(&mut self, resource: &str, out: &mut Outbox) {
+        let agent = self.running.get(resource).and_then(|service| service.agent.clone());
+        self.set_running(resource, None, out);
+
+        if agent.as_ref().is_some_and(|agent| agent.class == "systemd") {
+            let order = Order {
+                resource: resource.into(),
+                agent,
+                operation: RELEASE.into(),
+                timeout_ms: RELEASE_TIMEOUT_MS,
+                ..Order::default()
+            };
+            out.push(Effect::Execute(Box::new(operation_of(&order))));
+        }
     }
 
     /// Cancels all recurring operations of a resource.

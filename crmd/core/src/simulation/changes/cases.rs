@@ -216,6 +216,53 @@ fn a_restart_does_not_wait_for_an_unrelated_removal() {
 }
 
 #[test]
+fn two_resources_can_swap_what_they_manage() {
+    let world = &mut cluster(2, 1);
+    let mut cluster = Connection(world, NodeId(1));
+    let slow = worker("app", "x").replace("manages", "slow=1 manages");
+    let site = |first: &str, second: &str| {
+        mount("a", first) + &mount("b", second) + &slow + "group g a app\n"
+    };
+    cluster.settle(&[], &site("one", "two"));
+
+    cluster.settle(&[], &site("two", "one"));
+    let position = |step: &str| cluster.steps().iter().position(|other| other == step).unwrap();
+    assert!(position("stop one as a") < position("start one as b"));
+    assert!(position("stop two as b") < position("start two as a"));
+    assert_eq!(running(cluster.0).len(), 3);
+}
+
+#[test]
+fn a_released_resource_is_forgotten_by_its_node() {
+    let world = &mut cluster(2, 1);
+    let mut cluster = Connection(world, NodeId(1));
+    cluster.settle(&[], &(mount("legacy", "x") + "location home legacy inf: n1\n"));
+    cluster.act(&Action::Maintenance { resource: None, on: true });
+    cluster.settle(&[], "");
+
+    let cleanup =
+        crm_api::proto::CleanupRequest { resource: "legacy".into(), ..Default::default() };
+    cluster.cleanup(&cleanup).unwrap();
+    cluster.act(&Action::Maintenance { resource: None, on: false });
+    cluster.0.rest();
+
+    assert_eq!(cluster.steps(), [""; 0]);
+    assert!(!cluster.0.controller_of(NodeId(1)).runs("legacy"));
+}
+
+#[test]
+fn the_preview_says_that_a_maintenance_does_not_delay_a_removal() {
+    let world = &mut cluster(2, 1);
+    let mut cluster = Connection(world, NodeId(1));
+    let rest = worker("a", "a");
+    cluster.settle(&[], &format!("{rest}{}group g a b\n", worker("b", "b")));
+    cluster.act(&Action::Maintenance { resource: Some("g".into()), on: true });
+
+    let outlook = cluster.settle(&[], &format!("{rest}group g a\n"));
+    assert!(outlook.text(false).contains("b is stopped although it is not managed"));
+}
+
+#[test]
 fn pruning_keeps_the_recipients_of_alarms_unless_the_files_have_some() {
     let alert = |id: &str| format!("alert {id} \"crm:mail\" to \"{id}@example.com\"\n");
     let world = &mut cluster(2, 1);

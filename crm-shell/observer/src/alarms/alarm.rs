@@ -159,10 +159,18 @@ impl Alarm {
     fn verdict(&self, view: &View, told_exposed: &[String]) -> Verdict {
         let is_of_node = matches!(self.subject, Subject::Node(_));
 
+        let own_service = match &self.subject {
+            Subject::Service(name) => view.service(name).filter(|service| service.wanted),
+            _ => None,
+        };
+        let is_bystander = |name: &str| own_service.is_some_and(|own| own.name != name);
+
         let verdicts = self.episode.proofs.iter().map(|proof| {
             match (proof, proof.verdict(view, told_exposed)) {
                 // A node's return is the news, even if one of its services has been given up meanwhile.
                 (Proof::Serves(_), Verdict::Obsolete(_)) if is_of_node => Verdict::Right,
+                // So is the state of its own service, if the same failure had interrupted another one.
+                (Proof::Serves(name), Verdict::Obsolete(_)) if is_bystander(name) => Verdict::Right,
                 (_, verdict) => verdict,
             }
         });

@@ -276,6 +276,17 @@ fn a_service_that_never_came_up_is_not_resolved() {
 }
 
 #[test]
+fn an_alarm_is_resolved_although_another_service_of_its_failure_is_gone() {
+    let mut failure = crash(0);
+    failure.services.extend(["worker".to_string()]);
+    let failed = healthy().with(Code::OperationFailed, "web", "start failed on n1", "");
+    let down = failed.down("web", Code::ResourceStopped).linked().after(&[failure]);
+
+    let messages = play(&[(900, down), (100, healthy())]);
+    assert!(messages.last().unwrap().contains("service/web RESOLVED: web is up"), "{messages:?}");
+}
+
+#[test]
 fn an_end_waits_for_the_outage_of_another_cause() {
     let low = healthy().with(Code::DiskLow, "n1", "low", "");
     let messages = run(&[(100, low), (900, healthy().down("web", Code::ResourceStopped))]);

@@ -139,6 +139,12 @@ pub fn advise(session: &Session, error: Error) -> Failure {
         Error::Undecided(_) if session.interactive => {
             ": once the daemon answers, check with 'configure show', and repeat this command if the change is missing"
         }
+        Error::Conflict(_) if !session.interactive => {
+            return error
+                .to_message()
+                .help("repeat the change on top of theirs, if it still applies")
+                .into();
+        }
         Error::Declined(Question::Rebase) => {
             return "not committed; your changes are still here".into();
         }

@@ -27,7 +27,7 @@ const CRATES: [(&str, Layers); 5] = [
             &[""],
         ],
     ),
-    ("crm-shell/language", &[&["token", "message", "visible", "vocabulary"], &[""]]),
+    ("crm-shell/language", &[&["token", "message", "visible", "vocabulary", "written"], &[""]]),
     (
         "crm-shell/client",
         &[

@@ -7,10 +7,11 @@ use crm_language::configuration::{Configuration, Object};
 use crm_language::message::Message;
 use crm_language::vocabulary::boolean;
 
-use super::places::Places;
 use crate::client::{Client, WAIT};
 use crate::error::Result;
 use crate::predict::{Predictor, Snapshot};
+use crate::resources;
+use crate::resources::places::Places;
 
 /// A request to delete objects by their names.
 pub struct Deletion<'a> {
@@ -47,7 +48,7 @@ enum Fate {
 
 impl Fate {
     fn under(configuration: &Configuration) -> Fate {
-        let options = super::status(&configuration.document()).options;
+        let options = resources::status(&configuration.document()).options;
         let defaults = configuration.root().child("rsc_defaults").into_iter();
         let mut pairs = defaults.flat_map(Element::descendants);
         let is_managed = pairs.find(|pair| pair.attr("name") == Some("is-managed"));
@@ -90,13 +91,13 @@ impl<'a> Deletion<'a> {
     fn running(&self, cib: &Element) -> Running<'a> {
         let planned = self.planned(cib);
         let places = Places::of(&planned);
-        let cluster = super::status(&planned);
+        let cluster = resources::status(&planned);
 
         // The scheduler takes a stop for done as soon as it has begun.
         let is_stopping = |leaf: RscIx| matches!(cluster[leaf].pending, Some((Task::Stop, _)));
         let resources = self.resources().filter(|object| {
             places.is_running(object.id)
-                || super::instances(&cluster, object.id).into_iter().any(is_stopping)
+                || resources::instances(&cluster, object.id).into_iter().any(is_stopping)
         });
 
         // It also calls a resource unmanaged whose stop has failed, or whose node is in maintenance.
@@ -104,7 +105,7 @@ impl<'a> Deletion<'a> {
             |leaf: RscIx| cluster[leaf].meta.get("is-managed").and_then(boolean) == Some(false);
         let (unmanaged, managed) = resources.partition(|object| {
             cluster.options.maintenance
-                || super::instances(&cluster, object.id).into_iter().all(is_released)
+                || resources::instances(&cluster, object.id).into_iter().all(is_released)
         });
         Running { managed, unmanaged }
     }

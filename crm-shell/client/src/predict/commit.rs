@@ -7,10 +7,11 @@ use crm_core::model::change::{self, Renames, release_04};
 use crm_core::model::ownership::end_holds;
 use crm_core::model::status::{StatusMut, history::base};
 
+use crm_core::scalar::parse_bool;
 use crm_language::configuration::Configuration;
 
+use super::handling::Handling;
 use super::{Effect, Error, Outlook, Predictor, Question, effect};
-use crate::handling::Handling;
 use crate::problems::Daemon;
 
 impl Predictor<'_> {
@@ -39,6 +40,7 @@ impl Predictor<'_> {
         let is_removed = |id: &str| before.contains_key(id) && !after.contains_key(id);
         outlook.effects.sort_by_key(|it| !is_removed(base(&it.subject)));
         outlook.notes.extend(rename_notes(old, configuration, &renames, &outlook.effects));
+        outlook.notes.extend(unmanaged_removals(old, configuration, &outlook.effects));
 
         if end_holds(&mut configuration.clone(), &renames.applied_to(old), false) {
             let mut states = [self.ask(self.base(), &Question::default())?.cib, last.cib.clone()];
@@ -111,4 +113,33 @@ fn rename_notes(
         ));
     }
     notes
+}
+
+/// A note for each removed primitive that is stopped although it, or its container, is in maintenance or not managed.
+fn unmanaged_removals(old: &Element, new: &Element, effects: &[Effect]) -> Vec<String> {
+    let is_unmanaged = |resource: &&Element| {
+        let mut pairs = resource.children_named("meta_attributes").flat_map(Element::children);
+        pairs.any(|pair| {
+            let value = pair.attr("value").and_then(parse_bool);
+            matches!(
+                (pair.attr("name"), value),
+                (Some("maintenance"), Some(true)) | (Some("is-managed"), Some(false))
+            )
+        })
+    };
+    let unmanaged = change::resources(old).into_values().filter(is_unmanaged);
+    let unmanaged = BTreeSet::from_iter(unmanaged.flat_map(change::primitives));
+
+    let kept = change::resources(new);
+    let stopped =
+        effects.iter().filter(|effect| effect.disturbs).map(|effect| base(&effect.subject));
+    let removed =
+        BTreeSet::from_iter(stopped.filter(|id| unmanaged.contains(id) && !kept.contains_key(id)));
+    let note = |id| {
+        format!(
+            "{id} is stopped although it is not managed, because that hold ends with its removal. Only 'crm maintenance on' \
+             delays the stop."
+        )
+    };
+    removed.into_iter().map(note).collect()
 }

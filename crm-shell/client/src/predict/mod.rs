@@ -5,6 +5,7 @@ mod commit;
 mod document;
 mod effect;
 pub mod environment;
+pub(crate) mod handling;
 mod load;
 mod outages;
 mod outlook;

@@ -1,6 +1,5 @@
 //! Resources: their names, places, operations, constraints and restarts.
 
-pub mod deletion;
 pub mod moves;
 pub mod names;
 pub mod operations;

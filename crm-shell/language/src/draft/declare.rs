@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crm_core::cib::Element;
 use crm_core::model::ownership::{self, keep_holds_and_records};
 use crm_core::model::properties::names_of;
+use crm_core::scalar::secret::STORED;
 
 use super::load::{Loaded, distinct_names, keep_order};
 use super::recipients;
@@ -89,7 +90,7 @@ impl Editing<'_> {
         let locations = loaded.iter().filter(|it| it.statement.kind == Kind::Location);
         let locations: BTreeSet<String> = locations.map(Loaded::id).collect();
         // The difference shows what these deletions entail.
-        let spared = recipients::spared(&before, &loaded);
+        let spared = recipients::spared(&before, loaded.iter().map(|item| &item.statement.element));
         let is_pruned =
             |id: &str| declaration.prunes && !names.contains(id) && !spared.contains(id);
         for object in
@@ -102,6 +103,7 @@ impl Editing<'_> {
         self.put(loaded, false)?;
         self.delete_stale_parts(&locations)?;
         self.messages.extend(recipients::lost(&before, &self.draft.now));
+        self.messages.extend(dropped_secrets(&before, &self.draft.now));
         if !declaration.allows_leftovers {
             self.refuse_leftovers(&before, &names)?;
         }
@@ -117,6 +119,30 @@ impl Editing<'_> {
         declared.objects = names;
         Ok(())
     }
+}
+
+/// A warning for each parameter that `crm resource secret` has set, and that the files lack.
+fn dropped_secrets(before: &Configuration, after: &Configuration) -> Vec<Message> {
+    fn pairs(primitive: &Element) -> impl Iterator<Item = &Element> {
+        primitive.children_named("instance_attributes").flat_map(Element::children)
+    }
+
+    let mut warnings = Vec::new();
+    for old in before.objects().into_iter().filter(|object| object.kind == Kind::Primitive) {
+        let Some(new) = after.find_resource(old.id) else { continue };
+        let secrets = pairs(old.element).filter(|pair| pair.attr("value") == Some(STORED));
+        for name in secrets.filter_map(|pair| pair.attr("name")) {
+            if pairs(new.element).all(|pair| pair.attr("name") != Some(name)) {
+                let text = format!(
+                    "{} loses its secret {name}, because the files lack that parameter",
+                    old.id
+                );
+                warnings
+                    .push(Message::warning(text).help(format!("to keep it, add {name}={STORED}")));
+            }
+        }
+    }
+    warnings
 }
 
 /// Joins the statements of each set of properties or defaults into one that can replace it. Unless the set is pruned, that

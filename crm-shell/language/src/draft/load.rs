@@ -199,6 +199,7 @@ impl Editing<'_> {
             let kept = self.draft.now.edit(|now| keep_records(before.root(), now));
             self.messages.extend(kept_records(&kept));
             self.messages.extend(recipients::lost(&before, &self.draft.now));
+            self.warn_of_dropped_member(&before, &names);
         }
         Ok(())
     }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use crm_core::alerts::{MAIL, WEBHOOK};
 use crm_core::cib::Element;
 
-use super::load::Loaded;
 use crate::configuration::Configuration;
 use crate::message::Message;
 
@@ -23,8 +22,11 @@ fn ids(configuration: &Configuration) -> BTreeSet<String> {
 }
 
 /// The alerts that pruning spares: all recipients, unless the files manage recipients themselves.
-pub(super) fn spared(current: &Configuration, loaded: &[Loaded]) -> BTreeSet<String> {
-    let are_managed = loaded.iter().any(|item| is_notification(&item.statement.element));
+pub(super) fn spared<'a>(
+    current: &Configuration,
+    mut stated: impl Iterator<Item = &'a Element>,
+) -> BTreeSet<String> {
+    let are_managed = stated.any(is_notification);
     if are_managed { BTreeSet::new() } else { ids(current) }
 }
 

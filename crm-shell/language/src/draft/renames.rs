@@ -127,6 +127,19 @@ impl Editing<'_> {
         }
     }
 
+    /// Warns of a resource that is not `stated`, and has lost its container.
+    pub(super) fn warn_of_dropped_member(
+        &mut self,
+        before: &Configuration,
+        stated: &BTreeSet<String>,
+    ) {
+        if let Some((id, text)) = dropped_member(before, &self.draft.now, stated) {
+            let help =
+                format!("if it is no longer needed, run 'crm configure delete --force {id}'");
+            self.messages.push(Message::warning(text).help(help));
+        }
+    }
+
     /// Refuses to keep a resource that is not `stated`, if it has lost its container or got a twin.
     pub(super) fn refuse_leftovers(
         &mut self,
@@ -134,13 +147,7 @@ impl Editing<'_> {
         stated: &BTreeSet<String>,
     ) -> Result<()> {
         let now = &self.draft.now;
-        let is_loose = |id: &str| {
-            !stated.contains(id) && now.find_resource(id).is_some_and(|it| it.parent.is_none())
-        };
-        let dropped = before.objects().into_iter().find_map(|it| {
-            let container = it.parent.filter(|_| is_loose(it.id))?.id()?;
-            Some((it.id, format!("{} would keep running outside {container}, although the files do not define it", it.id)))
-        });
+        let dropped = dropped_member(before, now, stated);
         let twin = || {
             change::new_twins(before.root(), now.root()).into_iter().find_map(|twins| {
                 let Twins { first, second, thing } = twins;
@@ -159,6 +166,26 @@ impl Editing<'_> {
         self.messages.push(Message::warning(text).help(help));
         Ok(())
     }
+}
+
+/// A former member that is not `stated`, and is left without a container; and the sentence about it.
+fn dropped_member<'a>(
+    before: &'a Configuration,
+    now: &Configuration,
+    stated: &BTreeSet<String>,
+) -> Option<(&'a str, String)> {
+    let is_loose = |id: &str| {
+        !stated.contains(id) && now.find_resource(id).is_some_and(|found| found.parent.is_none())
+    };
+    before.objects().into_iter().find_map(|Object { id, parent, .. }| {
+        let container = parent.filter(|_| is_loose(id))?.id()?;
+        Some((
+            id,
+            format!(
+                "{id} would keep running outside {container}, although the files do not define it"
+            ),
+        ))
+    })
 }
 
 /// A container or constraint that will still refer to a resource after an edit.

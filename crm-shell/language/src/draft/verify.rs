@@ -1,10 +1,13 @@
 //! Checking a draft.
 
+use crm_core::cib::Element;
 use crm_core::model::change::{self, Twins};
 use crm_core::rules::Moment;
+use crm_core::scalar::is_true;
 
 use super::Editing;
 use crate::check::{self, About, Context, Finding};
+use crate::configuration::{Configuration, Object};
 use crate::message::{Message, Severity};
 
 /// How strict the checks of a configuration are.
@@ -124,6 +127,9 @@ impl Editing<'_> {
                 )),
             ));
         }
+        if self.is_live {
+            findings.extend(changed_promotable_agents(start, configuration));
+        }
         findings
     }
 
@@ -137,4 +143,34 @@ impl Editing<'_> {
             });
         }
     }
+}
+
+/// The scheduler demotes and stops such an instance at once, without stopping first what needs its promoted role.
+fn changed_promotable_agents(start: &Configuration, now: &Configuration) -> Vec<(String, Finding)> {
+    let is_promotable = |clone: &Element| {
+        let mut pairs = clone.children_named("meta_attributes").flat_map(Element::children);
+        clone.name() == "master"
+            || pairs
+                .any(|pair| pair.attr("name") == Some("promotable") && is_true(pair.attr("value")))
+    };
+    let agent = |primitive: &Element| {
+        ["class", "provider", "type"].map(|name| primitive.attr(name).map(String::from))
+    };
+
+    let mut findings = Vec::new();
+    for Object { id, element, parent, .. } in now.objects() {
+        let Some(clone) = parent.filter(|clone| is_promotable(clone)).and_then(Element::id) else {
+            continue;
+        };
+        if start.find(id).is_some_and(|former| agent(former.element) != agent(element)) {
+            let text = format!(
+                "{id}: with another agent, a running {clone} is demoted before what depends on it has stopped"
+            );
+            let help = format!(
+                "first stop what needs the promoted instance, or run 'crm -w resource stop {clone}'"
+            );
+            findings.push((id.into(), Finding::warning(text).help(help)));
+        }
+    }
+    findings
 }

@@ -1,6 +1,6 @@
 //! `configure delete` and `erase`
 
-use crm_client::resources::deletion::{Deletion, InUse};
+use crm_client::deletion::{Deletion, InUse};
 use crm_language::Kind;
 use crm_language::configuration::Configuration;
 use crm_language::draft::erased;

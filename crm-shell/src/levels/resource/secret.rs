@@ -9,6 +9,7 @@ use crm_api::proto::SecretUpdate;
 use crm_api::trouble::Trouble;
 use crm_client::paths;
 use crm_client::problems::Daemon;
+use crm_client::resources::places::Places;
 use crm_language::MASK;
 use crm_language::message::Message;
 use crm_lrm::secrets::{self, REFERENCE};
@@ -41,6 +42,11 @@ pub fn secret(session: &mut Session, call: &Call<'_>) -> Outcome {
             check_value(session, id, SET, name, REFERENCE)?;
             let value = value.cloned().map_or_else(|| read_value(id, name), Ok)?;
             keep(session, id, name, Some(&value))?;
+            if given.as_deref() == Some(REFERENCE) && is_started_service(session, id) {
+                session.note(format!(
+                    "{id} is not restarted, so what it has started keeps the old {name} until 'crm resource restart {id}'"
+                ));
+            }
             refer(session, id, name, REFERENCE)
         }
         ("stash", None) => {
@@ -102,6 +108,14 @@ pub fn secret(session: &mut Session, call: &Call<'_>) -> Outcome {
         }
         _ => Err(call.usage()),
     }
+}
+
+/// Whether a resource runs, and is no fence device: those read their secrets for each request.
+fn is_started_service(session: &mut Session, id: &str) -> bool {
+    let Ok(cib) = session.access.cib() else { return false };
+    let definition = cib.child("configuration").and_then(|configuration| configuration.find_id(id));
+    let is_device = definition.is_some_and(|primitive| primitive.attr("class") == Some("stonith"));
+    !is_device && Places::of(&cib).is_running(id)
 }
 
 /// A file that this node could not replace has an old value.

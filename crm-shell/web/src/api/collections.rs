@@ -1,8 +1,8 @@
 //! `GET`, `PUT`, `PATCH` and `DELETE` for [typed](crate::typed) objects.
 
 use crm_client::Edit;
+use crm_client::deletion::{Deletion, InUse};
 use crm_client::overview::{NodeRow, ResourceRow};
-use crm_client::resources::deletion::{Deletion, InUse};
 use crm_core::cib::Element;
 use crm_core::model::status;
 use crm_language::configuration::{Configuration, Object};

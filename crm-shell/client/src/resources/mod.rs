@@ -19,12 +19,12 @@ use crate::access::{Access, AccessError, Result};
 /// How often a commit is repeated because another one came first.
 const ATTEMPTS: usize = 20;
 
-fn status(cib: &Element) -> Cluster {
+pub(crate) fn status(cib: &Element) -> Cluster {
     scheduler::status(&Input::new(cib, Moment::now()))
 }
 
 /// The primitives in a resource, once for each instance. Those of a bundle include its containers.
-fn instances(cluster: &Cluster, id: &str) -> Vec<RscIx> {
+pub(crate) fn instances(cluster: &Cluster, id: &str) -> Vec<RscIx> {
     let named = cluster.all_resources().filter(|r| *cluster[*r].xml_id == *id);
     let mut leaves: Vec<RscIx> = named.flat_map(|r| cluster.leaves(r)).collect();
     leaves.retain(|leaf| cluster[*leaf].is_primitive());

@@ -216,6 +216,17 @@ fn a_restart_does_not_wait_for_an_unrelated_removal() {
 }
 
 #[test]
+fn a_successor_does_not_adopt_what_is_being_removed() {
+    let world = &mut cluster(2, 1);
+    let mut cluster = Connection(world, NodeId(1));
+    let server = |id: &str| worker(id, "port").replace("by_name=1", "slow=1");
+    cluster.settle(&[], &server("old"));
+
+    cluster.settle(&[], &server("new"));
+    assert_eq!(cluster.steps(), ["stop port as old", "start port as new"]);
+}
+
+#[test]
 fn two_resources_can_swap_what_they_manage() {
     let world = &mut cluster(2, 1);
     let mut cluster = Connection(world, NodeId(1));

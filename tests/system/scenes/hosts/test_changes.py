@@ -64,11 +64,11 @@ class Changes(FilesTest):
 
     def test_a_rename_in_a_shadow_copy_keeps_the_service_and_its_secret(self):
         self.start_db(0)
-        self.one.run("crm -w resource secret app set passwd hidden")
+        self.one.run("crm -w resource secret app set fake hidden")
         self.one.run("crm cib new renaming; crm -c renaming configure", "rename store my--server\nrename app job\ncommit\n")
         self.one.run("crm -w cib commit renaming; crm cib delete renaming; crm cluster health")
         self.assertFalse(self.two.succeeds("test -e /run/stopping"))
-        self.two.wait_for("grep -x hidden /var/lib/crm/secrets/job/passwd && ! test -e /var/lib/crm/secrets/app/passwd")
+        self.two.wait_for("grep -x hidden /var/lib/crm/secrets/job/fake && ! test -e /var/lib/crm/secrets/app/fake")
 
     def test_a_released_unit_gets_its_own_settings_back(self):
         self.start_db(0)

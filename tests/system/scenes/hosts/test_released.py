@@ -72,13 +72,13 @@ def meaning(element, path=""):
 
 
 def instances(cib):
-    """Maps each running instance to its resource. The key of a start identifies it, even after a rename."""
+    """Maps each running instance to its resource and its node. The key of a start identifies it, even after a rename."""
     running = {}
     for node in cib.iter("node_state"):
         for history in node.iter("lrm_resource"):
             for last in (op for op in history if op.get("id").endswith("_last_0") and op.get("rc-code") == "0"):
                 if last.get("operation") == "start":
-                    running[last.get("transition-key")] = history.get("id").partition(":")[0]
+                    running[last.get("transition-key")] = history.get("id").partition(":")[0], node.get("uname")
     return running
 
 
@@ -89,13 +89,14 @@ class Work:
     started: Counter
     stopped: Counter
     commits: int
+    placement: set
 
     @classmethod
     def between(cls, before, after):
         old, new = instances(before), instances(after)
-        started = Counter(name for key, name in new.items() if key not in old)
-        stopped = Counter(name for key, name in old.items() if key not in new)
-        return cls(started, stopped, int(after.get("epoch")) - int(before.get("epoch")))
+        started = Counter(name for key, (name, _) in new.items() if key not in old)
+        stopped = Counter(name for key, (name, _) in old.items() if key not in new)
+        return cls(started, stopped, int(after.get("epoch")) - int(before.get("epoch")), set(old.values()))
 
     def summary(self, with_restarts):
         started = self.started if with_restarts else self.started - self.stopped
@@ -111,6 +112,10 @@ class Outcome:
     fields: set
     work: Work
 
+    def began_like(self, old):
+        """Resources without a preference stay where the timing of earlier commands has left them."""
+        return self.work.placement == old.work.placement
+
     def breaks(self, old, is_awaited):
         if self.status:
             return f"exits with {self.status}: {self.output}"
@@ -118,7 +123,7 @@ class Outcome:
             return f"has another effect: lost {old.effect - self.effect}, new {self.effect - old.effect}"
         # If a command reverts its own commit without waiting, a restart depends on the timing.
         with_restarts = is_awaited or old.work.commits <= 1
-        if self.work.summary(with_restarts) != old.work.summary(with_restarts):
+        if self.began_like(old) and self.work.summary(with_restarts) != old.work.summary(with_restarts):
             return f"has {self.work.summary(with_restarts)}, but the release has {old.work.summary(with_restarts)}"
         objects = {"", *(path for path, _ in self.fields)}
         lost = sorted(f"{path}.{name}" for path, name in old.fields - self.fields if path in objects)
@@ -155,6 +160,7 @@ class ReleasedScripts(unittest.TestCase):
     def test_what_succeeded_does_the_same(self):
         OLD.path()
         broken, compared = {}, 0
+        with_work = 0
         with Lab(2, mtu=OLD_MTU) as old_lab, Lab(2) as new_lab, ThreadPoolExecutor() as pool:
             hosts = list(pool.map(prepare, [old_lab, new_lab], [OLD, CURRENT]))
             release = hosts[0].run("crm --version").split()[1]
@@ -162,12 +168,14 @@ class ReleasedScripts(unittest.TestCase):
                 for number, command in enumerate(script):
                     old, new = pool.map(run, hosts, [command] * 2, [number == 0] * 2)
                     compared += old.status == 0
+                    with_work += old.status == 0 and new.began_like(old)
                     if old.status == 0 and (reason := new.breaks(old, command.startswith(("crm -w ", "crm -F -w ")))):
                         broken[command] = reason
                     if old.effect != new.effect:
                         break
-        print(f"{compared} commands have succeeded with release {release}")
+        print(f"{compared} commands have succeeded with release {release}, {with_work} from the same placement")
         self.assertGreater(compared, 200)
+        self.assertGreater(with_work, 50)
 
         excused = lines("corrected") + ([] if release == FIRST else lines("guessed"))
         self.assertEqual({command: reason for command, reason in broken.items() if command not in excused}, {})

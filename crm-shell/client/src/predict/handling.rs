@@ -64,3 +64,24 @@ impl Handling {
         lost.map(warning).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+
+    use super::*;
+
+    #[test]
+    fn a_member_of_release_0_4_may_guess_only_what_was_meant() {
+        let [old, new] = ["w1", "w2"].map(|id| {
+            let primitive = format!("<primitive id='{id}' class='ocf' type='Worker'/>");
+            parse(&format!("<configuration><resources>{primitive}</resources></configuration>"))
+                .unwrap()
+        });
+        let mixed = StateReply { orderly_changes: true, ..StateReply::default() };
+        let handling = |renames| Handling::of(Some(&mixed), &old, &new, &renames);
+
+        assert_eq!(handling(Renames::one("w1", "w2")), Handling::Guessed);
+        assert_eq!(handling(Renames::default()), Handling::Orphans);
+    }
+}

@@ -174,3 +174,29 @@ fn changed_promotable_agents(start: &Configuration, now: &Configuration) -> Vec<
     }
     findings
 }
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+
+    use super::*;
+
+    #[test]
+    fn another_agent_for_a_promotable_clone_is_a_warning() {
+        let with = |tag: &str, provider: &str| {
+            let clone = format!(
+                "<{tag} id='disks'><primitive id='r0' class='ocf' provider='{provider}' type='drbd'/></{tag}>"
+            );
+            let cib =
+                format!("<cib><configuration><resources>{clone}</resources></configuration></cib>");
+            Configuration::new(&parse(&cib).unwrap())
+        };
+        let count = |tag, provider| {
+            changed_promotable_agents(&with(tag, "linbit"), &with(tag, provider)).len()
+        };
+
+        assert_eq!(count("master", "crm"), 1);
+        assert_eq!(count("master", "linbit"), 0);
+        assert_eq!(count("clone", "crm"), 0);
+    }
+}

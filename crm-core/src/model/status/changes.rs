@@ -115,11 +115,7 @@ fn instance(part: &Element) -> Option<&str> {
 fn is_stopped_instance(cib: &Element, part: &Element) -> bool {
     let Some(name) = instance(part) else { return false };
     let state = part.attr("node").and_then(|node| node_state(cib, node));
-    match state.and_then(|state| state.resource(name)) {
-        Some(history) => !may_run(history),
-        // What a probe finds under a reused ID may be the new resource.
-        None => part.name() == REPLACED,
-    }
+    state.and_then(|state| state.resource(name)).is_some_and(|history| !may_run(history))
 }
 
 fn is_in_maintenance(cib: &Element, state: NodeState<'_>) -> bool {
@@ -205,15 +201,13 @@ impl<'a> Recorded<'a> {
                 && properties().probes_at_startup()
                 && !(properties().is_in_maintenance() || is_in_maintenance(cib, *state))
         };
-        let places = self
-            .entry
-            .children_named("active")
-            .filter_map(move |it| node_state(cib, it.attr("node")?).zip(it.attr("resource")));
-        let replaced = self.entry.children_named(REPLACED);
-        let replaced = replaced
-            .filter(move |part| !is_stopped_instance(cib, part))
-            .filter_map(move |part| node_state(cib, part.attr("node")?).zip(instance(part)));
-        let all = known.map(|(state, it)| (state, it.id())).chain(places.filter(awaits_probe));
+        let place =
+            move |part: &'a Element| node_state(cib, part.attr("node")?).zip(instance(part));
+        let unprobed = self.entry.children().filter_map(place).filter(awaits_probe);
+        let replaced = self.entry.children_named(REPLACED).filter_map(place);
+        let replaced = replaced.filter(|(state, name)| state.resource(name).is_some_and(may_run));
+
+        let all = known.map(|(state, history)| (state, history.id())).chain(unprobed);
         all.chain(replaced).filter(|(state, _)| {
             state.number().is_none() || state.standing() != Some(Standing::Left)
         })

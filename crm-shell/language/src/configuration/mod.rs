@@ -133,6 +133,13 @@ impl Configuration {
         self.trail.rename(renames);
     }
 
+    /// Erases the objects before they are defined again, so the renames among them still count.
+    pub(crate) fn erase_for_reload(&mut self) {
+        let trail = self.trail.clone();
+        self.erase();
+        self.trail = trail;
+    }
+
     /// The same configuration, which already has the new IDs of these renames.
     #[must_use]
     pub fn with_renames(mut self, renames: Renames) -> Configuration {

@@ -175,7 +175,7 @@ impl Editing<'_> {
             return Err(message.help("if that is intended, use 'erase', or -F").into());
         }
         if method == Method::Replace {
-            self.draft.now.erase();
+            self.draft.now.erase_for_reload();
             loaded.iter_mut().for_each(|item| keep_order(&before, item));
         }
         let locations = loaded.iter().filter(|l| l.statement.kind == Kind::Location);

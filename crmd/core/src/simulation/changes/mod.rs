@@ -341,6 +341,13 @@ fn random_edits_are_safe_by_every_route() {
 }
 
 #[test]
+fn edits_that_have_found_faults() {
+    for seed in [168, 312, 346] {
+        play(seed);
+    }
+}
+
+#[test]
 fn without_the_executor_the_judge_objects() {
     for edit in [Edit::RenameMember, Edit::RemoveStack] {
         let (case, w) = (Case::draw(&[edit], &mut Rng::new(1)), &mut cluster(2, 1));

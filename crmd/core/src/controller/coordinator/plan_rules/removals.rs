@@ -97,8 +97,9 @@ fn is_stuck(situation: &Situation<'_>, graph: &Graph) -> bool {
     }
 
     let advances = |action: &Action| {
-        resource(action).is_some_and(|id| removed.contains(id))
-            || stopped(action).is_some_and(|id| replaced.contains(id))
+        let leads_to_stop = action.is_probe() || stopped(action).is_some();
+        resource(action)
+            .is_some_and(|id| removed.contains(id) || leads_to_stop && replaced.contains(id))
     };
     !(Properties::in_force(situation.cib).is_in_maintenance()
         || removed.union(&replaced).any(|id| situation.busy.resources.contains(*id))

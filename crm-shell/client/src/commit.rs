@@ -1,7 +1,7 @@
 //! Commits: the check of the expected revision, and merging with concurrent commits.
 
 use crm_core::cib::Element;
-use crm_core::model::change;
+use crm_core::model::change::{self, Renames};
 use crm_core::model::properties::name;
 use crm_language::configuration::{Configuration, merge};
 use crm_language::{Kind, diff};
@@ -66,6 +66,10 @@ impl Client<'_> {
             let state = self.removes(start, wanted).then(|| self.access.state(None).ok()).flatten();
             let handling = Handling::of(state.as_ref(), start.root(), wanted.root(), &renames);
 
+            if terms.note.reverts_since_ms.is_none() {
+                self.refuse_reused_id(commit, &renames)?;
+            }
+
             let mut terms = terms.clone();
             terms.note.renames = renames;
             terms.note.is_plain |= handling == Handling::Orphans;
@@ -89,6 +93,28 @@ impl Client<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Refuses to give the ID of a running resource to another one in the commit that renames it. The old instance would
+    /// be stopped in the order of the new resource.
+    fn refuse_reused_id(&self, commit: Commit<'_>, renames: &Renames) -> Result<()> {
+        let is_reused =
+            |id: &str| commit.wanted.find(id).is_some_and(|new| new.kind == Kind::Primitive);
+        let reused = Vec::from_iter(renames.iter().filter(|(id, _)| is_reused(id)));
+        if reused.is_empty() || self.settings.force || !self.access.is_live() {
+            return Ok(());
+        }
+
+        let places = Places::of(commit.base);
+        let Some((id, heir)) = reused.into_iter().find(|(id, _)| places.is_running(id)) else {
+            return Ok(());
+        };
+        let text = format!(
+            "not committed: {id} is running, so its ID cannot pass to another resource in the commit that renames it"
+        );
+        Err(Reason::new(text)
+            .help(format!("run 'crm -w configure rename {id} {heir}' first"))
+            .into())
     }
 
     /// Whether a change removes or renames a primitive of a cluster.

@@ -169,16 +169,27 @@ pub(super) fn order_stops(situation: &Situation<'_>, graph: &mut Graph) {
 pub(super) fn omit_followers(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
     let is_busy = |id: &str| situation.busy.resources.contains(id);
     let (mut waiting, is_stuck) = (BTreeSet::new(), is_stuck(situation, &selection.graph));
+    let mut awaits_probe = false;
     for removal in removals(situation.cib) {
-        let stopping =
-            BTreeSet::from_iter(selection.graph.included().filter_map(|(_, it)| stopped(it)));
-        let order = stop_order(removal, |id| is_busy(id) || stopping.contains(id));
-        waiting.extend(
-            order.into_iter().filter(|(earlier, _)| is_busy(earlier)).map(|(_, later)| later),
-        );
+        let actions = || selection.graph.included().map(|(_, action)| action);
+        let stopping = BTreeSet::from_iter(actions().filter_map(stopped));
+        // A new daemon has to find a removed resource before it can stop it.
+        let removed = removal.resources();
+        let probed = actions().filter(|action| action.is_probe()).filter_map(resource);
+        let unprobed = BTreeSet::from_iter(probed.filter(|id| removed.contains(id)));
+
+        let is_pending = |id: &str| is_busy(id) || unprobed.contains(id);
+        for (earlier, later) in stop_order(removal, |id| is_pending(id) || stopping.contains(id)) {
+            if is_pending(earlier) {
+                waiting.insert(later);
+                awaits_probe |= unprobed.contains(earlier) && stopping.contains(later);
+            }
+        }
     }
-    selection.omit(|action| match &*action.operation {
+
+    let verdict = selection.omit(|action| match &*action.operation {
         "start" => waits(action, is_stuck),
         _ => stopped(action).is_some_and(|id| waiting.contains(id)),
-    })
+    });
+    if awaits_probe { verdict.until_probed() } else { verdict }
 }

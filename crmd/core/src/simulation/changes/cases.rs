@@ -119,21 +119,20 @@ fn a_mount_that_is_renamed_and_changed_in_a_file_exists_once() {
 }
 
 #[test]
-fn an_id_can_be_used_again_at_once() {
+fn an_id_can_be_used_again_by_the_next_commit() {
     let slow = |id: &str| worker(id, "v1").replace("manages", "slow=1 manages");
     let both = slow("job-old") + &worker("job", "v2");
-    for is_one_commit in [true, false] {
+    for is_restarted in [false, true] {
         let world = &mut cluster(2, 1);
         let mut cluster = Connection(world, NodeId(1));
         cluster.settle(&[], &slow("job"));
 
-        if is_one_commit {
-            cluster.settle(&[("job", "job-old")], &both);
-        } else {
-            let outlook = cluster.submit(&[("job", "job-old")], &slow("job-old"));
-            assert!(outlook.text(false).contains("job restarts as job-old"));
-            cluster.add(&both).unwrap();
+        let outlook = cluster.submit(&[("job", "job-old")], &slow("job-old"));
+        assert!(outlook.text(false).contains("job restarts as job-old"));
+        if is_restarted {
+            cluster.0.rest();
         }
+        cluster.add(&both).unwrap();
 
         let mut steps = cluster.steps();
         steps[1..].sort();

@@ -63,7 +63,15 @@ impl Case {
                 states_renames: false,
             })
         };
-        std::iter::repeat_with(attempt).flatten().next().unwrap()
+        // No site has enough services for some combinations.
+        let found = std::iter::repeat_with(attempt).take(10_000).flatten().next();
+        found.unwrap_or_else(|| Case::draw(&edits[1..], random))
+    }
+
+    /// Whether a new member gets the ID of one that is renamed.
+    fn reuses_id(&self) -> bool {
+        let renames = self.old.renames(&self.new);
+        renames.iter().any(|(old, _)| self.new.members().any(|member| member.id == *old))
     }
 
     fn fits(&self, route: Route) -> bool {
@@ -314,6 +322,14 @@ fn play(seed: u64) -> (Edit, Route) {
                 Route::Batch => cluster.batch(&case.old.renames(&case.new), case.new.text()),
                 _ => cluster.changeset(route, &case.new).unwrap(),
             };
+            if case.reuses_id() {
+                let refusal =
+                    Client::new(&mut cluster).commit(changeset.as_commit(), &Terms::default());
+                assert!(
+                    refusal.unwrap_err().to_string().contains("cannot pass to another resource")
+                );
+                return (Edit::ReuseId, route);
+            }
             cluster.execute(&changeset, Watch::No, Terms::default()).0
         }
     };
@@ -342,7 +358,7 @@ fn random_edits_are_safe_by_every_route() {
 
 #[test]
 fn edits_that_have_found_faults() {
-    for seed in [168, 312, 346] {
+    for seed in [168, 312, 1552] {
         play(seed);
     }
 }

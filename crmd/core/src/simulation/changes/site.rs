@@ -199,6 +199,13 @@ impl Site {
             if numbers.contains(base) || *is_colocated && numbers.contains(number) {
                 numbers.extend([number, base]);
             }
+
+            // As in Pacemaker 2.1.5, the services behind a clone with a blocked instance restart together.
+            let is_sibling_touched =
+                ties.iter().any(|(other, (own, _))| own == base && numbers.contains(other));
+            if is_sibling_touched && self.has_blocked_instance(*base) {
+                numbers.insert(*number);
+            }
         }
         numbers
             .iter()
@@ -206,6 +213,13 @@ impl Site {
             .flat_map(|it| &it.members)
             .map(|it| &*it.thing)
             .collect()
+    }
+
+    /// Whether a service is a clone that follows a promotion, so that it cannot start on the other nodes.
+    fn has_blocked_instance(&self, number: usize) -> bool {
+        let clone = self.services.get(&number).filter(|service| service.clone.is_some());
+        let base = clone.and_then(|clone| self.services.get(&clone.base?.0));
+        base.is_some_and(|base| base.is_promotable)
     }
 
     /// The services that order constraints connect with these, in either direction.

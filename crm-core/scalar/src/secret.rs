@@ -29,7 +29,9 @@ pub fn is_secret_name(name: &str) -> bool {
     let stem = name.trim_end_matches(|c: char| c.is_ascii_digit());
     let has_ending = stem == "pw" || ENDINGS.iter().any(|it| stem.ends_with(it));
     PARTS.iter().any(|part| name.contains(part))
-        || has_ending && !HARMLESS.iter().any(|it| stem.ends_with(it)) && !is_plain_key(stem)
+        || has_ending
+            && !HARMLESS.iter().any(|ending| stem.ends_with(ending))
+            && !is_plain_key(stem)
 }
 
 fn is_plain_key(name: &str) -> bool {

@@ -65,7 +65,8 @@ pub fn mark(element: &mut Element, declaration: Option<&str>) {
 /// A command line without the declared secrets of the document that it has produced. Their names need not look secret.
 pub fn conceal(command: &str, cib: &Element) -> String {
     let all = cib.child("configuration").into_iter().flat_map(Element::descendants);
-    let values = all.filter(|it| has_value(it) && is_secret(it)).filter_map(|it| it.attr("value"));
+    let values =
+        all.filter(|pair| has_value(pair) && is_secret(pair)).filter_map(|pair| pair.attr("value"));
     crate::scalar::secret::without_values(command, values)
 }
 
@@ -78,8 +79,9 @@ pub fn tell_executors(input: &mut Element) {
         .filter(|it| matches!(it.name(), "primitive" | "template"))
     {
         let pairs = resource.children_named("instance_attributes").flat_map(Element::children);
-        let names =
-            Vec::from_iter(pairs.filter(|it| is_secret(it)).filter_map(|it| it.attr("name")));
+        let names = Vec::from_iter(
+            pairs.filter(|pair| is_secret(pair)).filter_map(|pair| pair.attr("name")),
+        );
         let own = resource
             .id()
             .filter(|_| !names.is_empty())

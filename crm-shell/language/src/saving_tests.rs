@@ -62,7 +62,8 @@ fn edited(start: &Configuration, edit: impl FnOnce(&mut Editing<'_>) -> Result<(
         messages: Vec::new(),
     };
     let outcome = edit(&mut editing);
-    let mut messages: String = editing.messages.iter().map(|it| it.render(false) + "\n").collect();
+    let mut messages: String =
+        editing.messages.iter().map(|message| message.render(false) + "\n").collect();
     messages.extend(outcome.err().map(|rejected| format!("rejected: {rejected:?}")));
     Edited { now: draft.now, messages }
 }

@@ -80,7 +80,7 @@ impl Predictor<'_> {
         }
         let [anyway, mut caused] = effects;
         let anyway = BTreeSet::from_iter(
-            anyway.iter().map(|it| (&*it.action, renames.new_id(base(&it.subject)))),
+            anyway.iter().map(|effect| (&*effect.action, renames.new_id(base(&effect.subject)))),
         );
         caused.retain(|it| !anyway.contains(&(&*it.action, base(&it.subject))));
         Ok(caused)

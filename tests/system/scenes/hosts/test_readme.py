@@ -4,14 +4,15 @@ import re
 
 from lab import REPOSITORY, TOKEN, VIP, Host, LabTest, join_command, wait_until
 
-# Stands in for the hardware: the BMC at 10.0.0.K switches the power of nodeK.
+# Stands in for the hardware: the BMC at 10.0.0.K switches the power of nodeK. A file records the answer "on".
 FENCE_IPMILAN = r"""#!/bin/sh
 input=$([ $# -gt 0 ] || cat)
 if [ "$2" = metadata ] || echo "$input" | grep -qx action=metadata; then
     parameters=$(printf '<parameter name="%s"><content type="string"/></parameter>' ip username lanplus)
     fence_hosts -o metadata | sed "s/fence_hosts/fence_ipmilan/; s#<parameters>#&$parameters#"
 else
-    echo "$input" | sed -n '/^action=/p; s/^ip=10\.0\.0\./port=node/p' | fence_hosts
+    echo "$input" | sed -n '/^action=/p; s/^ip=10\.0\.0\./port=node/p' | fence_hosts || exit
+    if echo "$input" | grep -qx action=status; then touch /run/peer-seen-on; fi
 fi
 """
 
@@ -72,6 +73,10 @@ class Readme(LabTest):
 
     def crash(self, host: Host) -> None:
         self.activate(host)
+        # "Off" is believed only from a device that has answered "on" since the survivor's boot.
+        survivor = next(other for other in self.hosts if other is not host)
+        survivor.wait_for("test -e /run/peer-seen-on")
+
         before = len(self.lab.power_log())
         host.crash()
         wait_until(f"{host} is fenced", lambda: self.lab.power_log()[before:])

@@ -52,7 +52,7 @@ fn run(duty: Duty, agents: Vec<BuiltIn>) -> Result<()> {
     let access = &mut LiveAccess::new(socket_path());
     let output = match duty {
         Duty::Readiness => check_readiness(&access.cib_without_history()?, &order, agents)?,
-        Duty::Watch => watch::run(access, &order.cache)?,
+        Duty::Watch => watch::run(access, &order)?,
         Duty::Archive => archive::run(access, order.is_urgent).map(|()| Output::default())?,
         Duty::Test => Output { deliveries: notify::test(access)?, ..Output::default() },
     };

@@ -39,6 +39,8 @@ pub struct NodeReport {
     pub alerts: BTreeMap<String, String>,
     /// The observer's duties that keep failing, each in a sentence.
     pub errors: Vec<String>,
+    /// [`Duty::Watch`] is one of those, so the next member has to do it.
+    pub cannot_watch: bool,
     /// The DRBD resources that are up.
     pub drbd: Vec<crm_drbd::Status>,
 }
@@ -140,7 +142,7 @@ pub struct FenceDefect {
 pub enum Duty {
     /// Check whether this node could start the resources.
     Readiness,
-    /// On the coordinator: follow the state of the services, and send notifications.
+    /// On the coordinator or its deputy: follow the state of the services, and send notifications.
     Watch,
     /// Move finished incidents into this node's archive.
     Archive,
@@ -171,6 +173,10 @@ pub struct Order {
     pub node: String,
     /// A user waits for the result.
     pub is_urgent: bool,
+    /// This member watches because the coordinator cannot.
+    pub is_deputy: bool,
+    /// The members' last ledgers, where they differ from the newest. One may come from the other side of a partition.
+    pub replaced_ledgers: Vec<String>,
     /// The previous readiness checks.
     pub checks: Vec<Check>,
     /// [`Output::cache`] of the previous run.

@@ -1,5 +1,6 @@
 //! Starts the observer for its duties, and shares what it finds. `docs/design/observer.md` has the design.
 
+mod deputy;
 mod devices;
 mod schedule;
 mod strays;
@@ -10,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crm_api::event::Code;
-use crm_api::observation::{Duty, NodeReport, Order, Output};
+use crm_api::observation::{Duty, MAX_BYTES, NodeReport, Order, Output};
 use crm_api::proto::{Event, QuorumDevice};
 use crm_lrm::Lrm;
 use crm_messaging::group::NodeId;
@@ -76,7 +77,7 @@ impl Task {
         let reason = hangs.then(|| child::overdue(DUTY_TIMEOUT)).or(self.error.clone())?;
         let what = match duty {
             Duty::Readiness => "readiness is not checked",
-            Duty::Watch => "services are not watched, and notifications are not sent",
+            Duty::Watch => "services are not watched, and notifications are not sent from there",
             Duty::Archive => "incidents are not archived",
             Duty::Test => return None,
         };
@@ -91,6 +92,8 @@ pub struct Observer {
     /// The fence devices may have changed since they were last read.
     has_new_configuration: bool,
     has_had_quorum: bool,
+    /// This member watches because the coordinator cannot.
+    is_deputy: bool,
     report: NodeReport,
     published: NodeReport,
     /// The ledger from this node's disk, until the controller has it.
@@ -109,6 +112,7 @@ impl Observer {
             devices: Devices::new(Duration::from_secs(RandomState::new().hash_one(0) % 300)),
             has_new_configuration: true,
             has_had_quorum: false,
+            is_deputy: false,
             report: NodeReport::default(),
             published: NodeReport::default(),
             stored_ledger,
@@ -184,7 +188,11 @@ impl Observer {
             }
             self.reports.clone_from(reports);
         }
-        if !controller.is_coordinator() {
+
+        self.is_deputy = controller.coordinator().is_some_and(|coordinator| {
+            deputy::is_deputy(controller.local_id(), coordinator, reports)
+        });
+        if !self.is_watcher(controller) {
             self.task(Duty::Watch).error = None;
         }
         Duty::ALL.into_iter().for_each(|duty| self.start_if_due(duty, controller, now));
@@ -202,10 +210,14 @@ impl Observer {
         self.news(controller, now)
     }
 
+    fn is_watcher(&self, controller: &Controller) -> bool {
+        controller.is_coordinator() || self.is_deputy
+    }
+
     fn start_if_due(&mut self, duty: Duty, controller: &Controller, now: Duration) {
         let is_regular = match duty {
             Duty::Readiness | Duty::Archive => true,
-            Duty::Watch => controller.is_coordinator() && (self.has_had_quorum || now >= JOIN_TIME),
+            Duty::Watch => self.is_watcher(controller) && (self.has_had_quorum || now >= JOIN_TIME),
             Duty::Test => false,
         };
         let task = self.task(duty);
@@ -217,7 +229,16 @@ impl Observer {
         task.answers = std::mem::take(&mut task.waiting);
         let cache = std::mem::take(&mut task.cache);
         let checks = if duty == Duty::Readiness { self.report.checks.clone() } else { Vec::new() };
-        let order = Order { node: controller.local_name(), is_urgent, checks, cache };
+        let replaced_ledgers =
+            if duty == Duty::Watch { replaced_ledgers(controller) } else { Vec::new() };
+        let order = Order {
+            node: controller.local_name(),
+            is_urgent,
+            is_deputy: self.is_deputy,
+            replaced_ledgers,
+            checks,
+            cache,
+        };
         let stopped = match duty {
             Duty::Readiness => {
                 StoppedUnits::of(controller.replica().cib(), &order.node, self.lrm.catalog())
@@ -310,6 +331,7 @@ impl Observer {
         self.report.fence_defects = self.devices.defects(&controller.sightings());
         self.report.errors =
             self.tasks.iter().filter_map(|(duty, task)| task.problem(*duty, now)).collect();
+        self.report.cannot_watch = self.task(Duty::Watch).problem(Duty::Watch, now).is_some();
         let not_yet = self.report.checked_at.is_none().then_some("its first checks have not ended");
         let outdated = self.task(Duty::Readiness).outdated(now).or(not_yet);
         self.report.outdated = outdated.map(String::from);
@@ -335,6 +357,20 @@ fn has_news(old: &BTreeMap<NodeId, Bytes>, new: &BTreeMap<NodeId, Bytes>) -> boo
     let mut pairs = old.values().zip(new.values());
     !old.keys().eq(new.keys())
         || pairs.any(|(old, new)| old != new && timeless(old) != timeless(new))
+}
+
+/// As many as fit into an order, in which quoting can double their size.
+fn replaced_ledgers(controller: &Controller) -> Vec<String> {
+    let mut room = MAX_BYTES / 2;
+    let mut ledgers = Vec::new();
+
+    for ledger in controller.observations().replaced_ledgers() {
+        if let Some(rest) = room.checked_sub(ledger.len()) {
+            room = rest;
+            ledgers.push(String::from_utf8_lossy(ledger).into_owned());
+        }
+    }
+    ledgers
 }
 
 async fn observe(duty: Duty, order: Order) -> Result<Output, String> {

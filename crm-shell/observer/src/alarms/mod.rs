@@ -78,6 +78,18 @@ impl Alarms {
         News { messages, again_in: timer.next() }
     }
 
+    /// Continues the open alarms of another partition, unless they are open here too. `was_delivered` takes an alarm's ID.
+    pub fn adopt(&mut self, other: Alarms, was_delivered: impl Fn(&str) -> bool) {
+        let open = other.all.into_iter().filter(Alarm::is_open);
+
+        for theirs in open.filter(|alarm| was_delivered(&alarm.subject().to_string())) {
+            let own = self.alarm(theirs.subject());
+            if !own.is_open() {
+                *own = theirs;
+            }
+        }
+    }
+
     fn alarm(&mut self, subject: &Subject) -> &mut Alarm {
         let position = self.all.iter().position(|alarm| alarm.subject() == subject);
         let position = position.unwrap_or_else(|| {

@@ -8,7 +8,7 @@ mod message;
 mod outbox;
 mod queue;
 #[cfg(test)]
-mod samples;
+pub mod samples;
 mod webhook;
 
 use crm_api::observation::Deliveries;

@@ -45,6 +45,11 @@ impl Outbox {
         problems.collect()
     }
 
+    /// Whether any recipient has no message of this alarm left to receive.
+    pub fn has_delivered(&self, alarm: &str) -> bool {
+        self.0.values().any(|queue| !queue.has_pending(alarm))
+    }
+
     /// The seconds until the next attempt; none if nothing waits.
     pub fn due_in(&self, now: i64) -> Option<i64> {
         self.0.values().filter_map(|queue| queue.due_in(now)).min()

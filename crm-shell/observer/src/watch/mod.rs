@@ -2,27 +2,28 @@
 //!
 //! What it has to remember is in the [`Ledger`], of which every member has a copy.
 
+mod ledger;
 mod legacy;
 mod states;
 mod survey;
 
 use std::time::Duration;
 
-use crm_api::observation::Output;
+use crm_api::observation::{Order, Output};
 use crm_api::proto::{Event, EventQuery};
 use crm_client::access::Access;
 use crm_client::incident::{self, Analysis};
 use crm_client::notifications;
 use crm_client::problems::{Assessment, Daemon};
-use crm_client::service::{Bulletin, Runs, Service};
+use crm_client::service::{Runs, Service};
 use crm_core::cib::{Element, upgrade};
 use crm_core::redact::{self, Concealer};
-use serde::{Deserialize, Serialize};
 
-use self::states::{Situation, States};
+use self::ledger::Ledger;
+use self::states::Situation;
 use self::survey::Survey;
 use crate::alarms::{Alarms, News, View};
-use crate::notify::{Message, Outbox};
+use crate::notify::Message;
 use crate::{Result, history};
 
 /// How long the prediction for a large cluster may take.
@@ -34,25 +35,14 @@ const RECENT_S: i64 = 600;
 /// The most events that are searched.
 const RECENT_EVENTS: u32 = 10_000;
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-struct Ledger {
-    bulletin: Bulletin,
-    states: States,
-    /// None while there is no recipient.
-    alarms: Option<Alarms>,
-    queues: Outbox,
-}
-
-/// `cache` is what the previous run on this node has left.
-pub fn run(access: &mut dyn Access, cache: &str) -> Result<Output> {
+pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
     let stored = access.observations()?;
     let previous: Ledger = serde_json::from_slice(&stored.ledger).unwrap_or_default();
     let operations = recent_operations(access)?;
     let cib = upgrade(&access.cib()?)?;
     let daemon = Daemon::ask(access).ok_or("there is no daemon")?;
     let (state, now) = (daemon.reply.clone()?, crm_client::predict::now());
-    if state.dc != state.local_node {
+    if state.dc != state.local_node && !order.is_deputy {
         return Ok(Output::default());
     }
     // A large cluster is not simulated while it is recovering.
@@ -66,6 +56,11 @@ pub fn run(access: &mut dyn Access, cache: &str) -> Result<Output> {
         if needs_history { incident::read(&mut history()?, access)? } else { Analysis::default() };
 
     let mut ledger = previous.clone();
+    for replaced in order.replaced_ledgers.iter().filter_map(|json| serde_json::from_str(json).ok())
+    {
+        ledger.merge(replaced);
+    }
+
     let now_ms = now.unsigned_abs().saturating_mul(1000);
     ledger.bulletin.runs.update(&assessment.cluster, &operations, state.idle, now_ms);
 
@@ -80,7 +75,7 @@ pub fn run(access: &mut dyn Access, cache: &str) -> Result<Output> {
     ledger.states.date_outages(&analysis.down_since());
     ledger.states.publish(&mut ledger.bulletin);
 
-    let mut survey: Survey = serde_json::from_str(cache).unwrap_or_default();
+    let mut survey: Survey = serde_json::from_str(&order.cache).unwrap_or_default();
     let mut news = News::default();
     if recipients.is_empty() {
         ledger.alarms = None;
@@ -104,6 +99,10 @@ pub fn run(access: &mut dyn Access, cache: &str) -> Result<Output> {
 
     ledger.bulletin.forecast = assessment.forecast.or(ledger.bulletin.forecast);
     let serial = next_serial(stored.ledger_serial, state.quorate, now);
+    if ledger != previous {
+        ledger.note_write(&state.local_node, serial);
+    }
+
     Ok(Output {
         again_in_ms: again_in.map(|seconds| seconds.unsigned_abs() * 1000),
         ledger: (ledger != previous).then_some((serial, serde_json::to_string(&ledger)?)),

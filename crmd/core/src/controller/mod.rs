@@ -289,6 +289,11 @@ impl Controller {
         self.notices.is_unplugged = is_unplugged;
     }
 
+    /// The number of this node.
+    pub fn local_id(&self) -> NodeId {
+        self.context.local()
+    }
+
     /// The name of this node.
     pub fn local_name(&self) -> String {
         self.context.local_name()

@@ -3,7 +3,7 @@
 //! A report ends with its node's membership. The ledger outlives the coordinator that has written it: every member keeps the
 //! one with the highest serial number.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crm_api::observation::MAX_BYTES;
@@ -19,6 +19,8 @@ use super::outbox::Outbox;
 pub struct Observations {
     reports: BTreeMap<NodeId, Bytes>,
     ledger: (u64, Bytes),
+    /// The last ledger that each member has sent.
+    sent_ledgers: BTreeMap<NodeId, Bytes>,
 }
 
 impl Observations {
@@ -30,6 +32,15 @@ impl Observations {
     /// The newest ledger with its serial number, which is 0 if there is none.
     pub fn ledger(&self) -> &(u64, Bytes) {
         &self.ledger
+    }
+
+    /// The members' last ledgers, apart from the newest.
+    pub fn replaced_ledgers(&self) -> BTreeSet<&[u8]> {
+        self.sent_ledgers
+            .values()
+            .filter(|sent| **sent != self.ledger.1)
+            .map(Bytes::as_ref)
+            .collect()
     }
 
     pub(super) fn reply(&self, cx: &Context) -> ObservationReply {
@@ -50,12 +61,17 @@ impl Observations {
         };
         self.reports.extend(bounded(&message.report).map(|report| (from, report)));
         if let Some(ledger) = bounded(&message.ledger) {
+            self.sent_ledgers.insert(from, ledger.clone());
             self.ledger = std::mem::take(&mut self.ledger).max((message.ledger_serial, ledger));
         }
     }
 
     pub(super) fn begin_view(&mut self, local: NodeId, view: &View, out: &mut Outbox) {
-        view.departed.iter().for_each(|(node, _)| _ = self.reports.remove(node));
+        for (node, _) in &view.departed {
+            self.reports.remove(node);
+            self.sent_ledgers.remove(node);
+        }
+
         let report = self.reports.get(&local).cloned().unwrap_or_default();
         let (ledger_serial, ledger) = self.ledger.clone();
         let has_news = !report.is_empty() || !ledger.is_empty();
@@ -81,6 +97,7 @@ mod tests {
         all.accept(NodeId(1), &message("", 7, "new"));
         all.accept(NodeId(2), &message("two", 6, "old"));
         assert_eq!(*all.ledger(), (7, Bytes::from("new")));
+        assert_eq!(Vec::from_iter(all.replaced_ledgers()), [b"old"]);
         assert_eq!(Vec::from_iter(all.reports().values().cloned()), ["one", "two"]);
     }
 }

@@ -61,6 +61,10 @@ struct Loss {
 }
 
 impl Queue {
+    pub fn has_pending(&self, alarm: &str) -> bool {
+        self.pending.iter().any(|message| message.id == alarm)
+    }
+
     /// Adds the news, and sends what is due. The channel is opened only then.
     pub fn deliver<C: Channel>(&mut self, news: &[Message], now: i64, open: impl FnOnce() -> C) {
         self.refused = self.refused.min(self.pending.len());

@@ -1,0 +1,92 @@
+//! What one watch leaves for the next, on whichever member that runs.
+
+use std::collections::BTreeMap;
+
+use crm_client::service::Bulletin;
+use serde::{Deserialize, Serialize};
+
+use super::states::States;
+use crate::alarms::Alarms;
+use crate::notify::Outbox;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Ledger {
+    pub bulletin: Bulletin,
+    pub states: States,
+    /// None while there is no recipient.
+    pub alarms: Option<Alarms>,
+    pub queues: Outbox,
+    /// A version vector: the serial number of each node's last write that this ledger includes.
+    writes: BTreeMap<String, u64>,
+}
+
+impl Ledger {
+    pub fn note_write(&mut self, node: &str, serial: u64) {
+        let known = self.writes.entry(node.into()).or_default();
+        *known = serial.max(*known);
+    }
+
+    /// Takes over the alarms that the other side of a partition has reported, so that they end too. An earlier version of
+    /// this ledger adds nothing.
+    pub fn merge(&mut self, other: Ledger) {
+        let is_included = |(node, serial)| self.writes.get::<String>(node) >= Some(serial);
+        if other.writes.iter().all(is_included) {
+            return;
+        }
+
+        for (node, serial) in &other.writes {
+            self.note_write(node, *serial);
+        }
+        if let Some((own, theirs)) = self.alarms.as_mut().zip(other.alarms) {
+            own.adopt(theirs, |id| other.queues.has_delivered(id));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::notify::samples::message;
+
+    /// `writer` has opened an alarm for each of the `absent` nodes.
+    fn ledger(writer: &str, absent: &[&str], is_delivered: bool) -> Ledger {
+        let alarm = |node| json!({"subject": {"Node": node}, "episode": {"kind": "incident"}});
+        let alarms: Vec<_> = absent.iter().map(alarm).collect();
+
+        let waiting = absent.iter().filter(|_| !is_delivered);
+        let pending: Vec<_> =
+            waiting.map(|node| message(&format!("node/{node}"), "", "")).collect();
+
+        let document = json!({
+            "alarms": {"all": alarms},
+            "queues": {"mail": {"pending": pending}},
+            "writes": {writer: 1},
+        });
+        serde_json::from_value(document).unwrap()
+    }
+
+    #[test]
+    fn the_alarms_of_the_other_side_are_adopted_once() {
+        let theirs = ledger("n2", &["n1", "n3"], true);
+        let mut own = ledger("n1", &["n2", "n3"], true);
+
+        own.merge(theirs.clone());
+        assert_eq!(own.alarms, ledger("n1", &["n2", "n3", "n1"], true).alarms);
+
+        own.alarms = Some(Alarms::default());
+        own.merge(theirs);
+        assert_eq!(own.alarms, Some(Alarms::default()));
+    }
+
+    #[test]
+    fn an_alarm_that_has_reached_nobody_needs_no_end() {
+        let mut own = ledger("n1", &[], true);
+
+        own.merge(ledger("n2", &["n1"], false));
+
+        assert_eq!(own.alarms, Some(Alarms::default()));
+    }
+}

@@ -33,6 +33,11 @@ pub fn find(name: &str) -> Option<i32> {
     })
 }
 
+/// Whether Corosync itself is installed below `root`. The package has a link to `crm` in its place.
+pub fn has_corosync(root: &Path) -> bool {
+    root.join("usr/sbin/corosync").canonicalize().is_ok_and(|program| !program.ends_with("crm"))
+}
+
 /// Whether Pacemaker keeps the daemon with this cluster.conf from starting. A daemon with a file of its own, as in a
 /// demo, is not this machine's cluster manager.
 pub fn conflicts_with_pacemaker(conf: &Path) -> bool {

@@ -19,10 +19,9 @@ use crmd_core::files;
 use self::pair::{Pair, Source, link};
 use crate::running;
 
-/// Corosync's files, and its program: where that is, they are its own.
+/// Corosync's files. Where it is installed, they are its own.
 const CONF: &str = "etc/corosync/corosync.conf";
 const KEY: &str = "etc/corosync/authkey";
-const PROGRAM: &str = "usr/sbin/corosync";
 /// Who comes from Pacemaker has this, and decides himself when: `crm cluster import`.
 const CIB: &str = "var/lib/pacemaker/cib/cib.xml";
 
@@ -52,7 +51,7 @@ impl Places {
 
     /// Files that were never linked to ours count only if they are newer, and if no Pacemaker has used them.
     fn sources(&self) -> Sources {
-        if self.root.join(PROGRAM).exists() {
+        if crm_lrm::neighbors::has_corosync(&self.root) {
             return [None, None];
         }
         let [conf, key] = self.pairs();
@@ -346,7 +345,7 @@ mod tests {
             assert_eq!(fs::read(machine.path(CONF)).unwrap(), before);
             said
         };
-        for owner in [PROGRAM, CIB] {
+        for owner in ["usr/sbin/corosync", CIB] {
             let machine = Machine::new();
             machine.write(CONF, TEXT, 1);
             machine.write(owner, "<cib><nodes><node id='1'/></nodes></cib>", 1);

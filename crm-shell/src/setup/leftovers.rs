@@ -9,7 +9,6 @@ use crate::levels::cluster::migrate::units;
 use crate::session::{Outcome, Session};
 
 const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
-const COROSYNC: &str = "/usr/sbin/corosync";
 
 /// Clears the way for the daemon's first start.
 ///
@@ -21,7 +20,7 @@ pub(crate) fn clear(session: &mut Session) -> Outcome {
     }
     units::disable_replaced(session)?;
     let conf = Path::new(COROSYNC_CONF);
-    if conf.is_symlink() || Path::new(COROSYNC).exists() {
+    if conf.is_symlink() || crm_lrm::neighbors::has_corosync(Path::new("/")) {
         return Ok(());
     }
     let Ok(text) = crm_client::files::read_text(COROSYNC_CONF) else { return Ok(()) };

@@ -79,18 +79,21 @@ const SUBCOMMANDS: &[&str] = &[
     "web",
 ];
 
-/// Corosync's own program and its configuration: where both are, its commands stay its own.
-const COROSYNC: &str = "/usr/sbin/corosync";
+/// Corosync's configuration. Where it is installed and has one, its commands stay its own.
 const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
 fn main() -> ExitCode {
-    restore_process_name();
     crm_client::access::on_slow_request(crm_shell::progress::report_slow_request);
     crm_client::access::on_provisional_commit(|notice| report(&format!("WARNING: {notice}")));
     let words: Vec<String> =
         std::env::args_os().map(|w| w.to_string_lossy().into_owned()).collect();
     let (called, arguments) = words.split_first().map_or(("crm", &[][..]), |(c, a)| (&**c, a));
     let called = Path::new(called).file_name().and_then(|n| n.to_str()).unwrap_or("crm");
+    restore_process_name(called);
+    if called == "corosync" {
+        return tools::corosync(arguments);
+    }
+
     let named = run_named(called, arguments);
     // A program and a level of the shell share this name.
     let of_shell = matches!(arguments, [sbd, word, ..] if sbd == SBD && crm_shell::levels::sbd::is_command(word));
@@ -99,12 +102,13 @@ fn main() -> ExitCode {
     named.or_else(second).unwrap_or_else(|| crm_shell::run(arguments, &built_in()))
 }
 
-/// The kernel names a process `exe` if it was started through `/proc/self/exe`.
-fn restore_process_name() {
+/// The kernel names a process `exe` if it was started through `/proc/self/exe`. Monitoring agents, such as
+/// Checkmk's, query the cluster only if a process is named `crmd`.
+fn restore_process_name(called: &str) {
     const NAME: &str = "/proc/self/comm";
     if std::fs::read(NAME).is_ok_and(|name| name == b"exe\n") {
-        // The name is only for display.
-        let _ = std::fs::write(NAME, "crm");
+        // The cluster itself does not depend on the name.
+        let _ = std::fs::write(NAME, if called == "crmd" { called } else { "crm" });
     }
 }
 
@@ -178,7 +182,7 @@ fn links(arguments: &[String]) -> ExitCode {
 fn uses_corosync() -> bool {
     let own = crm_client::paths::cluster_conf().canonicalize().ok();
     let conf = Path::new(COROSYNC_CONF).canonicalize().ok();
-    Path::new(COROSYNC).exists() && conf.is_some() && conf != own
+    crm_lrm::neighbors::has_corosync(Path::new("/")) && conf.is_some() && conf != own
 }
 
 /// Makes the links to the names that are `wanted`. Replaces links that are there, and nothing else: a name

@@ -36,7 +36,7 @@ fn pauses(stage: &Stage) -> Result<(), Failed> {
     let losses = |host| stage.sh(host, own_losses);
     // The supervisor comes first.
     let daemon = *stage.processes("e", "crmd").last().ok_or("e has no daemon")?;
-    assert_eq!(stage.sh("e", &format!("cat /proc/{daemon}/comm"))?, "crm");
+    assert_eq!(stage.sh("e", &format!("cat /proc/{daemon}/comm"))?, "crmd");
     for seconds in ["0.001", "0.1", "2.3"] {
         stage.sh("e", &format!("kill -STOP {daemon}; sleep {seconds}; kill -CONT {daemon}"))?;
     }

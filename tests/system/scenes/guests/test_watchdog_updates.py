@@ -57,6 +57,6 @@ def test_updates_reset_no_node_and_restart_no_other_unit(guests: GuestLab) -> No
         assert [host.boot_id() for host in guests.hosts] == boots, name
 
     # The control: without it, a watchdog that was never armed again would pass.
-    first.run("pkill -STOP --exact crm")
+    first.run("pkill -STOP --exact 'crm|crmd'")
     second.wait_for("systemctl is-active mariadb", GUEST_DEADLINE)
     assert boots[0] not in first.attempt("cat /proc/sys/kernel/random/boot_id").stdout

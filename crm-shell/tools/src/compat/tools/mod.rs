@@ -32,6 +32,7 @@ use admin::{crm_node, crmadmin};
 use attrd::attrd_updater;
 use attribute::{crm_attribute, crm_master, crm_standby};
 use cibadmin::cibadmin;
+pub use corosync::program::corosync;
 use corosync::{cfgtool, cmapctl, keygen, quorumtool};
 use crm_client::access::{self, Access, AccessError};
 use crm_core::cib::Element;

@@ -4,6 +4,7 @@
 pub(super) mod cfgtool;
 pub(super) mod cmapctl;
 pub(super) mod keygen;
+pub(super) mod program;
 pub(super) mod quorumtool;
 
 use std::process::ExitCode;

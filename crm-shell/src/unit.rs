@@ -1,5 +1,8 @@
 //! What the service manager's unit needs of the shell.
 
+pub(crate) mod drop_ins;
+pub(crate) mod settings;
+
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
@@ -11,7 +14,9 @@ use crate::levels::cluster::{continuation, state_disk, takes_the_quorum};
 use crate::printer::Printer;
 
 /// The unit of the daemon.
-const UNIT: &str = "crm.service";
+pub(crate) const UNIT: &str = "crm.service";
+/// A unit of its own only where Corosync is the engine.
+const COROSYNC: &str = "corosync.service";
 /// How long the others wait for the daemon to come back before they take the node for lost.
 const BACK_WITHIN: Duration = Duration::from_secs(120);
 /// How long a stop waits for a copy that is catching up. The other half of `TimeoutStopSec` is for the resources.
@@ -36,8 +41,9 @@ pub fn stop(arguments: &[String]) -> ExitCode {
         printer.say(&Message::error("usage: crm unit-stop [--check]"));
         return ExitCode::from(2);
     }
-    let back_within = is_restart(&jobs()).then_some(BACK_WITHIN);
+
     let cluster = &mut *access::open();
+    let back_within = restarts_in_place(&mut printer).then_some(BACK_WITHIN);
     if back_within.is_none() {
         guard(cluster, &mut printer);
     }
@@ -49,6 +55,29 @@ pub fn stop(arguments: &[String]) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Whether the job is a restart from which the daemon returns at once.
+fn restarts_in_place(printer: &mut Printer) -> bool {
+    let jobs = jobs();
+    if !is_restart(&jobs, UNIT) {
+        return false;
+    }
+
+    let problem = delay_of_corosync(&jobs).or_else(|| drop_ins::prepare_restart().err());
+    let Some(problem) = problem else { return true };
+    printer.say(&Message::warning(format!("moving the resources away, because {problem}")));
+    false
+}
+
+/// The daemon has to wait for a Corosync that restarts with it.
+fn delay_of_corosync(jobs: &str) -> Option<String> {
+    if !is_restart(jobs, COROSYNC) {
+        return None;
+    }
+    let settings = drop_ins::read(COROSYNC).ok()?;
+    let delay = settings.preparations().find(|command| command.is_sleep())?;
+    Some(format!("{delay} delays the restart of Corosync"))
 }
 
 /// Why a restart of the daemon would not leave the services running.
@@ -65,6 +94,13 @@ fn refusal_of_restart(cluster: &mut dyn Access) -> Option<Message> {
     if let Some(problem) = state_disk::problem() {
         let text = format!("the daemon is not restarted, because {problem}");
         let help = "repair the disk, then run 'crm cluster restart' to use the new version";
+        return Some(Message::error(text).help(help));
+    }
+
+    if let Some(problem) = drop_ins::read(UNIT).map_or_else(Some, |unit| drop_ins::obstacle(&unit))
+    {
+        let text = format!("the daemon is not restarted, because {problem}");
+        let help = format!("{} and 'crm cluster restart'", drop_ins::HELP);
         return Some(Message::error(text).help(help));
     }
 
@@ -130,10 +166,10 @@ fn jobs() -> String {
 }
 
 /// Whether the unit is stopped only to be started again: `NUMBER UNIT TYPE STATE`.
-fn is_restart(jobs: &str) -> bool {
+fn is_restart(jobs: &str, wanted: &str) -> bool {
     jobs.lines().any(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
-        matches!(*words, [_, unit, "restart" | "try-restart", ..] if unit == UNIT)
+        matches!(*words, [_, unit, "restart" | "try-restart", ..] if unit == wanted)
     })
 }
 
@@ -168,10 +204,10 @@ mod tests {
 
     #[test]
     fn only_a_restart_of_our_own_unit_keeps_services_running() {
-        assert!(is_restart("812 crm.service restart running\n"));
-        assert!(is_restart("7 web.service start waiting\n812 crm.service restart running\n"));
-        assert!(!is_restart("812 crm.service stop running\n"));
-        assert!(!is_restart("812 other.service restart running\n"));
-        assert!(!is_restart("No jobs running.\n"));
+        assert!(is_restart("812 crm.service restart running\n", UNIT));
+        assert!(is_restart("7 web.service start waiting\n812 crm.service restart running\n", UNIT));
+        assert!(!is_restart("812 crm.service stop running\n", UNIT));
+        assert!(!is_restart("812 other.service restart running\n", UNIT));
+        assert!(!is_restart("No jobs running.\n", UNIT));
     }
 }

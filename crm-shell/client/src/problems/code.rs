@@ -145,6 +145,8 @@ codes! {
         "The resource's agent is not the same program on all nodes that may run it.";
     UnitEnabled "unit-enabled" Warning Resource
         "The resource's systemd unit is also enabled, or another unit starts it, outside the cluster's control. For a MariaDB or MySQL agent, the distribution's unit is enabled or active. For DRBD, drbd.service is enabled.";
+    UnitOverridden "unit-overridden" Warning Node
+        "A drop-in of corosync.service or pacemaker.service changes how crm.service starts or stops the daemon. Only 'crm cluster health' on that node reports it.";
     UnitConflict "unit-conflict" Warning Resource
         "The resource's systemd unit is masked, refuses to be started or stopped, or belongs to another resource too.";
     VrrpMismatch "vrrp-mismatch" Warning Resource

@@ -2,6 +2,7 @@
 
 mod advice;
 mod nagios;
+mod own_unit;
 
 use std::time::{Duration, Instant};
 
@@ -110,7 +111,9 @@ fn examine(session: &mut Session) -> Result<Examination, AccessError> {
         earlier = assess(session)?;
     }
 
-    Examination::new(&earlier, session.access.as_mut(), PREDICTION_LIMIT)
+    let mut examination = Examination::new(&earlier, session.access.as_mut(), PREDICTION_LIMIT)?;
+    own_unit::examine(session.access.as_mut(), &mut examination);
+    Ok(examination)
 }
 
 fn message(Problem { code, severity, text, help, .. }: &Problem) -> Message {
@@ -172,7 +175,7 @@ fn report(session: &mut Session, lowest: Severity) -> Outcome {
         session.note(advice);
     }
     let is_member = state.is_some() && !crate::setup::remote::is_joined();
-    if is_member && crm_language::units::settings("crm").is_some_and(|unit| !unit.enabled) {
+    if is_member && own_unit::stays_down_at_boot() {
         session.note("this node will not rejoin after a reboot; 'crm cluster enable' starts the cluster at boot");
     }
     if healthy { Ok(()) } else { Err(Failure::Said) }

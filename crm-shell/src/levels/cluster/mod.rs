@@ -554,6 +554,7 @@ fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     continuation::allows_restart(session, &before)?;
     state_disk::allows_restart(session)?;
+    crate::unit::drop_ins::allows_restart(session)?;
     session.access.shutdown(Some(RESTART_WITHIN))?;
     // What an agent is doing runs to its end first.
     if !has_ended(session, &before.incarnation, RESTART_WITHIN / 2) {

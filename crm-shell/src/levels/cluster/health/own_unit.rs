@@ -1,0 +1,45 @@
+//! The checks of the daemon's own unit on this node.
+
+use crm_client::access::Access;
+use crm_client::problems::{Code, Examination, Problem};
+
+use crate::systemd::property;
+use crate::unit::settings::Effect;
+use crate::unit::{UNIT, drop_ins};
+
+/// Adds what the unit inherits from drop-ins of Corosync and Pacemaker.
+pub(super) fn examine(access: &mut dyn Access, examination: &mut Examination) {
+    if !access.is_live() || crate::setup::remote::is_joined() {
+        return;
+    }
+    let settings = match drop_ins::read(UNIT) {
+        Ok(settings) => settings,
+        Err(error) => {
+            examination.notes.push(format!("the drop-ins of {UNIT} were not checked: {error}"));
+            return;
+        }
+    };
+
+    if let Some(obstacle) = drop_ins::obstacle(&settings)
+        && let Ok(state) = access.state(None)
+    {
+        let node = &state.local_node;
+        let text = format!("on {node}, {obstacle}");
+        let problem = Problem::new(Code::UnitOverridden, node, text, drop_ins::HELP);
+        examination.assessment.problems.push(problem);
+    }
+    if let Some(names) = settings.inherited(Effect::ChangesSupervision) {
+        examination.notes.push(format!(
+            "{UNIT} inherits {names}, which changes how systemd supervises the daemon; {}",
+            drop_ins::HELP
+        ));
+    }
+}
+
+/// Whether neither the unit nor a timer that starts it is enabled.
+pub(super) fn stays_down_at_boot() -> bool {
+    let is_enabled = |unit: &str| property(unit, "UnitFileState") == "enabled";
+
+    crm_language::units::settings("crm").is_some_and(|unit| !unit.enabled)
+        && !property(UNIT, "TriggeredBy").split_whitespace().any(is_enabled)
+}

@@ -328,6 +328,7 @@ fn every_code_has_exactly_one_alert_rule() {
     let silent = [
         Code::ResourceAwaitsTicket,
         Code::ResourceStoppedOnPurpose,
+        Code::UnitOverridden,
         Code::UnitConflict,
         Code::UnitTimeout,
         Code::AgentDiffers,

@@ -77,7 +77,26 @@ class OverPacemaker(OneHost):
     def test_3_autoremove_keeps_the_agents_of_pacemaker(self) -> None:
         self.host.run("apt-get -qy autoremove; test -x /usr/lib/ocf/resource.d/pacemaker/attribute")
 
-    def test_4_pacemaker_and_crmsh_come_back_intact(self) -> None:
+    def assert_is_refused(self, package: str) -> None:
+        result = self.host.attempt(f"apt-get -qy --no-install-recommends install {package}")
+        self.assertNotEqual(result.status, 0)
+        self.assertIn("would remove crm from this cluster node", result.output)
+        self.assertEqual(self.host.run("dpkg --audit; dpkg-query -Wf '${Status}' crm"), "install ok installed")
+
+    def test_4_an_installation_by_name_does_not_remove_a_member(self) -> None:
+        daemon = main_pid(self.host, "crm")
+        self.host.run("crm cluster disable")
+        for package in "pacemaker", "corosync", "pacemaker-cli-utils":
+            self.assert_is_refused(package)
+        self.assertEqual(main_pid(self.host, "crm"), daemon)
+
+        # As at boot, before the daemon has started.
+        self.host.run("crm cluster enable; crm cluster stop")
+        self.assert_is_refused("pacemaker")
+
+    def test_5_pacemaker_and_crmsh_come_back_intact(self) -> None:
+        self.host.run("crm cluster disable")
+        self.host.reboot()
         self.host.apt_install("pacemaker", "corosync", "pacemaker-cli-utils")
         self.host.run("apt-get -qy purge crm")
         self.assertIn("python", self.host.run("head -n 1 $(command -v crm)"))
@@ -190,7 +209,19 @@ class OnCorosync(LabTest):
         self.assertAlmostEqual(float(seconds), 2.2 * TOKEN / 1000)
         self.assertIn("/etc/corosync/corosync.conf", self.hosts[0].attempt("crm corosync show").output)
 
-    def test_4_an_incident_names_the_crash_of_corosync(self) -> None:
+    def test_4_a_delayed_restart_of_corosync_stops_the_services_first(self) -> None:
+        host = self.hosts[0]
+        delay = "/run/systemd/system/corosync.service.d/delay.conf"
+        host.write(delay, "[Service]\nExecStartPre=/bin/sleep infinity\n")
+        host.run("systemctl daemon-reload; systemctl restart --no-block corosync")
+        host.wait_for("pgrep -f '^/bin/sleep infinity'")
+        self.assertFalse(host.is_active("nginx"))
+
+        host.run(f"systemctl stop corosync; rm {delay}; systemctl daemon-reload; systemctl start crm")
+        host.wait_for("crm cluster health")
+        self.assert_nobody_fenced()
+
+    def test_5_an_incident_names_the_crash_of_corosync(self) -> None:
         survivor, victim = self.hosts
         victim.run("pkill -KILL -x corosync")
         cause = f"the daemon of {victim} exited: Corosync has stopped or crashed"

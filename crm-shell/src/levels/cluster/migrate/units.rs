@@ -110,6 +110,12 @@ impl Units {
             plan.add(level, "there is no unit crm.service, so the cluster would not start at boot")
                 .help("install the crm package");
         }
+        plan.add(
+            Level::Note,
+            "configuration management must no longer install the packages that crm replaces",
+        )
+        .help("'Automation and monitoring' in the guide from-pacemaker.md lists what to change");
+
         // The package for the Corosync engine has no aliases.
         if keeps_corosync {
             return;
@@ -141,8 +147,8 @@ impl Units {
         if !self.drop_ins.is_empty() {
             let files = list(self.drop_ins.iter().map(|file| file.display()));
             plan.add(Level::Warning, format!("drop-ins of Pacemaker or Corosync will apply to crm.service: {files}")).help(
-                "move those that should apply to /etc/systemd/system/crm.service.d, and remove the others. Variables \
-                 for agents belong in /etc/default/crm or /etc/sysconfig/crm",
+                "a start delay can stay. Remove ExecStart=, ExecStop=, Type= and whatever else is meant for their daemons. \
+                 Variables for agents belong in /etc/default/crm or /etc/sysconfig/crm",
             );
         }
     }

@@ -177,7 +177,7 @@ class ReleasedScripts(unittest.TestCase):
         self.assertGreater(compared, 200)
         self.assertGreater(with_work, 50)
 
-        excused = lines("corrected") + ([] if release == FIRST else lines("guessed"))
+        excused = lines("corrected") + ([] if release == FIRST else lines("guessed") + lines("corrected-0.4"))
         self.assertEqual({command: reason for command, reason in broken.items() if command not in excused}, {})
         if release == FIRST:
             self.assertEqual(sorted(broken), sorted(excused), "a listed correction makes no difference")

@@ -619,8 +619,13 @@ fn cluster_mon(stage: &Stage) -> Result<(), Failed> {
     stage.sh("w1", &format!("printf '%s' \"{}\" | {{ {begin}; }}", tell.replace('$', "\\$")))?;
     let read = |file: &str| stage.sh("w1", &format!("cat {file}")).unwrap_or_default();
     stage.until("the page shows the agent", || read("/run/mon.html").contains("watcher"))?;
-    stage.sh("w1", "crm configure primitive later ocf:heartbeat:Dummy")?;
-    stage.until("the program is told", || read("/run/told").contains("later start 0"))?;
+    stage.sh("w1", "crm configure primitive later ocf:heartbeat:Dummy params state=/run/later op monitor interval=1s")?;
+    let started = "later start 0\nlater monitor 0\n";
+    stage.until("the program is told", || read("/run/told").ends_with(started))?;
+    stage.sh("w1", "rm /run/told /run/later")?;
+    stage.until("it is told of the recovery", || read("/run/told").lines().count() >= 4)?;
+    assert_eq!(read("/run/told"), format!("later monitor 7\nlater stop 0\n{started}"));
+    stage.sh("w1", "crm -w resource cleanup later")?;
     // Delay logs what it finds, with `ocf_log`.
     let talks = "crm -w configure primitive talks ocf:heartbeat:Delay params startdelay=0 stopdelay=0 mondelay=0 && \
         crm -w resource stop talks && crm history agents talks | grep 'Delay(talks)' && crm configure delete talks";

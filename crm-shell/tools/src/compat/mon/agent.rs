@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
 
+use crm_api::proto::{Event, EventQuery};
+use crm_client::access::{Access, AccessError};
 use crm_client::describe::{result_text, status_text};
 use crm_core::cib::Element;
 use crm_core::model::status;
@@ -18,6 +21,12 @@ use super::options::Options;
 
 /// How many programs may be at work at once; then the next ones wait.
 const MOST: usize = 32;
+
+/// How long a program may delay the next one. Programs that start together would report in any order.
+const HEAD_START: Duration = Duration::from_secs(2);
+
+const NOT_RUNNING: i32 = 7;
+const TIMED_OUT: i32 = 2;
 
 /// One thing to tell.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +48,8 @@ pub struct Teller {
     /// Operations by node and id, with what was recorded of them, and the last fencing; none
     /// before the first look.
     known: Option<Known>,
+    /// The number of the newest event at the last look.
+    last_event: Option<u64>,
     children: Vec<Child>,
 }
 
@@ -52,19 +63,52 @@ impl Teller {
             recipient: options.recipient.clone(),
             fencing: options.watch_fencing,
             known: None,
+            last_event: None,
             children: Vec::new(),
         })
     }
 
     /// Looks at the cluster; what is new since the last look is told. What was there at the first
     /// one is not news.
-    pub fn look(&mut self, cib: &Element) {
-        let (now, notices) = news(self.known.as_ref(), cib, self.fencing);
+    pub fn look(&mut self, access: &mut dyn Access) -> Result<(), AccessError> {
+        // The status section keeps only the last results, but a user with restricted access can read nothing else.
+        let events = match self.new_events(access) {
+            Err(AccessError::Denied(_)) => None,
+            answer => Some(answer?),
+        };
+        let cib = access.cib()?;
+
+        let (now, mut notices) = news(self.known.as_ref(), &cib, self.fencing);
         self.known = Some(now);
+        self.last_event = events.as_ref().map(|(newest, _)| *newest);
+        if let Some((_, events)) = events {
+            notices.retain(|notice| notice.resource.is_none());
+            notices.extend(events.iter().filter_map(|event| result(event, &cib)));
+        }
+
         for notice in notices {
             self.tell(&notice);
         }
         self.children.retain_mut(|child| matches!(child.try_wait(), Ok(None)));
+        Ok(())
+    }
+
+    /// The number of the newest event, and the operations since the last look. The numbers restart if a history is lost.
+    fn new_events(&self, access: &mut dyn Access) -> Result<(u64, Vec<Event>), AccessError> {
+        let tail =
+            access.events(&EventQuery { limit: 1, recent_only: true, ..EventQuery::default() })?;
+        let Some(newest) = tail.last().map(|event| event.seq) else {
+            return Err(AccessError::NeedsCluster("following events"));
+        };
+        let Some(after_seq) = self.last_event.filter(|last| *last < newest) else {
+            return Ok((newest, Vec::new()));
+        };
+
+        let kinds = vec!["operation".into()];
+        let mut events =
+            access.events(&EventQuery { kinds, after_seq, ..EventQuery::default() })?;
+        events.retain(|event| event.seq > after_seq && event.seq <= newest);
+        Ok((newest, events))
     }
 
     fn tell(&mut self, notice: &Notice) {
@@ -89,7 +133,62 @@ impl Teller {
             command.env("CRM_notify_recipient", recipient);
         }
         // A program that cannot be started is as good as one that fails: nobody waits for either.
-        self.children.extend(command.spawn().ok());
+        let Ok(mut child) = command.spawn() else { return };
+
+        let started = Instant::now();
+        while matches!(child.try_wait(), Ok(None)) && started.elapsed() < HEAD_START {
+            std::thread::sleep(Duration::from_millis(5));
+        }
+        self.children.push(child);
+    }
+}
+
+/// The notice for the event of an operation, if Pacemaker would send one.
+fn result(event: &Event, cib: &Element) -> Option<Notice> {
+    let rc = event.exit_code?;
+    let is_unrecorded = matches!(event.action(), "cancel" | "delete" | "notify");
+    if is_unrecorded || !event.failed && rc == NOT_RUNNING {
+        return None;
+    }
+    if let Some(failure) = event.failed.then(|| recorded_failure(event, cib)).flatten() {
+        return Some(failure);
+    }
+
+    let target_rc = match event.action() {
+        "monitor" if event.interval_ms == 0 => NOT_RUNNING,
+        _ if event.failed => 0,
+        _ => rc,
+    };
+    let status = if event.timed_out { TIMED_OUT } else { 0 };
+    Some(Notice {
+        node: event.node.clone(),
+        resource: Some(event.resource.clone()),
+        task: event.action().into(),
+        target_rc,
+        rc,
+        status,
+        text: description(status, rc, target_rc)?,
+    })
+}
+
+/// The same failure in the status section, which also has its expected exit code and its execution status.
+fn recorded_failure(event: &Event, cib: &Element) -> Option<Notice> {
+    let key = format!("{}_{}_{}", event.resource, event.action(), event.interval_ms);
+    let all =
+        status::node_named(cib, &event.node)?.resources().flat_map(ResourceHistory::operations);
+    let mut failures = all.filter(|op| op.is_last_failure() && op.key() == Some(&key));
+
+    let op = failures.find(|op| op.exit_code() == event.exit_code)?;
+    operation(&event.node, op, op.magic()?)
+}
+
+/// `CRM_notify_desc`. None for a pending operation, and for a resource that is stopped as expected.
+fn description(status: i32, rc: i32, target_rc: i32) -> Option<String> {
+    match status {
+        -1 => None,
+        0 if rc == target_rc => (rc != NOT_RUNNING).then(|| "OK".to_string()),
+        0 => Some(result_text(rc).to_string()),
+        other => Some(status_text(other).to_string()),
     }
 }
 
@@ -146,13 +245,7 @@ fn operation(node: &str, op: Operation<'_>, magic: &str) -> Option<Notice> {
     let (status, rc): (i32, i32) = (status.parse().ok()?, rc.parse().ok()?);
     let target_rc: i32 = key.split(':').nth(2)?.parse().ok()?;
     let name = OpKey::parse(op.key().unwrap_or(op.id()))?;
-    let text = match status {
-        -1 => return None,
-        0 if rc == target_rc && rc == 7 => return None,
-        0 if rc == target_rc => "OK".to_string(),
-        0 => result_text(rc).to_string(),
-        other => status_text(other).to_string(),
-    };
+    let text = description(status, rc, target_rc)?;
     Some(Notice {
         node: op.node().unwrap_or(node).to_string(),
         resource: Some(name.resource.to_string()),
@@ -182,6 +275,40 @@ mod tests {
             "<lrm_rsc_op id='{id}' operation_key='{key}' call-id='{call}' \
              transition-magic='{magic}'/>"
         )
+    }
+
+    #[test]
+    fn a_recovery_is_told_in_order_although_the_status_has_lost_its_stop() {
+        let cib = cib(
+            "<lrm_rsc_op id='a_last_failure_0' operation_key='a_monitor_1000' rc-code='7' \
+             transition-magic='0:7;3:1:8:u'/>",
+            "",
+        );
+        let event = |action: &str, interval_ms, rc, failed| Event {
+            node: "n1".into(),
+            resource: "a".into(),
+            action: action.into(),
+            exit_code: Some(rc),
+            interval_ms,
+            failed,
+            ..Event::default()
+        };
+        let events = [
+            event("monitor", 0, 7, false),
+            event("monitor", 1000, 7, true),
+            event("cancel", 1000, 0, false),
+            event("stop", 0, 0, false),
+            Event { timed_out: true, ..event("start", 0, 1, true) },
+            event("monitor", 1000, 8, false),
+        ];
+
+        let told = events.iter().filter_map(|event| result(event, &cib));
+        let told = told.map(|n| format!("{} {}/{} {}", n.task, n.rc, n.target_rc, n.text));
+
+        assert_eq!(
+            Vec::from_iter(told),
+            ["monitor 7/8 not running", "stop 0/0 OK", "start 1/0 Timed Out", "monitor 8/8 OK"]
+        );
     }
 
     #[test]

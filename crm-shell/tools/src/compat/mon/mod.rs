@@ -79,6 +79,8 @@ pub fn run(arguments: &[String], sink: &mut dyn Sink) -> Exit {
     }
     let request = request(NAME, arguments);
     let mut teller = agent::Teller::new(&options);
+    // Whatever happens after the first display is news.
+    wait(Duration::ZERO, &mut *access, teller.as_mut().filter(|_| !options.once));
     loop {
         let exit = show(&options, &mut *access, &request, sink);
         // Nobody starts it again in the background: it waits for the cluster to come back.
@@ -107,10 +109,9 @@ const NEWS: Duration = Duration::from_millis(250);
 fn wait(time: Duration, access: &mut dyn Access, mut teller: Option<&mut agent::Teller>) {
     let end = Instant::now() + time;
     loop {
-        if let Some(teller) = &mut teller
-            && let Ok(cib) = access.cib()
-        {
-            teller.look(&cib);
+        if let Some(teller) = &mut teller {
+            // A daemon that is unreachable now is asked again.
+            let _ = teller.look(access);
         }
         let left = end.saturating_duration_since(Instant::now());
         if left.is_zero() {

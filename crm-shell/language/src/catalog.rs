@@ -66,7 +66,27 @@ pub fn find_agent(
     let all = agents.list(&agent.class, None);
     let near = nearest(&agent.kind, all.iter().map(String::as_str));
     let help = near.map(|near| format!("did you mean '{near}'?"));
+    let help = package_advice(agent.provider.as_deref(), &agent.kind).or(help);
     Err(Message { help, ..Message::error(format!("no such resource agent: {name}")) })
+}
+
+/// Where to get one of Pacemaker's own agents that is not installed.
+pub(crate) fn package_advice(provider: Option<&str>, kind: &str) -> Option<String> {
+    const PACKAGED: &[&str] = &[
+        "ClusterMon",
+        "HealthCPU",
+        "HealthIOWait",
+        "HealthSMART",
+        "SysInfo",
+        "attribute",
+        "controld",
+        "ifspeed",
+        "o2cb",
+    ];
+
+    let advice =
+        "on Debian and Ubuntu, install the package pacemaker-resource-agents on every node";
+    (provider == Some("pacemaker") && PACKAGED.contains(&kind)).then(|| advice.into())
 }
 
 /// What implements an agent.

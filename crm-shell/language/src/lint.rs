@@ -1,5 +1,6 @@
 //! Classic traps: configurations that are valid, and do not do what their authors think.
 
+mod clones;
 mod cycles;
 mod dependencies;
 mod lease;
@@ -58,7 +59,10 @@ pub fn check(configuration: &Configuration, agents: &mut dyn Agents) -> Vec<Find
                 leftovers(&object, &mut out);
                 director(configuration, &object, &mut out);
             }
-            Kind::Clone | Kind::Master => promotable(configuration, &object, &mut out),
+            Kind::Clone | Kind::Master => {
+                promotable(configuration, &object, &mut out);
+                out.extend(clones::misplaced_options(&object));
+            }
             Kind::Location if object.id.starts_with("cli-") => out.push(finding(
                 Rule::LeftoverBan,
                 object.id,
@@ -407,6 +411,7 @@ fn promotable(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<
     let promotes =
         object.kind == Kind::Master || meta("promotable").and_then(boolean) == Some(true);
     if !promotes {
+        out.extend(clones::expected_promotion(configuration, object));
         return;
     }
     for member in object.element.descendants().filter(|e| e.name() == "primitive") {
@@ -493,6 +498,24 @@ mod tests {
             assert!(all.contains(&rule), "{rule} {all:?}");
         }
         assert!(rules("property stonith-enabled=false").contains(&"no-fencing"));
+    }
+
+    #[test]
+    fn a_clone_that_is_expected_to_be_promoted_must_be_promotable() {
+        let has = |rule, text: String| rules(&text).contains(&rule);
+        let plain = "primitive a Dummy\nprimitive s Stateful\nclone c s";
+        for (clone, constraint) in [
+            ("primitive s Stateful op monitor role=Master interval=9s\nclone c s", ""),
+            (plain, "colocation x inf: a c:Master"),
+            (plain, "order x Mandatory: c:promote a:start"),
+        ] {
+            assert!(has("not-promotable", format!("{clone}\n{constraint}")), "{constraint}");
+            assert!(!has("not-promotable", format!("{clone} meta promotable=true\n{constraint}")));
+        }
+        assert!(!has("not-promotable", format!("{plain}\ncolocation x inf: a c")));
+
+        assert!(has("clone-option-ignored", format!("{plain} params clone-max=2")));
+        assert!(!has("clone-option-ignored", format!("{plain} params x=1 meta clone-max=2")));
     }
 
     #[test]

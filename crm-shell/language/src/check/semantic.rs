@@ -164,6 +164,9 @@ fn no_agent(
     let near = nearest(kind, all.iter().map(String::as_str)).map(with_provider);
     let text = format!("{id}: no such resource agent: {name}");
     let finding = Finding::error(text).about(kind);
+    if let Some(advice) = crate::catalog::package_advice(provider, kind) {
+        return finding.help(advice);
+    }
     match near {
         Some(near) => {
             finding.help(format!("did you mean '{near}'? 'ra list {class}' has them all"))

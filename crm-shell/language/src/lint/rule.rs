@@ -36,6 +36,8 @@ rules! {
     UnknownNode "unknown-node";
     NoMonitor "no-monitor";
     NoPromotedMonitor "no-promoted-monitor";
+    NotPromotable "not-promotable";
+    CloneOptionIgnored "clone-option-ignored";
     SameInterval "same-interval";
     ShortStart "short-start";
     ShortStop "short-stop";

@@ -44,6 +44,7 @@ pub(super) fn link(it: &Assessment, all: &mut [Problem]) {
                 Code::NoQuorum
                     | Code::NoFenceDevice
                     | Code::OperationFailed
+                    | Code::ProbeFailed
                     | Code::AllNodesStandby
             )
     };
@@ -153,7 +154,8 @@ impl<'a> Search<'a> {
     fn banning_failure(&self, leaf: RscIx) -> Option<usize> {
         let mut steps = self.bans(leaf).into_iter().map(|(_, step)| step);
         let is_banned = steps.any(|step| matches!(step, Step::Failure | Step::FailureThreshold));
-        self.failure(leaf).filter(|_| is_banned)
+        let probe = || self.find(&[Code::ProbeFailed], Some(&self.it.cluster[leaf].xml_id));
+        self.failure(leaf).or_else(probe).filter(|_| is_banned)
     }
 
     /// Why a leaf gets no node, or cannot start on the one it has got.
@@ -239,12 +241,14 @@ mod tests {
         links.collect()
     }
 
-    /// Of words such as `db=1`: a start with this exit code.
+    /// Of words such as `db=1`: a start with this exit code. `db=?5` is a probe.
     fn history(starts: &str) -> String {
         let one = |(id, rc): (&str, &str)| {
+            let (task, rc, expected) =
+                rc.strip_prefix('?').map_or(("start", rc, 0), |rc| ("monitor", rc, 7));
             format!(
-                "<lrm_resource id='{id}' @><lrm_rsc_op id='{id}_last_0' operation='start' operation_key='{id}_start_0' \
-                 call-id='9' rc-code='{rc}' op-status='0' interval='0' transition-key='1:1:0:x'/></lrm_resource>"
+                "<lrm_resource id='{id}' @><lrm_rsc_op id='{id}_last_0' operation='{task}' operation_key='{id}_{task}_0' \
+                 call-id='9' rc-code='{rc}' op-status='0' interval='0' transition-key='1:1:{expected}:x'/></lrm_resource>"
             )
         };
         let all: String = starts.split(' ').filter_map(|w| w.split_once('=')).map(one).collect();
@@ -265,6 +269,11 @@ mod tests {
     fn a_failed_start_is_the_cause_for_the_whole_group() {
         let all = links(1, DOWN, GROUP, "a=6");
         assert_eq!(all, ["a < operation-failed a", "b < operation-failed a"]);
+    }
+
+    #[test]
+    fn a_failed_probe_is_the_cause_for_the_whole_group() {
+        assert_eq!(links(1, DOWN, GROUP, "a=?5"), ["a < probe-failed a", "b < probe-failed a"]);
     }
 
     #[test]

@@ -86,11 +86,13 @@ pub(super) fn erase(session: &mut Session, call: &Call<'_>) -> Outcome {
     let ids: Vec<String> = primitives.map(|object| object.id.to_string()).collect();
     let mut result = editor.now.clone();
     let gone = result.erase();
+    let is_in_maintenance = editor.now.properties().is_in_maintenance();
 
     if let Some(InUse { id, if_forced }) = obstacle(session, &ids, &result, force)? {
         let message = Message::error(format!("resource {id} is running; nothing was erased"));
+        let resume = if is_in_maintenance { " maintenance-mode=false" } else { "" };
         let help = format!(
-            "run 'configure property stop-all-resources=true' first; 'erase --force' {if_forced}"
+            "run 'configure property stop-all-resources=true{resume}' first; 'erase --force' {if_forced}"
         );
         return Err(message.help(help).into());
     }

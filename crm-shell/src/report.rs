@@ -121,7 +121,7 @@ fn gather(
 ) -> Result<Vec<String>, Failure> {
     let config = std::env::var_os("CRM_CONFIG").filter(|c| !c.is_empty());
     // A status that cannot be printed is missing from the report, no more.
-    let status = session.text_of(|s| crate::status::print(s, &["ops".to_string()]));
+    let status = session.text_of(|s| crate::status::with_problems(s, &["ops".to_string()]));
     let machine = collect::Machine {
         config: config.map_or_else(|| "/etc/crm/cluster.conf".into(), PathBuf::from),
         status: status.unwrap_or_default(),

@@ -106,6 +106,7 @@ pub(crate) const SETTINGS: &[(&str, Form, &str)] = &[
     ("script_dir", Form::Text, ""),
     ("skill_level", Form::OneOf(SKILLS), "expert"),
     ("sort_elements", Form::YesNo, "yes"),
+    ("status_format", Form::OneOf(&["overview", "crmsh"]), "overview"),
     ("wait", Form::YesNo, "no"),
 ];
 

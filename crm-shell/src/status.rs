@@ -28,7 +28,12 @@ pub fn print(session: &mut Session, words: &[String]) -> Outcome {
         }
         return overview::watch::run(session);
     }
-    if words.is_empty() {
+
+    let words: Vec<String> = words.iter().filter(|word| !word.is_empty()).cloned().collect();
+    let is_for_script = session.options.value("status_format") == "crmsh"
+        && !session.printer.json
+        && !std::io::stdout().is_terminal();
+    if words.is_empty() && !is_for_script {
         let overview = look_at(session)?;
         if session.printer.json {
             return session.printer.print_json(&overview);
@@ -46,30 +51,70 @@ pub fn print(session: &mut Session, words: &[String]) -> Outcome {
         let exit = mon::simple_status(session.access.as_mut(), &mut sink);
         return finish(session, &sink, exit.0);
     }
+    if is_for_script || words.iter().any(|word| word.starts_with('-')) {
+        return as_crmsh(session, &words);
+    }
+    with_problems(session, &words)
+}
+
+/// The option of `crm_mon` for a word of crmsh.
+fn mon_option(word: &str) -> Result<&'static str, Failure> {
+    Ok(match word {
+        "bynode" | "bynodes" => "-n",
+        "inactive" => "-r",
+        "ops" => "-o",
+        "timing" => "-t",
+        "failcounts" => "-f",
+        "verbose" => "-V",
+        "full" => "-ncrft",
+        "detail" => "-R",
+        "brief" => "-b",
+        "tickets" => "-c",
+        "simple" => "-s",
+        "noheaders" => "-D",
+        "html" => "--output-as=html",
+        "xml" => "--output-as=xml",
+        "quiet" => "-Q",
+        other => return Err(format!("status: no such option: '{other}'").into()),
+    })
+}
+
+/// Only the output of `crm_mon`: a script that searches it for a resource must find no further lines.
+fn as_crmsh(session: &mut Session, words: &[String]) -> Outcome {
+    let mut arguments = vec!["-1".to_string()];
+    if words.is_empty() {
+        arguments.push("-r".into());
+    }
+
+    let mut may_be_value = false;
+    for word in words {
+        let is_option = word.starts_with('-');
+        arguments.push(match mon_option(word) {
+            Err(_) if is_option || may_be_value => word.clone(),
+            option => option?.into(),
+        });
+        may_be_value = is_option;
+    }
+    run_mon(session, arguments)
+}
+
+/// The output of `crm_mon` with inactive resources, between the problems and the leftover constraints.
+///
+/// # Errors
+/// A word is not known, or the CIB cannot be read.
+pub fn with_problems(session: &mut Session, words: &[String]) -> Outcome {
     let mut arguments = vec!["-1".to_string(), "-r".into()];
+    for word in words {
+        match word.as_str() {
+            "verbose" | "full" => arguments.push("-A".into()),
+            "quiet" => {}
+            other => arguments.push(mon_option(other)?.into()),
+        }
+    }
+
     let text = !words.iter().any(|w| matches!(w.as_str(), "html" | "xml" | "simple"));
     if text && session.shadow.is_none() && session.access.is_live() {
         troubles(session);
-    }
-    for word in words {
-        let option = match word.as_str() {
-            "bynode" | "bynodes" => "-n",
-            "inactive" => "-r",
-            "ops" => "-o",
-            "timing" => "-t",
-            "failcounts" => "-f",
-            "verbose" | "full" => "-A",
-            "detail" => "-R",
-            "brief" => "-b",
-            "tickets" => "-c",
-            "simple" => "-s",
-            "noheaders" => "-D",
-            "html" => "--output-as=html",
-            "xml" => "--output-as=xml",
-            "quiet" => continue,
-            other => return Err(format!("status: no such option: '{other}'").into()),
-        };
-        arguments.push(option.into());
     }
     run_mon(session, arguments)?;
     if text { leftovers(session) } else { Ok(()) }

@@ -58,7 +58,11 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     let mut theirs = Files::of(directory);
     theirs.conf = saved_by_rpm(&theirs.conf).unwrap_or(theirs.conf);
     let facts = Facts::gather(session, &theirs, keeps_corosync, partition)?;
-    let plan = Plan::new(&facts, only_checks);
+    let mut plan = Plan::new(&facts, only_checks);
+    // A directory may be from `cluster export`, and the scripts of that cluster expect the overview.
+    if directory.is_none() && !facts.is_imported {
+        plan.steps.insert(0, Step::KeepStatusFormat);
+    }
     if only_checks {
         return report(session, &plan);
     }
@@ -124,6 +128,7 @@ fn apply(session: &mut Session, step: &Step, facts: &Facts, theirs: &Files) -> O
             Ok(())
         }
         Step::KeepRemoteKey => write(KEPT_AUTHKEY.as_ref(), &read_key(AUTHKEY.as_ref())?, 0o400),
+        Step::KeepStatusFormat => keep_status_format(session),
         Step::ExportCertificate(file) => {
             let mut exported = facts.witness.iter().flat_map(|it| &it.certificate);
             exported.try_for_each(|text| init::make(file, 0o600, text))
@@ -135,6 +140,21 @@ fn apply(session: &mut Session, step: &Step, facts: &Facts, theirs: &Files) -> O
             init::make(&paths::cluster_conf(), 0o644, facts.conf.text().as_bytes())
         }
     }
+}
+
+/// Scripts that were written for this cluster search the output of `crm status` for crmsh's words.
+fn keep_status_format(session: &mut Session) -> Outcome {
+    let file = crate::levels::options::machine_settings_file();
+    if file.exists() {
+        return Ok(());
+    }
+
+    write(&file, b"[core]\nstatus_format = crmsh\n", 0o644)?;
+    session.note(format!(
+        "wrote {}: 'crm status' keeps crmsh's format when its output is not a terminal",
+        file.display()
+    ));
+    Ok(())
 }
 
 /// Stops and disables these daemons. Two cluster managers must never manage the same services.

@@ -262,11 +262,23 @@ pub fn settings_file() -> Option<std::path::PathBuf> {
     Some(base.join("crm").join("crm.conf"))
 }
 
-/// Reads the settings file, if there is one: `name = value` lines, sections in brackets. What
-/// another shell has in there, and what cannot be, is left alone.
+/// The settings for all users of this machine. crm.conf in the same directory belongs to the package of crmsh.
+pub fn machine_settings_file() -> std::path::PathBuf {
+    crm_client::paths::cluster_conf().with_file_name("shell.conf")
+}
+
+/// Reads the settings of the machine, and then those of the user.
 pub fn load(session: &mut Session) {
-    let Some(file) = settings_file() else { return };
-    let text = match crm_text::read_optional(&file) {
+    load_file(session, &machine_settings_file());
+    if let Some(file) = settings_file() {
+        load_file(session, &file);
+    }
+}
+
+/// Reads a settings file, if it exists: `name = value` lines, sections in brackets. Unknown names and invalid values
+/// are skipped, because crmsh shares the user's file.
+fn load_file(session: &mut Session, file: &std::path::Path) {
+    let text = match crm_text::read_optional(file) {
         Ok(text) => text.unwrap_or_default().lenient(),
         // After `su` without a login, HOME is that of another user, and its content is unknown.
         Err(_) if !file.exists() => return,

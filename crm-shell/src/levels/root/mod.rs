@@ -161,7 +161,9 @@ pub const COMMANDS: &[Command] = &[
            recent events.\n\
            --watch: the same as a live, interactive screen.\n\
            The other options show what crm_mon shows: 'full' everything, 'inactive' also stopped resources, \
-           'bynode' by node, 'ops' and 'timing' the operations, 'xml', 'html' and 'simple' for programs."),
+           'bynode' by node, 'ops' and 'timing' the operations, 'xml', 'html' and 'simple' for programs.\n\
+           Options with a dash, such as -A or --group-by-node, are passed to crm_mon.\n\
+           With the setting status_format=crmsh, output that is not a terminal is that of crmsh."),
     Command::new(
         "why",
         "why {<rsc> [<node>] | <node>}",

@@ -107,6 +107,10 @@ class Migration(LabTest):
         first.wait_for("crm configure show web")
         first.run("crm cluster wait; crm maintenance off; crm cluster wait")
         first.wait_for("crm cluster health")
+        for host in self.hosts:
+            self.assertRegex(host.run("crm status"), r"(?s)partition with quorum.*Online: \[ node1 node2 \].*Started node")
+        self.assertIn("nodes available", first.run("script -qec 'crm status' /dev/null"))
+        self.assertIn("services", json.loads(first.run("crm --json status")))
 
     def return_to_pacemaker(self) -> None:
         first = self.hosts[0]

@@ -71,6 +71,7 @@ pub(super) enum Step {
     SetVariables { file: PathBuf, variables: Variables },
     Restore { saved: PathBuf, file: PathBuf },
     KeepRemoteKey,
+    KeepStatusFormat,
     ExportCertificate(PathBuf),
     Stop(&'static [Daemon]),
     Disable(Vec<&'static str>),
@@ -89,6 +90,9 @@ impl fmt::Display for Step {
             Step::KeepRemoteKey => {
                 write!(f, "copy {AUTHKEY}, the key of remote nodes, to {KEPT_AUTHKEY}")
             }
+            Step::KeepStatusFormat => f.write_str(
+                "create shell.conf unless it exists, so that 'crm status' keeps crmsh's format in scripts",
+            ),
             Step::ExportCertificate(file) => {
                 write!(f, "export the certificate of corosync-qdevice to {}", file.display())
             }

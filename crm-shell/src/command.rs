@@ -149,6 +149,17 @@ pub struct Call<'a> {
 }
 
 impl Call<'_> {
+    /// The alias by which the command was called, or else its name.
+    pub fn typed_name(&self) -> &'static str {
+        let mut aliases = self.command.aliases.iter().copied();
+        aliases.find(|alias| *alias == self.name.text).unwrap_or(self.command.name)
+    }
+
+    /// The usage with that name.
+    pub fn typed_usage(&self) -> String {
+        self.command.usage.replacen(self.command.name, self.typed_name(), 1)
+    }
+
     /// The arguments as text.
     pub fn texts(&self) -> Vec<String> {
         self.arguments.iter().map(|w| w.text.clone()).collect()
@@ -179,7 +190,7 @@ impl Call<'_> {
     /// The same with a mark under one argument.
     pub fn usage_at(&self, at: usize) -> Message {
         let found = self.arguments.iter().map(|w| w.text.as_str()).collect::<Vec<_>>().join(" ");
-        Message::error(format!("usage: {} (found '{found}')", self.command.usage))
+        Message::error(format!("usage: {} (found '{found}')", self.typed_usage()))
             .at(self.place(at))
     }
 }

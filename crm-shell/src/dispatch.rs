@@ -123,6 +123,7 @@ impl Session {
                 self.invoke(&call)?;
                 return Ok(true);
             }
+            let arguments = &rules::without_empty_arguments(command, arguments);
             let call = Call { command, name, arguments, source };
             self.invoke(&call)?;
             if let Action::Entry(level, _) = command.action
@@ -180,10 +181,9 @@ impl Session {
                 _ => format!("at least {least}"),
             };
             let plural = if how_many.ends_with(" 1") { "argument" } else { "arguments" };
-            let text = format!(
-                "{} takes {how_many} {plural}, not {given}; usage: {}",
-                call.command.name, call.command.usage
-            );
+            let typed = call.typed_name();
+            let usage = call.typed_usage();
+            let text = format!("{typed} takes {how_many} {plural}, not {given}; usage: {usage}");
             return Err(Message::error(text).at(call.place(given.saturating_sub(1))).into());
         }
         if let Some(skill) = skill::missing(&self.options, self.level(), call.command.name) {

@@ -3,6 +3,7 @@
 mod abbreviations;
 mod advice;
 mod apply;
+mod arguments;
 pub mod assess;
 pub mod change;
 pub mod command;

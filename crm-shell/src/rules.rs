@@ -1,8 +1,10 @@
 //! The rules that the dispatcher applies to every command: which options it takes, and whether it may run after an error.
 
+use crm_language::Word;
 use crm_language::message::Message;
 use crm_language::vocabulary::nearest;
 
+use crate::arguments;
 use crate::command::{Argument, Call, Command};
 use crate::failure::Failure;
 use crate::level::Level;
@@ -60,7 +62,8 @@ const UNLISTED: &[(Level, &str, &[&str])] = &[
     (Level::Node, "maintenance", &["--all"]),
     (Level::Node, "ready", &["--all"]),
     (Level::Cluster, "join", &["-c", "--cluster-node", "-i", "--interface", "--use-ssh-agent"]),
-    (Level::Cluster, "restart", &["--all"]),
+    (Level::Cluster, "join", &["-q", "--quiet"]),
+    (Level::Cluster, "delete", &["-c", "--cluster-node", "-q", "--quiet"]),
     (Level::Cib, "new", &["--force"]),
     (Level::Template, "delete", &["--force"]),
     (Level::History, "refresh", &["--force"]),
@@ -107,6 +110,29 @@ pub fn is_query(level: Level, call: &Call<'_>) -> bool {
             "why" | "incident" | "get_property" | "info" | "list" | "get"
         );
     only_prints && !changes(level, call) && call.get(1) != Some("check")
+}
+
+/// Drops the empty arguments that cannot mean anything. crmsh drops all, so that `resource cleanup "$UNSET"` acts on
+/// every resource, and no value can be empty.
+pub fn without_empty_arguments(command: &Command, given: &[Word]) -> Vec<Word> {
+    let is_statement = matches!(command.complete, [Argument::Statement(_)]);
+    let is_comparison = |word: &Word| {
+        let operator = word.text.rsplit(':').next().unwrap_or_default();
+        ["eq", "ne", "lt", "lte", "gt", "gte"]
+            .iter()
+            .any(|known| operator.eq_ignore_ascii_case(known))
+    };
+
+    let mut kept: Vec<Word> = Vec::new();
+    for word in given {
+        let is_surplus = command.arguments.1.is_some_and(|most| kept.len() >= most);
+        let is_filler = is_statement && kept.last().is_some_and(|last| !is_comparison(last));
+        let is_dropped = arguments::is_empty(word) && (is_surplus || is_filler);
+        if !is_dropped {
+            kept.push(word.clone());
+        }
+    }
+    kept
 }
 
 /// The options in a usage, each with whether the next word is its value.
@@ -191,7 +217,7 @@ pub fn check_options(level: Level, call: &Call<'_>) -> Result<Vec<(usize, ShellO
             own.push((
                 at,
                 ShellOption::named(&word.text)
-                    .ok_or_else(|| unknown(command, option).at(call.place(at)))?,
+                    .ok_or_else(|| unknown(call, option).at(call.place(at)))?,
             ));
         }
         if !word.text.contains('=') && listed(command.usage).any(|it| it == (option, true)) {
@@ -201,14 +227,15 @@ pub fn check_options(level: Level, call: &Call<'_>) -> Result<Vec<(usize, ShellO
     Ok(own)
 }
 
-fn unknown(command: &Command, option: &str) -> Message {
+fn unknown(call: &Call<'_>, option: &str) -> Message {
+    let command = call.command;
     let help = match (option, nearest(option, listed(command.usage).map(|(name, _)| name))) {
         (DRY_RUN, _) => "to preview a change, use 'configure commit --dry-run', 'apply --dry-run' or a shadow CIB".into(),
         ("--json", _) => format!("put it before the command: crm {option} ..."),
         (_, Some(near)) => format!("did you mean {near}?"),
-        (_, None) => format!("usage: {}", command.usage),
+        (_, None) => format!("usage: {}", call.typed_usage()),
     };
-    Message::error(format!("{}: no such option: {option}; nothing was changed", command.name))
+    Message::error(format!("{}: no such option: {option}; nothing was changed", call.typed_name()))
         .help(help)
 }
 
@@ -227,6 +254,21 @@ mod tests {
             .chain(FREE_TEXT.iter().map(|it| (it.0, it.1)));
         for (level, name) in named {
             assert!(level.commands().iter().any(|it| it.name == name), "{level:?} {name}");
+        }
+    }
+
+    #[test]
+    fn an_empty_argument_stays_where_it_is_a_value_or_a_name() {
+        for (level, name, given, expected) in [
+            (Level::Configure, "primitive", "a|Dummy||params|x=1|", "a|Dummy|params|x=1"),
+            (Level::Configure, "location", "l|a|rule|1:|site|eq||", "l|a|rule|1:|site|eq|"),
+            (Level::Resource, "param", "a|set|x||", "a|set|x|"),
+            (Level::Resource, "cleanup", "|n1", "|n1"),
+        ] {
+            let command = level.commands().iter().find(|command| command.name == name).unwrap();
+            let (_, words) = arguments::read(&Vec::from_iter(given.split('|').map(String::from)));
+            let kept = without_empty_arguments(command, &words).into_iter().map(|word| word.text);
+            assert_eq!(Vec::from_iter(kept).join("|"), expected);
         }
     }
 

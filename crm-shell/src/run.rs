@@ -7,7 +7,7 @@ use crm_client::access;
 use crm_client::files::read_text;
 use crm_language::agents::Installed;
 use crm_language::message::{Message, Source};
-use crm_language::{Word, quote_word, words};
+use crm_language::words;
 use crm_lrm::BuiltIn;
 
 use crate::levels::{cib, options};
@@ -155,7 +155,7 @@ fn keep(session: &mut Session, text: &str) {
 /// Carries out the words of the command line; true if they only led into a level.
 fn enter(session: &mut Session, given: &[String]) -> bool {
     let (text, read) = if session.options.is_set("add_quotes") {
-        let (text, words) = as_typed(given);
+        let (text, words) = crate::arguments::read(given);
         (text, Ok(words))
     } else {
         // As crmsh does: a word with blanks in it is several.
@@ -178,22 +178,6 @@ fn enter(session: &mut Session, given: &[String]) -> bool {
         Err(_) => session.report("syntax: a quote is never closed".into(), None),
     }
     session.failed == 0 && session.levels.len() > depth && !session.quit
-}
-
-/// The words as they were given, with their places in the text that messages show.
-fn as_typed(given: &[String]) -> (String, Vec<Word>) {
-    let mut text = String::new();
-    let mut words = Vec::new();
-    for word in given {
-        if !text.is_empty() {
-            text.push(' ');
-        }
-        let (start, shown) = (text.len(), quote_word(word));
-        text.push_str(&shown);
-        let quoted = shown != *word;
-        words.push(Word { text: word.clone(), span: start..text.len(), quoted });
-    }
-    (text, words)
 }
 
 fn parse(arguments: &[String]) -> Parsed {
@@ -223,6 +207,8 @@ fn parse(arguments: &[String]) -> Parsed {
                 line.options.wait = true;
                 Ok(())
             }
+            // An unset variable in place of an option.
+            "" if arguments.iter().any(|other| !other.is_empty()) => Ok(()),
             JSON => {
                 line.json = true;
                 Ok(())
@@ -330,13 +316,6 @@ mod tests {
             }
             _ => panic!("refused"),
         }
-    }
-
-    #[test]
-    fn words_of_the_command_line_are_those_of_a_batch() {
-        let given = ["a", "b c", "", "d'e", "x=\"1 2\"", "ü"].map(str::to_string);
-        let (text, read) = as_typed(&given);
-        assert_eq!(words(&text, 0), Ok(read));
     }
 
     #[test]

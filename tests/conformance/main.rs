@@ -20,6 +20,7 @@ fn main() -> ExitCode {
         ("schema_verdicts", suites::schema_verdicts::tests()),
         ("explanations", suites::explanations::tests()),
         ("why", suites::why::tests()),
+        ("arguments", suites::arguments::tests()),
         ("edits", suites::edits::tests()),
         ("shell_conformance", suites::shell_conformance::tests()),
         ("scheduler_conformance", suites::scheduler_conformance::tests()),

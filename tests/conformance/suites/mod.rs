@@ -1,5 +1,6 @@
 //! One module for each suite.
 
+pub mod arguments;
 pub mod bad_input;
 pub mod edits;
 pub mod explanations;

@@ -6,6 +6,7 @@ pub mod power;
 mod record;
 pub mod rename;
 pub mod roll;
+pub mod targets;
 
 use std::time::{Duration, Instant};
 

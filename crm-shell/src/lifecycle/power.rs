@@ -191,7 +191,7 @@ fn report_stopped(session: &mut Session, conf: &ClusterConf) -> Outcome {
 }
 
 /// The nodes whose daemon accepts connections on its join port.
-fn listening(conf: &ClusterConf) -> Result<Vec<String>, Failure> {
+pub(super) fn listening(conf: &ClusterConf) -> Result<Vec<String>, Failure> {
     let mut peers = Nodes::new(conf).map_err(|error| error.to_string())?.peers;
     peers.retain(|peer| {
         peer.addresses
@@ -201,13 +201,18 @@ fn listening(conf: &ClusterConf) -> Result<Vec<String>, Failure> {
     Ok(peers.into_iter().map(|peer| peer.name).collect())
 }
 
+/// This machine's entry in the node list.
+pub(super) fn local_node(conf: &ClusterConf) -> Result<NodeConf, Failure> {
+    let host = nix::unistd::gethostname().unwrap_or_default();
+    let addresses = local_addresses().map_err(|error| format!("network interfaces: {error}"))?;
+    let local = find_local(conf, &host.to_string_lossy(), &addresses).map_err(|e| e.to_string())?;
+    Ok(local.clone())
+}
+
 /// Starts the daemons of all nodes; those of the others through ssh, since nothing of ours runs there.
 pub fn start_all(session: &mut Session) -> Outcome {
     let conf = conf_file::read_nodes()?;
-    let host = nix::unistd::gethostname().unwrap_or_default();
-    let addresses = local_addresses().map_err(|error| format!("network interfaces: {error}"))?;
-    let local =
-        find_local(&conf, &host.to_string_lossy(), &addresses).map_err(|e| e.to_string())?;
+    let local = &local_node(&conf)?;
     let running = listening(&conf)?;
     let mut others: Vec<&NodeConf> = conf
         .nodes
@@ -257,14 +262,14 @@ pub fn start_all(session: &mut Session) -> Outcome {
     Ok(())
 }
 
-fn ssh_failure(summary: &str, failed: &[(String, String)]) -> Message {
+pub(super) fn ssh_failure(summary: &str, failed: &[(String, String)]) -> Message {
     let lines: Vec<String> =
         failed.iter().map(|(node, why)| format!("ssh to {node} failed: {why}")).collect();
     Message::error(format!("{summary}: {}", lines.join("; ")))
 }
 
 /// Runs a command on these nodes at the same time. Returns those where it failed, with the reason.
-fn ssh(session: &Session, nodes: &[&NodeConf], command: &str) -> Vec<(String, String)> {
+pub(super) fn ssh(session: &Session, nodes: &[&NodeConf], command: &str) -> Vec<(String, String)> {
     let _line = Progress::begin(&session.printer, format!("running '{command}' through ssh"));
     let run = |host: &str| {
         let mut ssh = Command::new("ssh");

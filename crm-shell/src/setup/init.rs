@@ -18,7 +18,7 @@ use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::cluster_fs::{self, ClusterFs};
 use crate::setup::membership::{self, Membership};
-use crate::setup::{join, leftovers, options};
+use crate::setup::{admin_ip, join, leftovers, options};
 
 /// Bytes in a new key: as many as corosync-keygen makes, so that Corosync takes it, too ('cluster export').
 pub(crate) const KEY_BYTES: usize = 256;
@@ -31,6 +31,7 @@ struct Wanted {
     cluster: String,
     node: Option<String>,
     address: Option<IpAddr>,
+    admin_ip: Option<IpAddr>,
     transport: Option<String>,
     schema: Option<&'static str>,
     file_system: Option<ClusterFs>,
@@ -41,6 +42,7 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
         cluster: "cluster".into(),
         node: None,
         address: None,
+        admin_ip: None,
         transport: None,
         schema: None,
         file_system: None,
@@ -56,6 +58,7 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
                 continue;
             }
             "-n" | "--name" => ("name", words.next().unwrap_or_default().1),
+            "-A" | "--admin-ip" => ("--admin-ip", words.next().unwrap_or_default().1),
             "-t" | "--transport" => ("transport", words.next().unwrap_or_default().1),
             "-g" | "--gfs2-device" => ("gfs2", words.next().unwrap_or_default().1),
             "-o" | "--ocfs2-device" => ("ocfs2", words.next().unwrap_or_default().1),
@@ -66,9 +69,10 @@ fn wanted(call: &Call<'_>) -> Result<Wanted, Failure> {
             (_, "") => return Err(options::unexpected(call, at)),
             ("name" | "--name", _) => out.cluster = value.into(),
             ("node", _) => out.node = Some(value.into()),
-            ("address", _) => {
+            ("address" | "--admin-ip", _) => {
                 let wrong = Message::error(format!("'{value}' is not an IP address"));
-                out.address = Some(value.parse().map_err(|_| wrong.at(call.place(at)))?);
+                let field = if key == "address" { &mut out.address } else { &mut out.admin_ip };
+                *field = Some(value.parse().map_err(|_| wrong.at(call.place(at)))?);
             }
             ("transport", "knet" | "udpu" | "udp") => out.transport = Some(value.into()),
             ("schema", OLDER) => out.schema = Some(OLDER),
@@ -114,6 +118,9 @@ fn repeat(session: &mut Session, wanted: &Wanted, own: &Membership) -> Outcome {
         let schema = cib.attr("validate-with").unwrap_or_default();
         own.require("schema", wanted.schema, schema, "'crm configure schema' changes it")?;
         wanted.file_system.iter().try_for_each(|file_system| file_system.require_in(&cib))?;
+    }
+    if let Some(address) = wanted.admin_ip {
+        admin_ip::require(session, own, address)?;
     }
     own.report_unchanged(session)
 }
@@ -230,6 +237,10 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
         let text = format!("{address} is not an address of this machine; nothing was changed");
         return Err(Message::error(text).help(help).into());
     }
+    if let Some(taken) = wanted.admin_ip.filter(|floating| own.contains(floating)) {
+        let text = format!("{taken} is an address of this machine; nothing was changed");
+        return Err(Message::error(text).help("-A needs an unused address").into());
+    }
     let transport = wanted.transport.map(|it| format!("    transport: {it}\n")).unwrap_or_default();
     let text = format!(
         "totem {{\n    version: 2\n    cluster_name: {}\n{transport}}}\n\nnodelist {{\n    node {{\n        \
@@ -253,6 +264,9 @@ pub fn init(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     if let Some(file_system) = &wanted.file_system {
         file_system.configure(session, &wanted.cluster)?;
+    }
+    if let Some(address) = wanted.admin_ip {
+        admin_ip::configure(session, address)?;
     }
     crate::setup::founding::mark_provisional(session);
     let token = join::make_token()?;

@@ -303,7 +303,12 @@ pub(crate) fn in_the_ring(session: &mut Session, conf: &ClusterConf) -> Outcome 
 
 /// `cluster remove <node>`
 pub fn remove(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let name = &call.arguments[0].text;
+    let mut arguments = call.arguments.to_vec();
+    arguments.retain(|word| !matches!(&*word.text, "-c" | "--cluster-node" | "-q" | "--quiet"));
+    let call = &Call { arguments: &arguments, ..*call };
+    let [word] = call.arguments else { return Err(call.usage()) };
+    let name = &word.text;
+
     if session.access.cib().is_ok_and(|cib| remote::connection(&cib, name).is_some()) {
         return remote::remove(session, name);
     }

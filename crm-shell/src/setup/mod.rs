@@ -1,5 +1,6 @@
 //! Creating, saving and restoring a cluster, and adding or removing its nodes.
 
+mod admin_ip;
 pub mod backup;
 mod cluster_fs;
 pub mod founding;

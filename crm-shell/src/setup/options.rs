@@ -7,10 +7,12 @@ use crm_language::message::Message;
 use crate::command::Call;
 use crate::failure::Failure;
 
-/// Nothing is asked, neither ssh keys nor csync2 are set up, and unicast is the default.
+/// Nothing is asked, notes go to standard error, neither ssh keys nor csync2 are set up, and unicast is the default.
 pub(super) const IMPLIED: &[&str] = &[
     "-y",
     "--yes",
+    "-q",
+    "--quiet",
     "-x",
     "--skip-csync2-sync",
     "--use-ssh-agent",
@@ -28,10 +30,6 @@ const REPLACED: &[(&[&str], &str)] = &[
     (
         &["-s", "--sbd-device", "-S", "--enable-sbd", "-w", "--watchdog"],
         "leave it out, and run 'crm sbd configure' when all nodes have joined",
-    ),
-    (
-        &["-A", "--admin-ip"],
-        "leave it out, and then run 'crm configure primitive admin-ip IPaddr2 ip=ADDRESS'",
     ),
     (&["-U", "--multicast"], "write transport=udp"),
     (&["-I", "--ipv6"], "give the IPv6 address with address="),

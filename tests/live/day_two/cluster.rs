@@ -137,6 +137,14 @@ fn stop_and_start(stage: &Stage, hosts: &[&str]) -> Result<(), Failed> {
             ["stop p", "start p", "start m", "promote m"].map(|action| count(&all, action));
         assert_eq!(counts, [1, 1, hosts.len(), 1], "{all:?}");
     }
+
+    let daemons = || Vec::from_iter(hosts.iter().map(|host| stage.processes(host, "crmd")));
+    let before = daemons();
+    stage.sh(hosts[0], "touch /srv/no-ssh")?;
+    refuses(stage, hosts[0], "crm cluster restart --all", "was run on no node")?;
+    stage.sh(hosts[0], "rm /srv/no-ssh && crm cluster restart --all && crm cluster wait")?;
+    assert!(before.iter().zip(daemons()).all(|(old, new)| *old != new), "every daemon is new");
+    assert_eq!(actions(stage, hosts)?, [""; 0]);
     Ok(())
 }
 

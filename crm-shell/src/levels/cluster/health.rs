@@ -57,6 +57,12 @@ pub fn health(session: &mut Session, call: &Call<'_>) -> Outcome {
             let help = "run 'crm configure upgrade' to upgrade the configuration";
             Err(message.at(call.place(1)).help(help).into())
         }
+        (Some("sbd"), _) => {
+            let text = "there is no separate check of SBD";
+            let help = "'crm cluster health' reports nodes that SBD does not protect, and 'crm sbd status' shows the \
+                        disks, watchdogs and timeouts";
+            Err(Message::error(text).at(call.place(0)).help(help).into())
+        }
         (Some("hawk2"), _) => {
             let text = "there are no ssh keys of hacluster to check: the daemons need none";
             let help = "run 'crm cluster health' to check the cluster";

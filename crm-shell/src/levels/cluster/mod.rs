@@ -29,12 +29,14 @@ use crate::daemon::{
     RESTART_WITHIN, has_ended, has_unit, idle_within, service, start_local, wait_for_members,
     wait_until_up,
 };
+use crate::lifecycle::targets::{Targets, is_local};
 use crate::lifecycle::{key, power, rename, roll};
 use crate::session::{Call, Failure, Outcome, Session};
 use crate::setup::remote as remote_node;
 use crate::table::{Action, Argument, Command};
 
-const HERE: &str = "Acts on this node only; a node name, if given, must be its own.";
+const OTHERS: &str = "Without --all or a node name, it acts on this node. Other nodes are reached through ssh, one after the\n\
+                      other. Nothing is changed unless all are reachable, and the first failure ends the command.";
 
 /// Its commands.
 pub const COMMANDS: &[Command] = &[
@@ -48,14 +50,14 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "start",
-        "start [--all | --wait-for-all | <node>]",
+        "start [--all | --wait-for-all | <node> ...]",
         "start the cluster on this node, or on all nodes",
         (0, None),
         &[Argument::Node],
         Action::Run(start),
     )
     .help("--all starts the other nodes through ssh, and starts nothing unless all are reachable. With --wait-for-all this\n\
-           node has no quorum, and so fences no node, until it has seen every node. A node name must be that of this node."),
+           node has no quorum, and so fences no node, until it has seen every node. Named nodes are started through ssh too."),
     Command::new(
         "stop",
         "stop [--all | <node>]",
@@ -67,13 +69,13 @@ pub const COMMANDS: &[Command] = &[
     .help("--all first stops all resources while the cluster has quorum, then all daemons. If a resource cannot be\nstopped, the cluster keeps running. A node name must be that of this node."),
     Command::new(
         "restart",
-        "restart [<node>]",
-        "restart the daemon of this node; its resources keep running",
+        "restart [--all | <node> ...]",
+        "restart the daemon of this node, or of others; the resources keep running",
         (0, None),
         &[Argument::Node],
         Action::Run(restart),
     )
-    .help(HERE),
+    .help(OTHERS),
     Command::new(
         "continue",
         "continue",
@@ -126,7 +128,7 @@ pub const COMMANDS: &[Command] = &[
         &[],
         Action::Run(crate::setup::init::init),
     )
-    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -u, -i <interface>, -n <cluster> and -t <transport> of crmsh are understood.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps.\nOn a node of a cluster with this name and the given settings, init succeeds and changes nothing."),
+    .help("A new cluster has the schema pacemaker-4.0 and decides as Pacemaker 3 does. pcs 0.11 and crmsh 4 need schema=pacemaker-3.9\nwhile the package pacemaker-common of Pacemaker 2 is installed; init detects that and chooses 3.9.\nThe options -y, -q, -u, -i <interface>, -n <cluster> and -t <transport> of crmsh are understood.\n-A <ip> adds the floating address admin-ip, which starts once fencing is configured or disabled.\n-g (GFS2) and -o (OCFS2) prepare a cluster file system on a shared disk, to be mounted at /srv/clusterfs or -m <directory>.\nThe device is not formatted; init prints the remaining steps.\nOn a node of a cluster with this name and the given settings, init succeeds and changes nothing."),
     Command::new(
         "token",
         "token [--remote [name=<node>]]",
@@ -144,16 +146,17 @@ pub const COMMANDS: &[Command] = &[
         &[],
         Action::Run(crate::setup::join::join),
     )
-    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh.\nThe options -y, -c <member> and -i <interface> of crmsh are understood.\nWith --remote this machine becomes a remote node: it runs resources, but has no vote and never gets the cluster key.\nMembers connect to its TCP port 3121, or to port=. 'cluster remove' revokes its certificate.\nOn a node of the member's cluster, join succeeds and changes nothing; it needs no token then."),
+    .help("'crm cluster token' on the member makes the token, which is good once and for half an hour. The member\ngives cluster.conf and the key, sealed with it; no ssh is needed, but the TCP port of the first link (5405).\nWithout --token, the token is fetched from the member with ssh.\nThe options -y, -q, -c <member> and -i <interface> of crmsh are understood.\nWith --remote this machine becomes a remote node: it runs resources, but has no vote and never gets the cluster key.\nMembers connect to its TCP port 3121, or to port=. 'cluster remove' revokes its certificate.\nOn a node of the member's cluster, join succeeds and changes nothing; it needs no token then."),
     Command::new(
         "delete",
         "delete <node>",
         "remove a node from the running cluster: its resources move and its daemon exits. Also named 'remove'",
-        (1, Some(1)),
+        (1, None),
         &[Argument::Node],
         Action::Run(crate::setup::join::remove),
     )
-    .aliases(&["remove"]),
+    .aliases(&["remove"])
+    .help("The options -y, -q and -c <node> of crmsh are understood."),
     Command::new(
         "rename",
         "rename <name>",
@@ -219,22 +222,22 @@ pub const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "enable",
-        "enable",
-        "start the cluster at boot",
+        "enable [--now] [--all | <node> ...]",
+        "start the cluster at boot; with --now, also start it at once",
         (0, None),
         &[Argument::Node],
         Action::Run(enable),
     )
-    .help(HERE),
+    .help(OTHERS),
     Command::new(
         "disable",
-        "disable",
-        "do not start the cluster at boot",
+        "disable [--now] [--all | <node> ...]",
+        "do not start the cluster at boot; with --now, also stop it",
         (0, None),
         &[Argument::Node],
         Action::Run(disable),
     )
-    .help(HERE),
+    .help(OTHERS),
     Command::new(
         "import",
         "import [--check] [--keep-corosync] [--replace] [--partition serve|wait] [<directory>]",
@@ -430,14 +433,11 @@ fn deaf(state: &StateReply) -> impl Iterator<Item = serde_json::Value> {
     all.map(|deaf| json!({ "node": deaf.node, "to": deaf.to }))
 }
 
-/// Refuses to be about another node than this one.
+/// Refuses to stop another node: the questions and warnings of a stop would not reach the user.
 fn only_here(session: &mut Session, call: &Call<'_>) -> Outcome {
     for (at, word) in call.texts().iter().enumerate() {
-        let host = nix::unistd::gethostname().map(|h| h.to_string_lossy().into_owned());
-        let own = session.access.state(None).map(|s| s.local_node);
-        let known = [own.unwrap_or_default(), host.unwrap_or_default(), "localhost".into()];
-        if !known.contains(word) {
-            let name = call.command.name;
+        if !is_local(session, word) {
+            let name = if call.command.name == "disable" { "disable --now" } else { "stop" };
             let text = format!("{name}: works only on this node, not on '{word}'");
             let help = format!("run it there: ssh NODE crm cluster {name}");
             return Err(Message::error(text).at(call.place(at)).help(help).into());
@@ -451,7 +451,16 @@ fn start(session: &mut Session, call: &Call<'_>) -> Outcome {
         [word] if word == "--all" => power::start_all(session),
         [word] if word == "--wait-for-all" => start_local(session, true),
         [] if remote_node::is_joined() => remote_node::start(session),
-        _ => only_here(session, call).and_then(|()| start_local(session, false)),
+        _ => {
+            let targets = Targets::read(session, call)?;
+            if targets.is_whole_cluster {
+                return power::start_all(session);
+            }
+
+            let has_local = targets.has_local;
+            targets.start_others(session)?;
+            if has_local { start_local(session, false) } else { Ok(()) }
+        }
     }
 }
 
@@ -528,7 +537,12 @@ pub(crate) fn takes_the_quorum(
 }
 
 fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
-    only_here(session, call)?;
+    let targets = Targets::read(session, call)?;
+    targets.run_on_others(session, "restart")?;
+    if targets.has_local { restart_here(session) } else { Ok(()) }
+}
+
+fn restart_here(session: &mut Session) -> Outcome {
     if remote_node::is_joined() {
         return remote_node::stop_daemon(session).and_then(|()| remote_node::start(session));
     }
@@ -563,7 +577,7 @@ fn restart(session: &mut Session, call: &Call<'_>) -> Outcome {
             .into());
     }
     if session.access.state(None).is_err() {
-        start(session, call)?;
+        start_local(session, false)?;
     }
     let members = before.members.into_iter().filter(|m| m.online && !m.pending);
     wait_for_members(session, &members.map(|m| m.name).collect::<Vec<_>>())
@@ -608,14 +622,32 @@ fn boot(action: &str) -> Outcome {
         .into())
 }
 
+/// `enable` or `disable`. With `--now`, `at_once` comes first, so that its refusal leaves everything unchanged.
+fn set_boot(
+    session: &mut Session,
+    call: &Call<'_>,
+    at_once: fn(&mut Session, &Call<'_>) -> Outcome,
+) -> Outcome {
+    let mut arguments = call.arguments.to_vec();
+    arguments.retain(|word| word.text != "--now");
+    let is_immediate = arguments.len() < call.arguments.len();
+    let call = &Call { arguments: &arguments, ..*call };
+    let targets = Targets::read(session, call)?;
+
+    if is_immediate {
+        targets.require_ssh(session, &format!("crm cluster {} --now", call.command.name))?;
+        at_once(session, call)?;
+    }
+    targets.run_on_others(session, call.command.name)?;
+    if targets.has_local { boot(call.command.name) } else { Ok(()) }
+}
+
 fn enable(session: &mut Session, call: &Call<'_>) -> Outcome {
-    only_here(session, call)?;
-    boot("enable")
+    set_boot(session, call, start)
 }
 
 fn disable(session: &mut Session, call: &Call<'_>) -> Outcome {
-    only_here(session, call)?;
-    boot("disable")
+    set_boot(session, call, stop)
 }
 
 /// In maintenance mode a stop leaves the resources running. A node that leaves while it is in these process groups,

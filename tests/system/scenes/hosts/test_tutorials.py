@@ -15,12 +15,13 @@ class Crmsh(LabTest):
 
     def test_init_and_join(self):
         first, second = self.hosts
-        for option, advice in ("-N node2", "cluster join"), ("-s /dev/sdb", "sbd configure"), (f"-A {VIP}", "IPaddr2"), ("-i eht0", "no interface"):
+        for option, advice in ("-N node2", "cluster join"), ("-s /dev/sdb", "sbd configure"), (f"-A {first.address}", "unused"), ("-i eht0", "no interface"):
             self.assertIn(advice, first.attempt(f"crm cluster init --name web -y {option}").stderr)
-        first.run(f"crm cluster init --name web -y -u -i eth0; crm corosync set totem.token {TOKEN}; crm corosync reload")
+        init = f"crm cluster init --name web -y -q -u -i eth0 -A {VIP}"
+        first.run(f"{init}; {init}; crm corosync set totem.token {TOKEN}; crm corosync reload")
         first.run("crm --json cluster token > /storage/token")
         second.write("/usr/bin/ssh", '#!/bin/sh\n[ "$2" = node1 ] && cat /storage/token\n', "755")
-        second.run("crm cluster join -c node1 -y -i eth0")
+        second.run("crm cluster join -c node1 -y -q -i eth0")
         self.assertEqual(first.run("crm_node --partition").split(), ["node1", "node2"])
 
         diff = "crm cluster diff /etc/nginx/nginx.conf"
@@ -29,6 +30,22 @@ class Crmsh(LabTest):
             self.assertEqual(len({line.split()[-1] for line in first.run(f"{diff} --checksum").splitlines()[1:]}), count)
             second.run("echo >> /etc/nginx/nginx.conf")
         self.assertFalse(first.succeeds("crm cluster diff /etc/nginx/../shadow --checksum"))
+
+        first.run("crm -w configure property stonith-enabled=false")
+        self.assertEqual(sum(f" {VIP}/" in host.run("ip address") for host in self.hosts), 1)
+
+        first.write("/usr/bin/ssh", '#!/bin/sh\nshift 5\necho "$*" >> /run/ssh.log\n', "755")
+        for action, nodes, local in ("disable", "--all", "disabled"), ("enable", "node2", "disabled"), ("enable", "--all", "enabled"):
+            first.run(f"crm cluster {action} {nodes}")
+            self.assertEqual(first.run("tail -n 1 /run/ssh.log; rm /run/ssh.log").strip(), f"node2 crm cluster {action}")
+            self.assertEqual(first.attempt("systemctl is-enabled crm").stdout.strip(), local)
+        for action, expected in ("disable", False), ("enable", True):
+            second.run(f"crm cluster {action} --now")
+            self.assertEqual([second.succeeds("crm cluster status"), second.succeeds("systemctl is-enabled crm")], [expected] * 2)
+
+        first.wait_for("[ $(crm_node --partition | wc -w) = 2 ]")
+        first.run("crm cluster wait; crm cluster remove -y -c node2")
+        self.assertEqual(first.run("crm_node --partition").split(), ["node1"])
 
 
 class Corosync(LabTest):

@@ -392,6 +392,32 @@ impl Access for LiveAccess {
         })
     }
 
+    fn raise_admin_epoch(
+        &mut self,
+        base: &Element,
+        document: &Element,
+        command: &str,
+    ) -> Result<()> {
+        let old = Version::of(base);
+        let new = Version { admin_epoch: Version::of(document).admin_epoch, ..old.next_epoch() };
+        let mut wanted = base.clone();
+        super::take_versions(&mut wanted, document);
+        new.write(&mut wanted);
+        if let Some(configuration) = document.child("configuration") {
+            wanted.child_or_insert("configuration").clone_from(configuration);
+        }
+
+        let patch = Patch::between(base, &wanted).to_xml(old, new);
+        refuse_unfit(&patch)?;
+        let note = Note { command: typed(command), is_plain: true, ..Note::default() };
+        let request = proto::CommitRequest {
+            base: Some(self.base_version(base)?),
+            change: Some(proto::commit_request::Change::Patch(patch)),
+            ..note.request()
+        };
+        self.call(self.timeout, async |client| client.commit(request).await.map(drop))
+    }
+
     fn confirm(&mut self, version: proto::Version, note: &Note) -> Result<()> {
         let request =
             proto::CommitRequest { settles: Some(version), always: true, ..note.request() };

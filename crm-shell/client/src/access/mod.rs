@@ -249,6 +249,19 @@ pub trait Access {
         self.commit(&base, &configuration, command)
     }
 
+    /// Like [`replace`](Access::replace), but a cluster also takes the document's higher `admin_epoch`.
+    ///
+    /// # Errors
+    /// See [`commit`](Access::commit).
+    fn raise_admin_epoch(
+        &mut self,
+        base: &Element,
+        document: &Element,
+        command: &str,
+    ) -> Result<()> {
+        self.replace(base, document, command)
+    }
+
     /// A warning if `document`, which has just replaced `base`, has a feature set whose rules the cluster has not taken.
     fn unselected_rules(&mut self, base: &Element, document: &Element) -> Option<String> {
         let set = document.attr(FEATURE_SET).filter(|set| base.attr(FEATURE_SET) != Some(set))?;

@@ -217,7 +217,9 @@ fn work(run: &mut Run<'_>) -> Done {
         return Err(Failure::new(Exit(107), text));
     }
     if run.options.command() == "query" {
-        if !asked("query") && (run.cib().is_err() || !run.is_newer()) {
+        // Pacemaker 2 reports the forgotten command of a change, and so does a CIB with its rules.
+        let has_input = INPUT.split(' ').any(asked);
+        if !asked("query") && (run.cib().is_err() || (has_input && !run.is_newer())) {
             return Ok(CIBADMIN.usage(run));
         }
         let asked = |name: &str| run.options.has(name);
@@ -257,8 +259,7 @@ fn work(run: &mut Run<'_>) -> Done {
                         'crm_resource --cleanup' and 'crm_attribute -l reboot' change it";
             return Err(Failure::call(Exit(4), text));
         }
-        let done = run.access.replace(&base, &cib, "cibadmin");
-        done.map_err(|error| run.refused(error))?;
+        store(run, &base, &cib)?;
         if let Some(text) = run.access.unselected_rules(&base, &cib) {
             run.out.error(&format!("WARNING: {text}"));
         }
@@ -271,6 +272,23 @@ fn work(run: &mut Run<'_>) -> Done {
         run.outlasting_fence_race(attempt)?;
     }
     Ok(Exit::OK)
+}
+
+fn store(run: &mut Run<'_>, base: &Element, cib: &Element) -> Result<(), Failure> {
+    let admin_epoch = Version::of(cib).admin_epoch;
+    if !run.options.has("modify") || admin_epoch == Version::of(base).admin_epoch {
+        let done = run.access.replace(base, cib, "cibadmin");
+        return done.map_err(|error| run.refused(error));
+    }
+
+    let done = run.access.raise_admin_epoch(base, cib, "cibadmin");
+    done.map_err(|error| run.refused(error))?;
+    // From users who are subject to access control, the daemon takes only the configuration.
+    if run.access.is_live() && Version::of(&run.access.cib()?).admin_epoch < admin_epoch {
+        let text = "Operation not permitted\ncibadmin: admin_epoch is unchanged; raise it as root on a member";
+        return Err(Failure::call(Exit(4), text));
+    }
+    Ok(())
 }
 
 fn erase(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
@@ -572,13 +590,7 @@ fn modify(run: &mut Run<'_>, cib: &mut Element) -> Result<(), Failure> {
         None if run.options.has("allow-create") && path.is_none() => part.push(input),
         None => return Err(no_such()),
     }
-    not_older(cib, &before)?;
-    if run.access.is_live() && Version::of(cib).admin_epoch != Version::of(&before).admin_epoch {
-        let text = "Operation not permitted\ncibadmin: the cluster manages versions itself; the newest \
-             configuration wins without a higher admin_epoch";
-        return Err(Failure::call(Exit(4), text));
-    }
-    Ok(())
+    not_older(cib, &before)
 }
 
 /// Refuses a document that says of itself that it is older than the one in force.

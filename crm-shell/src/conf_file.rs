@@ -8,7 +8,7 @@ use crm_api::proto::{FileCopy, FileQuery};
 use crm_client::paths;
 use crm_language::message::Message;
 use crm_messaging::config::without;
-use crm_messaging::config::{ClusterConf, NodeConf, syntax, with_nodes};
+use crm_messaging::config::{ClusterConf, NodeConf, list_record, syntax, with_nodes};
 
 use crate::session::{Failure, Outcome, Session};
 
@@ -104,16 +104,18 @@ const WRITTEN_WITHIN: Duration = Duration::from_secs(10);
 /// Gives the running cluster the nodes and the name of this cluster.conf, and waits until the file of this node
 /// has them, too: the next command begins with it. Whether anything has changed.
 pub fn change(session: &mut Session, text: &str) -> Result<bool, Failure> {
-    let before = read_nodes()?.list;
-    session.access.change_nodes(text)?;
+    let own_list = || read_nodes().map(|conf| conf.list.max(list_record::number(&paths::state())));
+    let before = own_list()?;
+    crm_client::reload::submit_nodes(session.access.as_mut(), text)?;
+
     let copies = session.access.read_file(&FileQuery::default())?;
     let list = |copy: &FileCopy| ClusterConf::from_bytes("", &copy.content).ok().map(|c| c.list);
     let newest = copies.iter().filter_map(list).max().unwrap_or_default();
     let end = Instant::now() + WRITTEN_WITHIN;
-    while read_nodes()?.list < newest && Instant::now() < end {
+    while own_list()? < newest && Instant::now() < end {
         std::thread::sleep(Duration::from_millis(20));
     }
-    Ok(newest > before)
+    Ok(newest.max(own_list()?) > before)
 }
 
 #[cfg(test)]

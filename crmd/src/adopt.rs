@@ -25,6 +25,15 @@ const KEY: &str = "etc/corosync/authkey";
 /// Who comes from Pacemaker has this, and decides himself when: `crm cluster import`.
 const CIB: &str = "var/lib/pacemaker/cib/cib.xml";
 
+/// In the state directory; see [`Pair::imported`].
+const IMPORTED_CONF: &str = "imported-conf-digest";
+
+/// Whether cluster.conf is what somebody has written to Corosync's path.
+pub(crate) fn is_from_tool(config: &Path, state: &Path) -> bool {
+    let imported = fs::read_to_string(state.join(IMPORTED_CONF));
+    config.is_symlink() || imported.is_ok_and(|digest| files::digest(config) == Some(digest))
+}
+
 /// Where this node has its files.
 pub(crate) struct Places {
     /// What the paths of other programs are relative to.
@@ -40,13 +49,16 @@ type Sources = [Option<Source>; 2];
 
 impl Places {
     fn pairs(&self) -> [Pair; 2] {
-        [(&self.config, CONF, "conf-digest"), (&self.authkey, KEY, "key-digest")].map(
-            |(own, theirs, record)| Pair {
-                own: own.clone(),
-                theirs: self.root.join(theirs),
-                record: self.state.join(record),
-            },
-        )
+        [
+            (&self.config, CONF, "conf-digest", IMPORTED_CONF),
+            (&self.authkey, KEY, "key-digest", "imported-key-digest"),
+        ]
+        .map(|(own, theirs, record, imported)| Pair {
+            own: own.clone(),
+            theirs: self.root.join(theirs),
+            record: self.state.join(record),
+            imported: self.state.join(imported),
+        })
     }
 
     /// Files that were never linked to ours count only if they are newer, and if no Pacemaker has used them.
@@ -65,15 +77,31 @@ impl Places {
             false => Some(Source::Unclear),
         };
         [
-            conf.replaced().or(is_new_setup.then_some(Source::Theirs)),
-            key.replaced().or_else(new_key),
+            conf.replaced()
+                .or(is_new_setup.then_some(Source::Theirs))
+                .or_else(|| conf.changed_original()),
+            key.replaced().or_else(new_key).or_else(|| key.changed_original()),
         ]
+    }
+
+    /// A new import has compared the files itself.
+    pub(crate) fn forget_import(&self) {
+        for pair in self.pairs() {
+            let _ = fs::remove_file(pair.imported);
+        }
     }
 
     /// The problems of files that differ. Call it regularly, because it also follows the files that are linked.
     pub(crate) fn differences(&self, node: &str) -> Vec<Trouble> {
         let pairs = self.pairs();
-        pairs.iter().for_each(Pair::remember);
+        let was_imported = || {
+            !crm_lrm::neighbors::has_corosync(&self.root) && pacemaker_has_run(&self.root.join(CIB))
+        };
+        for pair in &pairs {
+            pair.remember();
+            pair.remember_original(was_imported);
+        }
+
         let differing = pairs
             .iter()
             .zip(self.sources())
@@ -167,6 +195,19 @@ impl Places {
                 Some(Source::Own) => (&pair.own, &pair.theirs),
                 Some(Source::Unclear) | None => continue,
             };
+            if pair.is_copy() {
+                let content = fs::read(file).map_err(failed(file))?;
+                let mode = if *other == self.authkey { 0o400 } else { 0o644 };
+                crm_text::atomic::put(other, &content, mode).map_err(failed(other))?;
+                pair.remember_original(|| true);
+                done.push(format!(
+                    "{} has changed, and was copied to {}",
+                    file.display(),
+                    other.display()
+                ));
+                continue;
+            }
+
             let linked = match *other == self.authkey {
                 // No hard link leads to another file system.
                 true => link(other, |new| fs::hard_link(file, new))
@@ -314,6 +355,33 @@ mod tests {
         assert_eq!(places.invalid_conf("n1"), None);
         machine.write(OWN_CONF, "totem {", 3);
         assert!(places.invalid_conf("n1").is_some());
+    }
+
+    #[test]
+    fn an_imported_file_is_followed_unless_that_would_lose_an_edit() {
+        let machine = Machine::new();
+        let places = machine.places();
+        let own = || fs::read_to_string(machine.path(OWN_CONF)).unwrap();
+        machine.write(CIB, "<cib><nodes><node id='1'/></nodes></cib>", 1);
+        machine.write(CONF, TEXT, 1);
+        machine.write(OWN_CONF, TEXT, 2);
+        assert_eq!(places.differences("n1"), []);
+
+        for name in ["first", "second"] {
+            machine.write(CONF, TEXT.replace("web", name), 3);
+            assert_eq!(places.differences("n1").len(), 1);
+            places.adopt_for_reload().unwrap();
+            assert!(own().contains(name));
+            assert!(!machine.path(OWN_CONF).is_symlink(), "a purge would delete its target");
+        }
+
+        machine.write(OWN_CONF, TEXT.replace("web", "edited"), 4);
+        assert_eq!(places.differences("n1"), [], "nobody manages the original");
+
+        machine.write(CONF, TEXT, 5);
+        assert_eq!(machine.adopt(), Ok(None));
+        assert!(places.adopt_for_reload().is_err() && own().contains("edited"));
+        assert_eq!(places.differences("n1").len(), 1);
     }
 
     #[test]

@@ -16,7 +16,6 @@ use crm_messaging::join::{self, JoinError, Token, Tokens};
 use crm_messaging::proto::peer::{DoorReply, DoorRequest};
 use crm_remoted::enrollment;
 use crmd_core::controller::{Reply, Request};
-use crmd_core::files;
 use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -35,6 +34,8 @@ const SKEW: Duration = Duration::from_secs(30);
 /// What a caller may get.
 #[derive(Debug)]
 pub struct JoinService {
+    /// The state directory.
+    pub state: PathBuf,
     /// cluster.conf.
     pub config: PathBuf,
     /// The cluster's key.
@@ -169,8 +170,7 @@ impl JoinService {
     }
 
     fn conf(&self) -> Result<ClusterConf, String> {
-        let content = files::read_own(&self.config)?.content;
-        ClusterConf::from_bytes(&self.config.display().to_string(), &content)
+        crate::nodelist::load(&self.config, &self.state)
     }
 
     /// The file has only node lists that count.

@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crm_messaging::config::{ClusterConf, EngineKind};
+use crm_messaging::config::{ClusterConf, EngineKind, list_record};
 use crm_messaging::engine::{Nodes, has_agreed_to, list_that_counts};
 use crmd_core::controller::Listing;
 use crmd_core::files;
@@ -40,15 +40,31 @@ pub fn prepare(config: &Path, state: &Path, list: &Listing) -> Result<Prepared, 
     Ok(Prepared { conf, nodes })
 }
 
-/// The list counts: it is that of cluster.conf now.
+/// cluster.conf, with the number of its node list also if a tool has written the file without one.
+///
+/// # Errors
+/// The file cannot be read, or is invalid.
+pub fn load(config: &Path, state: &Path) -> Result<ClusterConf, String> {
+    let content = files::read_own(config)?.content;
+    let conf = ClusterConf::from_bytes(&config.display().to_string(), &content)?;
+    Ok(list_record::numbered(conf, state))
+}
+
+/// The list counts: it is that of cluster.conf now. A tool's file that has these nodes stays as it is.
 ///
 /// # Errors
 /// In words. The next start tries again.
 pub fn finish(config: &Path, state: &Path) -> Result<(), String> {
     let next = next(state);
     let text = std::fs::read(&next).map_err(|e| format!("{}: {e}", next.display()))?;
-    crm_text::atomic::replace(config, &text, false)
-        .map_err(|e| format!("{}: {e}", config.display()))?;
+    let wanted = ClusterConf::from_bytes("cluster.conf", &text)?;
+    list_record::store(&wanted, state)?;
+
+    let is_current = load(config, state).is_ok_and(|present| present.list == wanted.list);
+    if !(is_current && crate::adopt::is_from_tool(config, state)) {
+        crm_text::atomic::replace(config, &text, false)
+            .map_err(|e| format!("{}: {e}", config.display()))?;
+    }
     std::fs::remove_file(&next).map_err(|e| format!("{}: {e}", next.display()))
 }
 
@@ -90,6 +106,31 @@ mod tests {
         let addresses = vec![format!("10.0.0.{id}")];
         let name = if id == 1 { "a".into() } else { format!("n{id}") };
         NodeConf { id: NodeId(id), name, addresses, votes: 1 }
+    }
+
+    #[test]
+    fn the_file_of_a_tool_needs_no_number() {
+        let directory = tempfile::tempdir().unwrap();
+        let state = directory.path();
+        let config = state.join("cluster.conf");
+        std::os::unix::fs::symlink("corosync.conf", &config).unwrap();
+        std::fs::write(&config, TEXT).unwrap();
+
+        let list = ListId { ring: 7, step: 1 };
+        let listing = Listing { id: list, nodes: vec![node(1)], ..Listing::default() };
+        let electorates = state.join("electorates");
+        std::fs::write(&electorates, "electorates 1\nin-force 7.1.1 1 0 0 1:1 7.1\n").unwrap();
+        prepare(&config, state, &listing).unwrap();
+        finish(&config, state).unwrap();
+        assert_eq!(std::fs::read_to_string(&config).unwrap(), TEXT);
+        assert_eq!(load(&config, state).unwrap().list, list);
+
+        std::fs::write(&config, TEXT.replace("10.0.0.1", "10.0.0.9")).unwrap();
+        assert_eq!(load(&config, state).unwrap().list, ListId::default(), "another list");
+
+        std::fs::write(&config, TEXT).unwrap();
+        std::fs::remove_file(electorates).unwrap();
+        assert_eq!(load(&config, state).unwrap().list, ListId::default(), "founded anew");
     }
 
     #[test]

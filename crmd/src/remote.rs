@@ -9,6 +9,7 @@ use std::process::Stdio;
 use crm_api::task::Task;
 use crm_core::redact;
 use crm_messaging::config::ClusterConf;
+use crm_messaging::group::ListId;
 use crm_messaging::proto::peer::{CommandWanted, FileGiven};
 use crmd_core::controller::command_limit;
 use crmd_core::files;
@@ -140,7 +141,8 @@ fn copy_allowed(given: &FileGiven, target: &Path, config: &Path) -> Result<(), S
     }
     if config.canonicalize().is_ok_and(|config| config == target) {
         let new = ClusterConf::from_bytes(&given.path, &given.content)?;
-        if (&old.nodes, old.list) != (&new.nodes, new.list) {
+        let are_numbered = old.list.min(new.list) != ListId::default();
+        if old.nodes != new.nodes || (are_numbered && old.list != new.list) {
             return Err("its node list differs: use 'crm corosync reload' to change it".into());
         }
         if new.security.allow_remote_commands && !old.security.allow_remote_commands {

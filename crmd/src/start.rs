@@ -13,8 +13,8 @@ use crm_lrm::alerts::Alerts;
 use crm_lrm::calls::settings::{IMPORT_FLAG, Variables};
 use crm_lrm::{BuiltIn, Lrm, LrmConfig, neighbors};
 use crm_messaging::config::{
-    AuthKey, ClusterConf, EngineKind, LoggingConf, Severity, local_addresses, recall_local,
-    remember_local,
+    AuthKey, ClusterConf, EngineKind, LoggingConf, Severity, list_record, local_addresses,
+    recall_local, remember_local,
 };
 use crm_messaging::engine::EngineConfig;
 use crm_messaging::join::Tokens;
@@ -179,6 +179,9 @@ pub fn run(arguments: &[String], carried: Carried) -> ExitCode {
 fn take_over(places: &Places) {
     let Some(shared) = places.shared_with_corosync() else { return };
     let Ok(_lock) = lock(places) else { return };
+    if places.run.join(IMPORT_FLAG).exists() {
+        shared.forget_import();
+    }
     let done = shared.adopt_for_start().and_then(|taken| {
         taken.iter().for_each(|text| logging::notice(&format!("crmd: {text}")));
         shared.mark_configured()
@@ -267,7 +270,7 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
     // Recovery may replace cluster.conf, and must not touch a change that a running daemon has staged.
     let _lock = await_lock(&places)?;
     let next_nodes = nodelist::recover(&places.config, &places.state)?;
-    let conf = ClusterConf::load(&places.config)?;
+    let conf = list_record::numbered(ClusterConf::load(&places.config)?, &places.state);
     let hostname = nix::unistd::gethostname().map_err(|e| e.to_string())?;
     let addresses = local_addresses().map_err(|e| format!("no network interfaces: {e}"))?;
     let local = recall_local(&conf, &hostname.to_string_lossy(), &addresses, &places.state)
@@ -288,6 +291,11 @@ fn start(carried: Carried, link: Supervisor) -> Result<End, String> {
     prepare_directories(&places, &carried)?;
     if let Err(error) = remember_local(&local, &hostname.to_string_lossy(), &places.state) {
         tracing::warn!("cannot record this node's ID in {}: {error}", places.state.display());
+    }
+    if conf.list > list_record::number(&places.state)
+        && let Err(error) = list_record::store(&conf, &places.state)
+    {
+        tracing::warn!("cannot record the node list: {error}");
     }
     if conf.corosync_api {
         corosync_api::check_no_lockspaces()?;
@@ -428,6 +436,7 @@ async fn serve(
     let lrm = Lrm::new(lrm, done).map_err(|e| format!("cannot run agents: {e}"))?;
     let (ask, requests) = mpsc::channel(QUEUE);
     let join_service = JoinService {
+        state: places.state.clone(),
         config: places.config.clone(),
         authkey: places.authkey.clone(),
         tokens: Tokens::new(&places.state),

@@ -215,7 +215,8 @@ const NODELIST: Kind = Kind {
     keys: &[works(
         "change",
         "version of the node list, maintained by the daemon when nodes are added, removed or \
-         changed at run time. Do not edit. Not in corosync",
+         changed at run time. Do not edit. A template can omit it, because the daemon also keeps it in its state. \
+         Not in corosync",
     )],
     sections: &[Kind {
         name: "node",

@@ -12,6 +12,7 @@ mod edit;
 mod editor;
 mod entries;
 mod keys;
+pub mod list_record;
 mod local;
 mod model;
 mod multicast;

@@ -148,6 +148,21 @@ impl ClusterConf {
         all
     }
 
+    /// Whether two nodes can use these files together. Logging, security and the other local settings may differ.
+    pub fn agrees_with(&self, other: &ClusterConf) -> bool {
+        self.totem == other.totem
+            && self.nodes == other.nodes
+            && self.quorum == other.quorum
+            && self.quorum_options == other.quorum_options
+            && self.starts_alone == other.starts_alone
+            && self.device == other.device
+            && self.engine == other.engine
+    }
+
+    pub(super) fn path(&self) -> &str {
+        &self.path
+    }
+
     /// The file's text.
     pub fn text(&self) -> &str {
         &self.text

@@ -2,6 +2,8 @@
 //!
 //! While they are linked, the digest of their content is recorded. It later shows which path was replaced, whatever the
 //! modification times are.
+//!
+//! After an import from Pacemaker, ours is a copy instead, because a purge of Corosync's package deletes the other file.
 
 use std::fs::{self};
 use std::io;
@@ -24,6 +26,8 @@ pub(super) struct Pair {
     pub(super) theirs: PathBuf,
     /// The file with the digest.
     pub(super) record: PathBuf,
+    /// The file with the digest that Corosync's file had when it was imported, or last equal to ours.
+    pub(super) imported: PathBuf,
 }
 
 impl Pair {
@@ -56,6 +60,36 @@ impl Pair {
             (false, true) => Source::Own,
             (false, false) => Source::Unclear,
         })
+    }
+
+    pub(super) fn is_copy(&self) -> bool {
+        self.imported.exists() && !self.record.exists()
+    }
+
+    /// None unless ours is a copy, and its original has changed.
+    pub(super) fn changed_original(&self) -> Option<Source> {
+        let recorded = fs::read_to_string(&self.imported).ok()?;
+        if !self.is_copy() || !self.differs() || files::digest(&self.theirs)? == recorded {
+            return None;
+        }
+        let is_unchanged = files::digest(&self.own)? == recorded;
+        Some(if is_unchanged { Source::Theirs } else { Source::Unclear })
+    }
+
+    /// Begins to follow an original that `was_imported`, or records that the copy has caught up with it.
+    pub(super) fn remember_original(&self, was_imported: impl FnOnce() -> bool) {
+        if !self.is_split() || self.record.exists() {
+            return;
+        }
+        let Some(digest) = files::digest(&self.theirs) else { return };
+
+        let is_due = match fs::read_to_string(&self.imported) {
+            Ok(recorded) => recorded != digest && !self.differs(),
+            Err(_) => was_imported(),
+        };
+        if is_due {
+            let _ = crm_text::atomic::put(&self.imported, digest.as_bytes(), 0o600);
+        }
     }
 
     /// Brings the record up to date. With an outdated one, a later replacement is [`Source::Unclear`].

@@ -147,7 +147,7 @@ fn veiled(line: &str, hidden: &[String]) -> String {
     line.to_string()
 }
 
-/// `corosync reload`: every daemon reads cluster.conf again, provided that all have the same.
+/// `corosync reload`: every daemon reads cluster.conf again, provided that their files agree.
 pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
     let with_new_key = crm_client::reload::prepare(session.access.as_mut())?;
     // The node list first: the daemons write it into the files of all nodes.
@@ -164,8 +164,7 @@ pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
     known.extend(
         session.access.state(None)?.members.into_iter().filter(|m| m.online).map(|m| m.name),
     );
-    let query = FileQuery { digest_only: true, ..FileQuery::default() };
-    let copies = session.access.read_file(&query)?;
+    let copies = session.access.read_file(&FileQuery::default())?;
     let own = session.access.state(None)?.local_node;
     let mine = copies.iter().find(|c| c.node == own).cloned().unwrap_or_default();
     if !mine.trouble.is_empty() {
@@ -173,7 +172,7 @@ pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
     }
     let other: Vec<&str> = copies
         .iter()
-        .filter(|c| c.trouble.is_empty() && c.sha1 != mine.sha1)
+        .filter(|c| c.trouble.is_empty() && !crm_client::reload::agree(c, &mine))
         .map(|c| c.node.as_str())
         .collect();
     if !other.is_empty() && has_changed {
@@ -190,7 +189,7 @@ pub fn reload(session: &mut Session, _call: &Call<'_>) -> Outcome {
             .help("'corosync diff' shows where; copy it to all nodes first")
             .into());
     }
-    let mut nodes = session.access.reload(&ReloadRequest { sha1: mine.sha1 })?;
+    let mut nodes = session.access.reload(&ReloadRequest::default())?;
     for node in nodes.iter_mut().filter(|node| with_new_key.contains(&node.node)) {
         node.taken.push("the new key is in use".into());
     }

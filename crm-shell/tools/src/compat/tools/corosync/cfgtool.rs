@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
 
 use crm_api::proto::{FileCopy, FileQuery, ReloadRequest};
 use crm_client::{files, paths};
@@ -14,9 +13,6 @@ use super::super::{Done, Failure, Run, Tool};
 use super::{Node, Ring};
 use crate::exit::Exit;
 use crate::render::report::Style;
-
-/// How long the daemons may take to write a new node list into their files.
-const WRITTEN_WITHIN: Duration = Duration::from_secs(10);
 
 pub(in super::super) const CFGTOOL: Tool = Tool {
     name: "corosync-cfgtool",
@@ -152,19 +148,16 @@ fn others(nodes: &[Node<'_>]) -> String {
     text
 }
 
-/// `-R`: every daemon reads the file again, if all have the same one. Its node list becomes that of the running cluster.
+/// `-R`: every daemon reads the file again, if their files agree. Its node list becomes that of the running cluster.
 fn reload(run: &mut Run<'_>) -> Done {
     run.say("Reloading corosync.conf...");
     crm_client::reload::prepare(&mut *run.access)?;
-    same_everywhere(run, Duration::ZERO)?;
+    let copies = agreeing_copies(run)?;
     let conf = files::read_text(&paths::cluster_conf().display().to_string())
         .map_err(|text| Failure::new(Exit::ERROR, text))?;
-    run.access.change_nodes(&conf)?;
-    // The daemons write a new list into the files, each in its own time.
-    let copies = same_everywhere(run, WRITTEN_WITHIN)?;
-    let sha1 = copies.first().map(|copy| copy.sha1.clone()).unwrap_or_default();
-    let request = ReloadRequest { sha1 };
-    let mut nodes = run.access.reload(&request)?;
+    crm_client::reload::submit_nodes(&mut *run.access, &conf)?;
+
+    let mut nodes = run.access.reload(&ReloadRequest::default())?;
     nodes.retain(|node| copies.iter().any(|copy| copy.node == node.node));
     for node in nodes.iter().filter(|n| !n.trouble.is_empty()) {
         run.out.error(&format!("{}: {}", node.node, node.trouble));
@@ -177,21 +170,14 @@ fn reload(run: &mut Run<'_>) -> Done {
     Ok(Exit::OK)
 }
 
-/// The digests of cluster.conf of all nodes that run, which must be the same within this time. A node that is away reads
-/// its own when it starts.
-fn same_everywhere(run: &mut Run<'_>, patience: Duration) -> Result<Vec<FileCopy>, Failure> {
-    let end = Instant::now() + patience;
-    loop {
-        let query = FileQuery { digest_only: true, ..FileQuery::default() };
-        let mut copies = run.access.read_file(&query)?;
-        copies.retain(|copy| copy.trouble.is_empty());
-        if copies.windows(2).all(|pair| pair[0].sha1 == pair[1].sha1) {
-            return Ok(copies);
-        }
-        if Instant::now() >= end {
-            let text = "cluster.conf is not the same on all nodes: see 'crm corosync diff'";
-            return Err(Failure::new(Exit::ERROR, text));
-        }
-        std::thread::sleep(Duration::from_millis(50));
+/// cluster.conf of all online nodes. An offline node reads its own when it starts.
+fn agreeing_copies(run: &mut Run<'_>) -> Result<Vec<FileCopy>, Failure> {
+    let mut copies = run.access.read_file(&FileQuery::default())?;
+    copies.retain(|copy| copy.trouble.is_empty());
+
+    if copies.windows(2).all(|pair| crm_client::reload::agree(&pair[0], &pair[1])) {
+        return Ok(copies);
     }
+    let text = "cluster.conf is not the same on all nodes, in a setting that must agree: see 'crm corosync diff'";
+    Err(Failure::new(Exit::ERROR, text))
 }

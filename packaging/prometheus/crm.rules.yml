@@ -78,7 +78,7 @@ groups:
           description: "Run 'crm status', fix the cause, then run 'crm resource cleanup {{ $labels.subject }}'."
 
       - alert: CrmNodeDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"node-offline|node-unresponsive|node-not-listed|link-down|clock-skew|disk-failed|disk-low|files-differ|internal-error|observer-failed"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"node-offline|node-unresponsive|node-not-listed|link-down|clock-skew|disk-failed|disk-low|files-differ|import-outdated|internal-error|observer-failed"})
         for: 5m
         annotations:
           summary: "{{ $labels.subject }}: {{ $labels.code }}"

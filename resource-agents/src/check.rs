@@ -164,6 +164,15 @@ fn verdict_file(context: &Context, resource: &str) -> StateFile {
     StateFile::in_place(context, &format!("check-{resource}.verdict"))
 }
 
+fn placeholder_file(context: &Context, resource: &str) -> StateFile {
+    StateFile::in_place(context, &format!("check-{resource}.placeholder"))
+}
+
+/// Whether the check with this resource ID runs a placeholder on this node.
+pub fn is_placeholder(context: &Context, resource: &str) -> bool {
+    matches!(placeholder_file(context, resource).read(), Ok(Some(_)))
+}
+
 /// Changes the verdict only after enough contrary results in a row.
 struct Hysteresis {
     rise: i64,
@@ -233,6 +242,7 @@ fn run(context: &Context, action: &str) -> Outcome {
                 placeholder.remove()?;
             }
             verdict_file(context, context.resource()).remove()?;
+            placeholder_file(context, context.resource()).remove()?;
             attribute::delete(context, attribute_name(context));
             attribute::delete(context, &format!("{}-why", attribute_name(context)));
             Ok(Code::Ok)
@@ -277,6 +287,9 @@ impl Checker<'_> {
     fn serve(&self) -> Outcome {
         let context = self.context;
         let test = Test::read(context)?;
+        if let Some(daemon) = context.text("placeholder") {
+            placeholder_file(context, context.resource()).write(daemon)?;
+        }
         let verdict = context.is_true("start_failed").then_some(Verdict::Failed);
         let (rise, fall) = (context.integer("rise"), context.integer("fall"));
         let mut hysteresis = Hysteresis { rise, fall, verdict, contrary: 0 };

@@ -165,14 +165,21 @@ impl<'a> Placeholder<'a> {
     }
 
     fn establish(&self, child: &mut Option<Child>) -> io::Result<i32> {
-        if let Some(pid) = self.pid() {
-            return Ok(pid);
-        }
         // After an upgrade the kernel marks the name of the running executable.
         let program = std::env::current_exe()?.display().to_string();
         let program = program.trim_end_matches(" (deleted)");
         let pid_file = self.pid_file().display().to_string();
         let arguments = ["agent", ARGUMENT, self.name, &pid_file];
+        if let Some(pid) = self.pid() {
+            // An earlier release may have written the drop-in.
+            if self.drop_in().exists()
+                && let Err(error) = self.write_drop_in(program, &arguments)
+            {
+                crate::warn(&format!("cannot update {}: {error}", self.drop_in().display()));
+            }
+            return Ok(pid);
+        }
+
         let as_unit = || {
             self.start_unit(program, &arguments).inspect_err(|error| {
                 crate::warn(&format!("systemctl will not reach the placeholder: {error}"));
@@ -194,24 +201,31 @@ impl<'a> Placeholder<'a> {
         }
     }
 
-    fn start_unit(&self, program: &str, arguments: &[&str]) -> io::Result<()> {
-        let (unit, drop_in) = (self.unit(), self.drop_in());
-        let file = self.units().join(&unit);
-        // The mask that a takeover leaves.
-        if file.is_symlink() {
-            fs::remove_file(&file)?;
-        }
+    fn write_drop_in(&self, program: &str, arguments: &[&str]) -> io::Result<()> {
+        let drop_in = self.drop_in();
         let (name, arguments) = (self.name, arguments.join(" "));
         let text = format!(
             "# Written by ocf:crm:check, and removed when it stops.\n\
              [Unit]\nDescription=Placeholder for {name}: the cluster serves on this node while it runs\n\
              ConditionFileNotEmpty=\n\
              [Service]\nType=exec\nPIDFile=\nExecStartPre=\nExecStartPost=\nExecStop=\nExecStopPost=\n\
-             ExecReload=\nExecReload=/bin/true\nExecStart=\nExecStart=\"@{program}\" {name} {arguments}\n"
+             ExecReload=\nExecReload=\"{program}\" import --reload {name}\nTimeoutStartSec=10min\n\
+             ExecStart=\nExecStart=\"@{program}\" {name} {arguments}\n"
         );
         drop_in.parent().map_or(Ok(()), fs::create_dir_all)?;
         fs::write(&drop_in, text)?;
-        systemctl(&["daemon-reload"])?;
+        systemctl(&["daemon-reload"]).map(drop)
+    }
+
+    fn start_unit(&self, program: &str, arguments: &[&str]) -> io::Result<()> {
+        let unit = self.unit();
+        let file = self.units().join(&unit);
+        // The mask that a takeover leaves.
+        if file.is_symlink() {
+            fs::remove_file(&file)?;
+        }
+
+        self.write_drop_in(program, arguments)?;
         if systemctl(&["show", "--value", "-p", "LoadState", &unit])? == "not-found" {
             fs::write(&file, UNIT)?;
             systemctl(&["daemon-reload"])?;

@@ -56,6 +56,7 @@ pub mod files;
 mod guard;
 pub mod history;
 pub mod import;
+pub mod imported_files;
 pub mod incident;
 pub mod neighbours;
 mod node_addresses;

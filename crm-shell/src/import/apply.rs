@@ -12,7 +12,7 @@ use crm_language::message::Message;
 use super::converge::{self, Committed, Wanted};
 use super::keepalived::{self, Keepalived};
 use super::record::Record;
-use super::{Request, machine, membership, refusal, takeover, verify};
+use super::{Request, machine, membership, refusal, repeat, takeover, verify};
 use crate::request::{attempt, with_client};
 use crate::session::{Failure, Outcome, Session};
 use crate::setup::join;
@@ -47,6 +47,7 @@ pub fn apply(
     if !is_keepalived {
         refusal::check_agents(import)?;
     }
+    let imported = repeat::describe(request, import)?;
     let was_member = paths::cluster_conf().exists();
     let has_founded = membership::establish(session, request, import, &own)?;
     warn_of_shorter_timeout(session, import);
@@ -57,9 +58,15 @@ pub fn apply(
         }
         None => commit_whole(session, import, &own, was_member)?,
     };
+    if was_member && running.is_none() {
+        repeat::reload_directors(request, import)?;
+    }
+    imported.store(import.system.to_string(), &paths::state())?;
     verify::warn_of_failures(session, &own.name);
     // The first run may have been interrupted before it printed this.
-    if has_founded || conf_file::read_nodes().is_ok_and(|conf| conf.nodes.len() == 1) {
+    let is_alone = conf_file::read_nodes().is_ok_and(|conf| conf.nodes.len() == 1);
+    // The output of a reload goes to the journal, which is no place for a token.
+    if (has_founded || is_alone) && !request.is_reload {
         invite_others(session, request, &own)?;
     }
     Ok(committed.map(|it| it.changes).unwrap_or_default())
@@ -68,14 +75,7 @@ pub fn apply(
 fn invite_others(session: &mut Session, request: &Request, own: &Node) -> Outcome {
     let (address, token) = (&own.addresses[0], join::make_token()?);
     let files: Vec<_> = request.inputs.iter().map(|input| &*input.name).collect();
-    let mut choices = match (request.has_chosen_partition, request.options.waits_in_partition) {
-        (false, _) => "",
-        (true, false) => " --partition serve",
-        (true, true) => " --partition wait",
-    }
-    .to_owned();
-    let accepted = refusal::ACCEPTABLE.iter().filter(|(_, it)| request.accepted.contains(it));
-    choices.extend(accepted.map(|(name, _)| format!(" --accept {name}")));
+    let choices: String = request.choices().iter().flat_map(|word| [" ", word]).collect();
     session.note(format!(
         "on each other host ('crm cluster token' here makes more tokens, each is good once):\n  \
          crm import {} --apply{choices} --join {address} --token {token}",

@@ -23,6 +23,7 @@ mod machine;
 mod membership;
 mod record;
 mod refusal;
+mod repeat;
 mod report;
 mod takeover;
 mod verify;
@@ -41,6 +42,7 @@ HOST=FILE: the host that a keepalived.conf is from. Default: this host, or for s
 --output DIR: also write cluster.conf, configuration.crm and account.txt there.\n\
 --apply: found a cluster on this host, or join the one on the other hosts, and take over from a running keepalived. \
 If the services do not run then, it hands back. Repeat it after a change of the files.\n\
+--reload keepalived: alone, repeat this host's last --apply if its files have changed. 'systemctl reload keepalived' runs this.\n\
 --accept failover|data: apply although failover would be lost, or data could be harmed.\n\
 --join HOST --token TOKEN: join through that member. Hosts that already share /etc/crm/authkey need neither.\n\
 --profile fast|default|calm: how quickly a failed node is detected. Default: the old system's tolerance is kept.\n\
@@ -69,6 +71,7 @@ struct Request {
     profile: Option<String>,
     has_chosen_partition: bool,
     accepted: Vec<Concern>,
+    is_reload: bool,
 }
 
 fn nodes(text: &str) -> Option<Vec<(String, IpAddr)>> {
@@ -101,15 +104,25 @@ fn read_inputs(word: &str) -> Result<Vec<Input>, String> {
     paths.iter().map(|path| read(path)).collect()
 }
 
-fn request(session: &mut Session, call: &Call<'_>) -> Result<Request, Failure> {
-    let mut request = Request::default();
+/// `recorded` takes the place of the call's own arguments.
+fn request(
+    session: &mut Session,
+    call: &Call<'_>,
+    recorded: Option<Vec<String>>,
+) -> Result<Request, Failure> {
+    let mut request = Request { is_reload: recorded.is_some(), ..Request::default() };
     let host = nix::unistd::gethostname().map_err(|error| format!("host name: {error}"))?;
     request.options.local = host.to_string_lossy().into_owned();
     request.options.nodes =
         std::env::var("NODES").ok().and_then(|text| nodes(&text)).unwrap_or_default();
-    let mut words = call.arguments.iter().map(|word| &*word.text).enumerate();
+    let is_typed = recorded.is_none();
+    let words =
+        recorded.unwrap_or_else(|| call.arguments.iter().map(|word| word.text.clone()).collect());
+    let mut words = words.iter().map(String::as_str).enumerate();
     while let Some((at, word)) = words.next() {
-        let wrong = |text: String| Failure::from(Message::error(text).at(call.place(at)));
+        let wrong = |text: String| {
+            Failure::from(Message::error(text).at(call.place(if is_typed { at } else { 0 })))
+        };
         let (option, attached) =
             word.split_once('=').map_or((word, None), |(option, value)| (option, Some(value)));
         let mut value = || {
@@ -176,6 +189,21 @@ fn request(session: &mut Session, call: &Call<'_>) -> Result<Request, Failure> {
 }
 
 impl Request {
+    /// The options with which the user has decided something that every further import needs too.
+    fn choices(&self) -> Vec<String> {
+        let mut words = Vec::new();
+        if self.has_chosen_partition {
+            words.extend([
+                "--partition",
+                if self.options.waits_in_partition { "wait" } else { "serve" },
+            ]);
+        }
+        let accepted =
+            refusal::ACCEPTABLE.iter().filter(|(_, concern)| self.accepted.contains(concern));
+        words.extend(accepted.flat_map(|(name, _)| ["--accept", *name]));
+        words.into_iter().map(str::to_owned).collect()
+    }
+
     /// The translation; with the CIB of a cluster, what this host adds to it.
     fn translate(&self, existing: Option<String>) -> Result<Import, Refusal> {
         let options = Options { existing, ..self.options.clone() };
@@ -211,12 +239,30 @@ fn refuse(session: &Session, refusal: &Refusal) -> Failure {
 
 /// `import <file>... [<option>...]`
 pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
-    let request = request(session, call)?;
+    let mut recorded = None;
+    if call.get(0) == Some("--reload") {
+        let system = call.get(1).filter(|_| call.get(2).is_none());
+        let imported = repeat::last(system.ok_or("--reload takes one argument: keepalived")?)?;
+        // Another import would overwrite what was edited in the cluster since.
+        if imported.change().is_none() {
+            session.note("no imported file has changed");
+            return Ok(());
+        }
+        recorded = Some(imported.arguments);
+    }
+
+    let request = request(session, call, recorded)?;
     let import = request.translate(None).map_err(|refusal| refuse(session, &refusal))?;
     if let Some(directory) = &request.output {
         write_files(Path::new(directory), &import)?;
         session
             .note(format!("wrote cluster.conf, configuration.crm and account.txt in {directory}"));
+    }
+    // The report may have passwords, and would go to the journal.
+    if request.is_reload {
+        apply::apply(session, &request, &import)?;
+        session.note("the changed files are in effect");
+        return Ok(());
     }
     let (changes, assessment) = if request.options.applies {
         let changes = apply::apply(session, &request, &import)?;

@@ -75,6 +75,8 @@ pub enum Need {
     Test,
     /// The subject is a resource, or a part of its checks in words.
     Resource,
+    /// Imported files are as they were then. The subject is the command that imports them, and no resource needs it.
+    Import,
     /// Something that only a newer release knows.
     #[serde(other)]
     Other,

@@ -227,7 +227,8 @@ impl Router<'_> {
         if self.host.context.is_true("sync_group") {
             0
         } else if self.notified.is_none() {
-            track::first_priority(settings.priority, &settings.tracks)
+            let is_placeholder = |id: &str| crate::check::is_placeholder(self.host.context, id);
+            track::first_priority(settings.priority, &settings.tracks, is_placeholder)
         } else {
             self.health.priority
         }

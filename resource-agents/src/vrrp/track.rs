@@ -6,8 +6,6 @@ use crate::check::Verdict;
 pub const OWNER: u8 = 255;
 /// The weight of a file that makes a fault.
 const FAULT: i64 = -254;
-/// The ID that the import gives to the check of keepalived's placeholder.
-const PLACEHOLDER: &str = "keepalived";
 
 /// A tracked check or interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,9 +107,12 @@ pub fn add_up(base: u8, tracks: &[Track]) -> Health {
 
 /// The priority in the first notification. keepalived sends that before any script has run, unless it has to wait for a
 /// script without a weight. The placeholder has no weight either, but is not one of its scripts.
-pub fn first_priority(base: u8, tracks: &[Track]) -> u8 {
+pub fn first_priority(base: u8, tracks: &[Track], is_placeholder: impl Fn(&str) -> bool) -> u8 {
     let mut tracks = tracks.to_vec();
-    if tracks.iter().all(|it| it.is_interface || it.weight != 0 || it.name == PLACEHOLDER) {
+    if tracks
+        .iter()
+        .all(|track| track.is_interface || track.weight != 0 || is_placeholder(&track.name))
+    {
         tracks.retain(|it| it.is_interface || matches!(it.verdict, Some(Verdict::Number(_))));
     }
     add_up(base, &tracks).priority
@@ -133,9 +134,10 @@ mod tests {
     #[test]
     fn the_first_notification_counts_weighted_scripts_only_beside_one_without_a_weight() {
         let passed = |word| Track { verdict: Some(Passed), ..Track::parse(word, false).unwrap() };
-        assert_eq!(first_priority(100, &["a=2"].map(passed)), 100);
-        assert_eq!(first_priority(100, &["a=2", "keepalived"].map(passed)), 100);
-        assert_eq!(first_priority(100, &["a=2", "b", "keepalived"].map(passed)), 102);
+        let first = |tracks: &[Track]| first_priority(100, tracks, |id| id == "idle");
+        assert_eq!(first(&["a=2"].map(passed)), 100);
+        assert_eq!(first(&["a=2", "idle"].map(passed)), 100);
+        assert_eq!(first(&["a=2", "keepalived", "idle"].map(passed)), 102);
     }
 
     #[test]

@@ -179,6 +179,8 @@ codes! {
         "The disk on which the node stores the configuration has little space or few inodes left.";
     FilesDiffer "files-differ" Warning Node
         "The node's cluster.conf or key differs from the file in /etc/corosync.";
+    ImportOutdated "import-outdated" Warning Node
+        "A file that was imported on the node, such as keepalived.conf or haresources, has changed since. The change has no effect yet.";
     InternalError "internal-error" Warning Node
         "An internal check of the node's daemon has failed, which is a bug. The problem remains until that daemon restarts.";
     ObserverFailed "observer-failed" Warning Node

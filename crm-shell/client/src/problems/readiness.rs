@@ -25,6 +25,12 @@ pub(super) fn check(it: &Assessment, observed: &Observed, all: &mut Vec<Problem>
     }
     let users = Users { it, primitives: primitives(&it.cluster) };
     for defect in &defects {
+        if defect.check.need == Need::Import {
+            let text = format!("on {}, {}", defect.node, defect.reason);
+            all.push(Problem::new(Code::ImportOutdated, defect.node, text, defect.remedy()));
+            continue;
+        }
+
         let (node, ids) = (defect.node, users.on(defect.check, defect.node));
         let Some(&first) = ids.first() else { continue };
         if defect.check.need != Need::Agent {

@@ -3,6 +3,7 @@
 
 mod databases;
 mod drbd;
+mod placeholders;
 
 pub use databases::UNITS as DATABASE_UNITS;
 
@@ -29,9 +30,9 @@ pub(super) fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     let databases: Vec<RscIx> =
         primitives(it).filter(|&rsc| databases::is_server(it, rsc)).collect();
     let volumes: Vec<RscIx> = primitives(it).filter(|&rsc| drbd::is_drbd(it, rsc)).collect();
-    if (managed.is_empty() && databases.is_empty() && volumes.is_empty()) || !access.is_live() {
-        return Survey::default();
-    }
+    let replaced: Vec<(RscIx, String)> =
+        primitives(it).filter_map(|rsc| Some((rsc, placeholders::unit(it, rsc)?))).collect();
+
     let mut names: BTreeSet<&str> = managed.iter().map(|(_, unit)| &*unit.name).collect();
     if !databases.is_empty() {
         names.extend(databases::UNITS);
@@ -39,6 +40,11 @@ pub(super) fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     if !volumes.is_empty() {
         names.insert(drbd::UNIT);
     }
+    names.extend(replaced.iter().map(|(_, unit)| unit.as_str()));
+    if names.is_empty() || !access.is_live() {
+        return Survey::default();
+    }
+
     let (found, mut silent) = ask(it, access, Topic::Units, &names);
     for node in online(it).filter(|node| node.is_remote()) {
         let hosts_unit = |(rsc, _): &(RscIx, Unit)| is_probed_on(it, *rsc, &node.name);
@@ -57,6 +63,9 @@ pub(super) fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     }
     for rsc in volumes {
         drbd::check(it, rsc, &found, &mut survey);
+    }
+    for (rsc, unit) in &replaced {
+        placeholders::check(it, *rsc, unit, &found, &mut survey);
     }
     check_shared(it, &managed, &found, &mut survey);
     survey.silent = silent;

@@ -314,7 +314,12 @@ fn describe(need: Need, subject: &str) -> String {
         Need::Disk => format!("the device {subject}"),
         Need::Test => format!("the test '{subject}'"),
         Need::Directory => format!("the list of the files {subject}"),
-        Need::File | Need::DataFiles | Need::Alert | Need::Resource | Need::Other => subject.into(),
+        Need::File
+        | Need::DataFiles
+        | Need::Alert
+        | Need::Import
+        | Need::Resource
+        | Need::Other => subject.into(),
     }
 }
 
@@ -343,6 +348,10 @@ impl Defect<'_> {
                 format!("check the interface, the cable and the switch port of {node}")
             }
             Need::DataFiles => "stop the database, move these files to the volume, and set the same paths on all nodes".into(),
+            Need::Import => format!(
+                "run '{}' on {node}, or rename the file if it is no longer used",
+                self.check.subject
+            ),
             Need::Secret => "set the secret again".into(),
             Need::Test => format!("run '{}' on {node}, and correct what it reports", self.check.subject),
             Need::Disk | Need::Directory | Need::Resource | Need::Other => format!("correct that on {node}"),

@@ -21,6 +21,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crm_api::observation::{Need, Order, Outcome, Output};
+use crm_client::imported_files::Imported;
 use crm_client::notifications;
 use crm_client::predict::as_it_is;
 use crm_core::agents::{Facts, Manages};
@@ -90,7 +91,20 @@ pub fn check(cib: &Element, order: &Order, built_in: Vec<BuiltIn>) -> crate::Res
             results.add(&recipient.id, finding);
         }
     }
+    check_imports(&mut results);
     Ok(Output { checked_at: Some(checked_at), cache: units.cache()?, ..results.into_output() })
+}
+
+fn check_imports(results: &mut Results) {
+    let imports = match Imported::all(&crm_client::paths::state()) {
+        Ok(imports) => imports,
+        Err(reason) => return results.add_fault(Need::Import, "crm import FILE --apply", reason),
+    };
+    for imported in imports.values() {
+        if let Some(reason) = imported.change() {
+            results.add_fault(Need::Import, &imported.command(), reason);
+        }
+    }
 }
 
 /// One instance of each primitive, with its parameters on a node.

@@ -30,6 +30,13 @@ impl Results {
         }
     }
 
+    /// Adds a fault of the node that concerns no resource.
+    pub fn add_fault(&mut self, need: Need, subject: &str, reason: String) {
+        if let Finding::Result(check) = Finding::new(need, subject, Outcome::Failed(reason)) {
+            self.checks.insert((need, subject.into()), check);
+        }
+    }
+
     /// If there are too many entries, the faults are kept, and one entry stands for the rest.
     pub fn into_output(self) -> Output {
         let mut checks = Vec::from_iter(self.checks.into_values());

@@ -235,6 +235,17 @@ fn restore(file: &Path) -> Result<String, String> {
 }
 
 fn reload() -> Result<String, String> {
+    match reload_directors()? {
+        0 => Err(out::NOBODY.to_owned()),
+        _ => Ok(String::new()),
+    }
+}
+
+/// Makes the directors of this node read their files again, and returns how many have.
+///
+/// # Errors
+/// A director refuses its file, or does not answer.
+pub fn reload_directors() -> Result<usize, String> {
     let names = control::names(Path::new(PLACE));
     let ask = |name: &String| {
         Some(match control::ask(Path::new(PLACE), name, &Request::Read)? {
@@ -246,9 +257,7 @@ fn reload() -> Result<String, String> {
         })
     };
     let results: Vec<Option<String>> = names.iter().filter_map(ask).collect();
-    if results.is_empty() {
-        return Err(out::NOBODY.to_owned());
-    }
+    let count = results.len();
     let errors: Vec<String> = results.into_iter().flatten().collect();
-    if errors.is_empty() { Ok(String::new()) } else { Err(errors.join("\n")) }
+    if errors.is_empty() { Ok(count) } else { Err(errors.join("\n")) }
 }

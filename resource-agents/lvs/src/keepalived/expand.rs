@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crm_text::Text;
 
 use super::words::without_comment;
-use super::{Origin, include};
+use super::{Origin, Tree, include};
 use crate::config::Note;
 
 /// The limit for nested includes, parameters and loops together.
@@ -42,17 +42,22 @@ pub struct Expander<'a> {
     work: usize,
     lines: Vec<Line>,
     warnings: Vec<Note>,
+    included: Vec<PathBuf>,
 }
 
 impl<'a> Expander<'a> {
     pub fn new(host: &'a str) -> Self {
         let (parameters, lines, warnings) = Default::default();
-        Self { host, parameters, include_checks: 0, work: 0, lines, warnings }
+        Self { host, parameters, include_checks: 0, work: 0, lines, warnings, included: Vec::new() }
     }
 
-    pub fn run(mut self, text: &Text, file: Option<&Path>) -> Result<(Vec<Line>, Vec<Note>), Note> {
+    /// Returns the lines, and a tree that still lacks their statements.
+    pub fn run(mut self, text: &Text, file: Option<&Path>) -> Result<(Vec<Line>, Tree), Note> {
         self.file(text, file.map(Arc::from), 0)?;
-        Ok((self.lines, self.warnings))
+        Ok((
+            self.lines,
+            Tree { nodes: Vec::new(), warnings: self.warnings, included: self.included },
+        ))
     }
 
     fn file(&mut self, text: &Text, file: Option<Arc<Path>>, depth: usize) -> Result<(), Note> {
@@ -179,6 +184,7 @@ impl<'a> Expander<'a> {
             let text = crm_text::read(&path).map_err(unreadable)?;
             self.file(&text, Some(Arc::from(path.as_path())), depth + 1)?;
             self.include_checks = before;
+            self.included.push(path);
         }
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! covers the whole file, VRRP included, and does not interpret keywords; [`crate::config`] takes the
 //! virtual servers from it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crm_text::Text;
@@ -107,6 +107,8 @@ pub struct Tree {
     pub nodes: Vec<Node>,
     /// Mistakes that keepalived tolerates.
     pub warnings: Vec<Note>,
+    /// The files that `include` has read.
+    pub included: Vec<PathBuf>,
 }
 
 /// Whether a text looks like a `keepalived.conf`.
@@ -128,14 +130,14 @@ pub fn is_keepalived(text: &str) -> bool {
 /// # Errors
 /// An included file cannot be read, a strict include does not match, or a limit is exceeded.
 pub fn parse(text: &Text, file: Option<&Path>, host: &str) -> Result<Tree, Note> {
-    let (lines, warnings) = Expander::new(host).run(text, file)?;
+    let (lines, tree) = Expander::new(host).run(text, file)?;
     let pieces: Vec<(&Line, &str)> = lines
         .iter()
         .flat_map(|line| words::split_at_braces(&line.text).map(move |piece| (line, piece)))
         .collect();
     let count = |brace| pieces.iter().filter(|(_, piece)| *piece == brace).count();
     let mut missing_openers = count("}").saturating_sub(count("{"));
-    let mut builder = Builder { tree: Tree { nodes: Vec::new(), warnings }, open: Vec::new() };
+    let mut builder = Builder { tree, open: Vec::new() };
     for (at, (line, piece)) in pieces.iter().enumerate() {
         match *piece {
             "{" => builder.open(&line.origin)?,

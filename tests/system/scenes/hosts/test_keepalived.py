@@ -258,3 +258,7 @@ class OneHost(LabTest):
 
         self.assertIn("the import is reverted", load("192.0.2.110/24/eth0", "192.0.2.113/24/missing0"))
         self.assertEqual(host.run("crm configure show"), shown)
+
+        self.assertIn("haresources has changed since its import", host.attempt("crm cluster health").output)
+        load("192.0.2.110/24/eth0", "192.0.2.112/24/eth0")
+        self.assertNotIn("import-outdated", host.attempt("crm cluster health").output)

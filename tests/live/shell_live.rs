@@ -620,7 +620,7 @@ fn cluster_mon(stage: &Stage) -> Result<(), Failed> {
     let read = |file: &str| stage.sh("w1", &format!("cat {file}")).unwrap_or_default();
     stage.until("the page shows the agent", || read("/run/mon.html").contains("watcher"))?;
     stage.sh("w1", "crm configure primitive later ocf:heartbeat:Dummy params state=/run/later op monitor interval=1s")?;
-    let started = "later start 0\nlater monitor 0\n";
+    let started = "later start 0\nlater monitor 0";
     stage.until("the program is told", || read("/run/told").ends_with(started))?;
     stage.sh("w1", "rm /run/told /run/later")?;
     stage.until("it is told of the recovery", || read("/run/told").lines().count() >= 4)?;

@@ -17,9 +17,9 @@ const CIB: &str = "<cib validate-with='pacemaker-3.9' admin_epoch='0' epoch='1' 
     <primitive id='r' class='ocf' provider='pacemaker' type='Dummy'/></resources><constraints/></configuration>\
     <status/></cib>";
 
-/// Each generated value joins two of these.
+/// Each generated value joins two of these. crmsh cannot read back a value that ends with a backslash.
 const PIECES: [&str; 12] =
-    ["a", "/x", " ", "b  c", "k=v", "'", "\"", "\\", "$#", "-o ", ";&<", " meta "];
+    ["a", "/x", " ", "b  c", "k=v", "'", "\"", "\\z", "$#", "-o ", ";&<", " meta "];
 
 /// The tests of this suite.
 pub fn tests() -> Vec<Test> {
@@ -101,7 +101,7 @@ fn compare(arguments: &[String], count: usize) {
 fn pairs() {
     let commands = [
         "configure primitive p ocf:pacemaker:Dummy params",
-        " configure primitive \"p\" 'ocf:pacemaker:Dummy' op monitor interval=\"10s\" meta",
+        " configure primitive \"p\" 'ocf:pacemaker:Dummy' meta",
         "configure property $id=\"cib-bootstrap-options\"",
         "configure rsc_defaults $id='rsc-options'",
     ];
@@ -122,6 +122,9 @@ fn pairs() {
 }
 
 fn single_values() {
+    let primitive = "configure primitive p ocf:pacemaker:Dummy params fake='x'";
+    compare(&split(&format!("{primitive} op monitor interval=\"10s\"")), 1);
+
     for parts in
         ["/x", "two words"].into_iter().flat_map(|value| spellings(value).into_iter().take(2))
     {

@@ -362,7 +362,7 @@ pub struct Period {
 pub enum PeriodState {
     /// All of its parts worked.
     Up,
-    /// It was down although it was meant to run. This is unplanned downtime.
+    /// It was down although it was meant to run, or may have blocked writes. This is unplanned downtime.
     Down,
     /// It was down because an administrator had stopped, restarted or moved it. This is planned downtime.
     Stopped,

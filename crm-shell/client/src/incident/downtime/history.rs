@@ -50,9 +50,11 @@ impl Entry {
     fn state(&self) -> PeriodState {
         match self.outage.kind {
             OutageKind::RanTwice => PeriodState::RanTwice,
-            OutageKind::WritesBlocked | OutageKind::Unknown => PeriodState::Unknown,
-            OutageKind::Down if !self.is_planned => PeriodState::Down,
-            OutageKind::Down | OutageKind::Disabled => PeriodState::Stopped,
+            OutageKind::Unknown => PeriodState::Unknown,
+            OutageKind::Down | OutageKind::WritesBlocked if !self.is_planned => PeriodState::Down,
+            OutageKind::Down | OutageKind::WritesBlocked | OutageKind::Disabled => {
+                PeriodState::Stopped
+            }
         }
     }
 
@@ -120,7 +122,8 @@ impl ServiceHistory {
         let noticed = |entry: &Entry| {
             let Outage { began, ended, phases, .. } = &entry.outage;
             let is_failure = match entry.state() {
-                PeriodState::Down => true,
+                // Blocked writes are only inferred, and the service still runs.
+                PeriodState::Down => entry.outage.kind == OutageKind::Down,
                 // The cluster is waiting for the node on which it ran.
                 PeriodState::Unknown => phases.detection_ms > 0,
                 _ => false,

@@ -59,9 +59,12 @@ fn writes_may_be_blocked_from_the_loss_of_a_replicas_node_until_the_suspension()
 
     let periods = story.analyze_semi_synchronous().periods(None, None).remove(0).periods;
     let states = Vec::from_iter(periods.iter().map(|period| (period.state, period.from_ms - T0)));
-    let expected =
-        [(PeriodState::Up, 400), (PeriodState::Unknown, 59_500), (PeriodState::Up, 69_500)];
+    let expected = [(PeriodState::Up, 400), (PeriodState::Down, 59_500), (PeriodState::Up, 69_500)];
     assert_eq!(states, expected);
+    assert!(!periods[1].is_certain);
+
+    let sums = story.analyze_semi_synchronous().availability(None, None).services.remove(0);
+    assert_eq!((sums.outages, sums.unplanned_ms, sums.observed_ms), (1, 10_000, 999_600));
 }
 
 #[test]
@@ -103,4 +106,5 @@ fn a_stall_whose_bound_is_still_to_come_has_not_ended() {
         story.impact_on_database(),
         "writes to db-clone may be blocked, for up to 20.7s so far"
     );
+    assert!(story.analyze_semi_synchronous().down_since().is_empty());
 }

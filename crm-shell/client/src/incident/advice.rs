@@ -78,6 +78,27 @@ fn prevention(incident: &Incident) -> Option<String> {
     })
 }
 
+/// How long a fencing has waited for a ring without its target. If that was still a member, no confirmation is delivered
+/// between its reset and its loss. `order` is the last one.
+fn ring_wait_ms(facts: &[&Fact<'_>], order: &Fact<'_>) -> u64 {
+    let of_target =
+        |code| facts.iter().filter(move |fact| fact.is(code) && fact.node == order.node);
+    let ordered_at = of_target(Code::FencingOrdered).next().map_or(order.time, |first| first.time);
+    let Some(fenced) = of_target(Code::Fenced).next_back() else { return 0 };
+    let loss = of_target(Code::Lost).find(|loss| (ordered_at..=fenced.time).contains(&loss.time));
+
+    // A device that is still busy long after the loss would have taken that time anyway.
+    let decisive =
+        loss.filter(|loss| loss.time <= order.time || fenced.time <= loss.time + NOTABLE_MS);
+    let Some(loss) = decisive else { return 0 };
+
+    let silent_since = match of_target(Code::Suspected).rfind(|fact| fact.time <= loss.time) {
+        Some(suspicion) => suspicion.time.saturating_sub(suspicion.duration),
+        None => loss.time.saturating_sub(loss.interval),
+    };
+    loss.time - silent_since.max(ordered_at)
+}
+
 fn shortening(incident: &Incident, outage: &Outage, facts: &[&Fact<'_>]) -> Option<String> {
     let mut phases = outage.phases;
 
@@ -145,6 +166,11 @@ fn shortening(incident: &Incident, outage: &Outage, facts: &[&Fact<'_>]) -> Opti
                 "Fencing took {time}, of which {} was the delay of {} (pcmk_delay_base, pcmk_delay_max or priority-fencing-delay). With a quorum device, two nodes need none.",
                 duration(order.duration),
                 order.resource
+            )),
+            Some(order) if ring_wait_ms(facts, order) >= longest / 2 => Some(format!(
+                "Fencing took {time}, of which {} passed until the other nodes had excluded the silent {}. A lower totem.token shortens that, but tolerates only shorter pauses.",
+                duration(ring_wait_ms(facts, order).min(longest)),
+                order.node
             )),
             Some(order) => Some(format!(
                 "Fencing through {} took {time}. A faster device, or stonith-action=off, shortens that.",

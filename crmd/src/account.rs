@@ -153,7 +153,9 @@ impl Traces {
         let cause = last.filter(is_cause).filter(|event| event.code() != Some(Code::Started));
         let absence =
             self.last_alive.and_then(|time| u64::try_from(time.elapsed().ok()?.as_millis()).ok());
+        let crash = self.ending.filter(|_| end == PreviousEnd::Crash);
         Event {
+            exit_code: crash.map(|ending| ending.status.into()),
             interval_ms: absence.unwrap_or(0),
             action: end.name().into(),
             reason,
@@ -210,6 +212,7 @@ mod tests {
         ] {
             let started = Traces { ending, has_booted, ..Traces::default() }.started("n1", last);
             assert!(started.action == end && started.reason.contains(reason), "{started:?}");
+            assert_eq!(started.exit_code.is_some(), matches!(reason, "SIGSEGV" | "panicked"));
         }
     }
 

@@ -228,6 +228,14 @@ impl<'a> Parts<'_, 'a> {
             incident.evidence.push(format!("At {}: {}.", words::clock(report.time), report.reason));
         }
 
+        let is_unknown = incident.outages.iter().any(|outage| outage.kind == OutageKind::Unknown);
+        for start in self.facts().filter(|fact| is_unknown && fact.is_unsupervised_crash()) {
+            incident.unknown.push(format!(
+                "Whether the whole machine {} hung before its daemon ended. 'journalctl -u crm' there shows a watchdog timeout in that case.",
+                start.node
+            ));
+        }
+
         incident.advice = advice::advice(&incident, &self.facts().collect::<Vec<_>>());
         incident
     }
@@ -328,14 +336,14 @@ impl<'a> Parts<'_, 'a> {
         let results = self.facts().filter(|it| {
             it.is(Code::Result) && (it.is_failed_operation() || it.action != "monitor")
         });
-        let primitives = results.map(|it| base(&it.event.resource));
-        let with_service = |name| {
-            [
-                Some(name),
-                self.catalog.service_of(name).map(|it| self.catalog.services[it].name.as_str()),
-            ]
-        };
-        primitives.flat_map(with_service).flatten().collect()
+
+        let mut names = BTreeSet::new();
+        for result in results {
+            let service = self.catalog.service_of(&result.resource, result.time);
+            names.insert(base(&result.event.resource));
+            names.extend(service.map(|service| self.catalog.services[service].name.as_str()));
+        }
+        names
     }
 
     /// The evidence, and what is unknown.

@@ -88,6 +88,12 @@ impl<'a> Fact<'a> {
         self.is(Code::Started) && PreviousEnd::named(&self.action) == PreviousEnd::Reset
     }
 
+    /// Whether it is the start of a daemon after a crash whose exit status no supervisor has reported.
+    pub fn is_unsupervised_crash(&self) -> bool {
+        let is_crash = PreviousEnd::named(&self.action) == PreviousEnd::Crash;
+        self.is(Code::Started) && is_crash && self.exit_code.is_none()
+    }
+
     pub fn is_recorded_by(&self, node: &str) -> bool {
         self.recorders.iter().any(|it| it == node)
     }

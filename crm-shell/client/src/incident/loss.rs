@@ -293,8 +293,10 @@ impl<'a> Case<'_, 'a> {
         {
             let reason =
                 if start.reason.is_empty() { String::new() } else { format!(": {}", start.reason) };
+            let fate =
+                if start.is_unsupervised_crash() { "did not reboot" } else { "kept running" };
             quote(format!(
-                "The machine kept running, and a new daemon started at {}{reason}.",
+                "The machine {fate}, and a new daemon started at {}{reason}.",
                 clock(start.time)
             ));
             return if end == Some(PreviousEnd::Crash) {

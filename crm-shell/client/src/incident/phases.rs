@@ -72,7 +72,9 @@ impl Marks {
                         "start" | "promote" | "migrate_from" => Phase::Start,
                         _ => continue,
                     };
-                    let Some(service) = catalog.service_of(&fact.resource) else { continue };
+                    let Some(service) = catalog.service_of(&fact.resource, fact.time) else {
+                        continue;
+                    };
                     let mark = Mark {
                         end: fact.time,
                         begin: fact.time.saturating_sub(fact.duration),

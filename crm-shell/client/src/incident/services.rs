@@ -1,4 +1,4 @@
-//! Which primitives form a service, according to the current configuration.
+//! Which primitives form a service, according to the current configuration and the recorded changes of it.
 
 use std::collections::{HashMap, HashSet};
 
@@ -11,6 +11,7 @@ use crm_lrm::operation::signals_failures;
 use serde::{Deserialize, Serialize};
 
 use super::log::{Fact, Log};
+use super::spans::{OPEN, Span};
 
 /// A top-level resource.
 pub struct Service {
@@ -28,6 +29,7 @@ pub struct Service {
 /// A primitive, with all of its instances.
 #[derive(Clone, Copy)]
 pub struct Part {
+    /// Its present service. [`Catalog::memberships`] has the earlier ones.
     pub service: usize,
     /// The service needs an instance of it. Fence devices and connections serve only the cluster.
     pub is_needed: bool,
@@ -60,6 +62,8 @@ pub struct Catalog {
     pub has_time_rules: bool,
     by_name: HashMap<String, usize>,
     services_by_name: HashMap<String, usize>,
+    /// For each regrouped part, until when it belonged to which service. Oldest first.
+    former_services: HashMap<usize, Vec<(u64, usize)>>,
     /// The parts that are configured for semi-synchronous replication.
     semi_synchronous: HashSet<usize>,
     /// The remote and guest nodes.
@@ -120,14 +124,23 @@ impl Catalog {
             let mut objects = cib.child("configuration").into_iter().flat_map(Element::descendants);
             catalog.has_time_rules = objects.any(|element| element.name() == "date_expression");
         }
+
+        let is_rename = |fact: &&Fact<'_>| fact.is(Code::Renamed) || fact.is(Code::RenamedInPlace);
+        for fact in log.facts.iter().rev().filter(is_rename) {
+            catalog.add_rename(&fact.resource, &fact.action);
+        }
         for fact in log.facts.iter().filter(|fact| fact.is(Code::ServiceDown)) {
             catalog.add_reported(fact);
         }
+        for fact in log.facts.iter().filter(|fact| fact.is(Code::Regrouped)) {
+            catalog.add_former_service(fact);
+        }
+
         for fact in log.facts.iter().filter(|fact| fact.kind != "service") {
             let is_result = fact.is(Code::Result);
             let named = (is_result || fact.is(Code::FencingOrdered)).then_some(&fact.resource);
             for name in named.into_iter().chain(&fact.active) {
-                let part = catalog.part_of(name).unwrap_or_else(|| catalog.add_unknown(base(name)));
+                let part = catalog.known_part(name);
                 let service = &mut catalog.services[catalog.parts[part].service];
                 if !service.is_configured {
                     service.is_promotable |= is_result && fact.action == "promote";
@@ -145,9 +158,24 @@ impl Catalog {
         self.by_name.get(base(resource)).copied()
     }
 
-    /// The service of a resource or of an instance.
-    pub fn service_of(&self, resource: &str) -> Option<usize> {
-        self.part_of(resource).map(|part| self.parts[part].service)
+    /// The service to which a resource or an instance belonged at `time`.
+    pub fn service_of(&self, resource: &str, time: u64) -> Option<usize> {
+        self.part_of(resource).map(|part| self.service_at(part, time))
+    }
+
+    /// The service to which a part belonged at `time`.
+    pub fn service_at(&self, part: usize, time: u64) -> usize {
+        let membership = self.memberships(part).find(|(span, _)| time < span.1);
+        membership.map_or(self.parts[part].service, |(_, service)| service)
+    }
+
+    /// When a part belonged to which service. The periods are consecutive, and cover all time.
+    pub fn memberships(&self, part: usize) -> impl Iterator<Item = (Span, usize)> {
+        let former = self.former_services.get(&part).into_iter().flatten().copied();
+        let ends = former.chain([(OPEN, self.parts[part].service)]);
+        ends.scan(0, |from, (until, service)| {
+            Some(((std::mem::replace(from, until), until), service))
+        })
     }
 
     /// The service with this name.
@@ -158,7 +186,8 @@ impl Catalog {
     /// The service that the record of a state is about. It may have been renamed or regrouped since.
     pub fn service_of_state(&self, record: &Fact<'_>) -> Option<usize> {
         let mut parts = std::iter::once(&record.resource).chain(&record.active);
-        self.named(&record.resource).or_else(|| parts.find_map(|part| self.service_of(part)))
+        self.named(&record.resource)
+            .or_else(|| parts.find_map(|part| self.service_of(part, record.time)))
     }
 
     /// Whether only the history has a service.
@@ -209,6 +238,34 @@ impl Catalog {
         self.by_name.insert(name.into(), self.parts.len());
         self.parts.push(part);
         self.parts.len() - 1
+    }
+
+    /// The part of a resource, which is added if necessary.
+    fn known_part(&mut self, resource: &str) -> usize {
+        self.part_of(resource).unwrap_or_else(|| self.add_unknown(base(resource)))
+    }
+
+    /// Both IDs stand for one part. The configuration still has the old one if the commit was not kept.
+    fn add_rename(&mut self, old: &str, new: &str) {
+        let known = self.part_of(new).or(self.part_of(old));
+        let part = known.unwrap_or_else(|| self.add_unknown(new));
+        for id in [old, new] {
+            self.by_name.entry(id.into()).or_insert(part);
+        }
+    }
+
+    /// The service that some parts had before a commit.
+    fn add_former_service(&mut self, regrouping: &Fact<'_>) {
+        for name in &regrouping.active {
+            let part = self.known_part(name);
+            let service = self.named(&regrouping.resource).unwrap_or_else(|| {
+                let service = self.services.len();
+                self.add_service(&regrouping.resource, (false, None), false);
+                self.services[service].circle = self.services[self.parts[part].service].circle;
+                service
+            });
+            self.former_services.entry(part).or_default().push((regrouping.time, service));
+        }
     }
 
     /// A service that has been deleted since its outage was recorded. That record has its parts.

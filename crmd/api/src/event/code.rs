@@ -111,6 +111,12 @@ codes! {
     Output = "output", "output", false;
     /// `author` has committed `revision` on `node`, with the command in `detail` and for `reason`.
     Commit = "commit", "commit", false;
+    /// A commit has taken the primitives in `active` out of the service `resource`, or has renamed that. All IDs are the former ones.
+    Regrouped = "regrouped", "resource", false;
+    /// A commit has given the primitive `resource` the ID `action`. Its instances are stopped under the former ID.
+    Renamed = "renamed", "resource", false;
+    /// The same, but its instances keep running under the new ID.
+    RenamedInPlace = "renamed-in-place", "resource", false;
     /// The disk of `node` cannot be written, for `reason`.
     DiskFailed = "disk-failed", "commit", true;
     /// The disk of `node` can be written again.

@@ -16,9 +16,9 @@ use crm_messaging::proto::peer::{Commit, Forget};
 use super::cib::calls::Host;
 use super::context::{Context, StatusWriter};
 use super::membership::Capability;
-use super::operations;
 use super::outbox::Outbox;
 use super::related::Related;
+use super::{lineage, operations};
 
 /// How far the clock of a node may be behind that of the one that has made a commit.
 const CLOCK_TOLERANCE_MS: u64 = 500;
@@ -49,6 +49,10 @@ pub fn on_commit(
         if commit.reverts_since_ms > 0 {
             clear_failures(cx, old, commit, out);
         }
+    }
+
+    for event in lineage::events(before, cx.document(), &renames) {
+        out.record(event);
     }
     renames
 }

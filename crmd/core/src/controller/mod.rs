@@ -28,6 +28,7 @@ mod fencing;
 mod housekeeping;
 mod leases;
 mod lifecycle;
+mod lineage;
 mod node_troubles;
 mod observations;
 mod operations;

@@ -13,6 +13,8 @@ const ACCOUNT_MS: u64 = 2500;
 const REPLACEMENT_MS: u64 = 10_000;
 /// A node may record its start or its stall this long after the others have seen it return.
 const LATE_ACCOUNT_MS: u64 = 1000;
+/// A shorter pause of a machine cannot make systemd's watchdog kill the supervisor. It is half of the unit's `WatchdogSec`.
+const WATCHDOG_MS: u64 = 30_000;
 /// The most events of one node and code that a question considers.
 const MAX_EVENTS: usize = 64;
 
@@ -307,6 +309,39 @@ impl<'l, 'a> Nodes<'l, 'a> {
 
         let from = self.last_alive(at).max(seen.map_or(0, |absence| absence.from));
         Some(Absence { is_harmless, ..Absence::new(from, at, start) })
+    }
+
+    /// When the whole machine may have hung before the event at `at`. After a long pause, systemd's watchdog may kill the
+    /// supervisor and the daemon before either has recorded it, which looks like a crash.
+    pub fn possible_hang(&self, at: usize) -> Option<Span> {
+        let start = &self.log.facts[at];
+        if !start.is_unsupervised_crash() {
+            return None;
+        }
+
+        // The daemon may have resumed for a moment, so its last signs of life say nothing about the time before them.
+        let node = start.subject();
+        let resumed = start.time.saturating_sub(REPLACEMENT_MS);
+        let moment = (resumed, start.time.saturating_sub(1));
+        let pauses = self.events(node, Code::Paused, moment);
+        let is_recorded = pauses.iter().any(|(_, pause)| pause.duration >= WATCHDOG_MS);
+        if is_recorded || self.has(node, Code::Started, moment) {
+            return None;
+        }
+
+        let earlier = self.during(self.by_recorder.get(node), (0, resumed));
+        let last_event = earlier.last().map(|event| self.log.facts[*event].time);
+        let last_write = start.last_alive().filter(|time| *time <= resumed);
+        let checkpoint = Some(self.log.since).filter(|time| *time > 0);
+        let last_alive = last_event.max(last_write).or(checkpoint)?;
+
+        // Other members know better when it fell silent.
+        let period = (last_alive, start.time + REPLACEMENT_MS);
+        let loss = self.first(node, Code::Lost, period);
+        let seen = loss.and_then(|(loss, _)| self.of_loss(loss));
+
+        let from = last_alive.max(seen.map_or(0, |absence| absence.from));
+        (from + WATCHDOG_MS <= start.time).then_some((from, start.latest()))
     }
 
     /// The start of the daemon of `observer`, if that has not had `node` in its ring until `time`.

@@ -64,6 +64,20 @@ fn observed(log: &Log<'_>) -> Vec<Span> {
     spans::union(all.into_iter().chain(running.into_iter().map(until_now)))
 }
 
+/// When services had no parts, because those belonged to other services.
+fn dissolved(catalog: &Catalog) -> Vec<(&str, Span)> {
+    let mut existence: BTreeMap<&str, Vec<Span>> = BTreeMap::new();
+    for (span, service) in (0..catalog.parts.len()).flat_map(|part| catalog.memberships(part)) {
+        existence.entry(&catalog.services[service].name).or_default().push(span);
+    }
+
+    let mut all = Vec::new();
+    for (name, periods) in existence {
+        all.extend(spans::gaps(&spans::union(periods)).into_iter().map(|gap| (name, gap)));
+    }
+    all
+}
+
 fn unite(periods: &mut Periods, earlier: Periods) {
     for (name, spans) in earlier {
         periods.entry(name).or_default().extend(spans);
@@ -85,18 +99,24 @@ impl Coverage {
         }
 
         for life in lives {
-            let name = &catalog.services[catalog.parts[life.part].service].name;
-            let Some(first) = coverage.services.get_mut(name) else { continue };
-            *first = life.up.latest_ms.min(*first);
-
             let active_until = life.end.map_or(OPEN, |end| end.active_until);
-            let by_node = coverage.stays.entry(name.clone()).or_default();
-            by_node
-                .entry(life.node.into())
-                .or_default()
-                .push(within_log((life.up.latest_ms, active_until)));
+            let memberships = catalog.memberships(life.part);
+            for ((from, until), service) in
+                memberships.filter(|(span, _)| life.up.latest_ms < span.1)
+            {
+                let name = &catalog.services[service].name;
+                let Some(first) = coverage.services.get_mut(name) else { continue };
+                let stay = (life.up.latest_ms.max(from), active_until.min(until));
+                *first = stay.0.min(*first);
+
+                let by_node = coverage.stays.entry(name.clone()).or_default();
+                by_node.entry(life.node.into()).or_default().push(within_log(stay));
+            }
         }
 
+        for (name, span) in dissolved(catalog) {
+            coverage.unmonitored.entry(name.into()).or_default().push(within_log(span));
+        }
         for state in states.iter().filter(|state| state.code == Code::Unmonitored) {
             for service in &state.services {
                 let name = catalog.services[*service].name.clone();

@@ -63,6 +63,12 @@ impl<'a> Gap<'a> {
         part
     }
 
+    /// The part of it that falls into a period, as a gap of `service`.
+    fn share(&self, period: Span, service: usize) -> Option<Gap<'a>> {
+        let shared = spans::within(&[self.possible], period).next()?;
+        Some(Gap { service, ..self.part(shared) })
+    }
+
     /// Adds a gap that begins within this one.
     pub fn absorb(&mut self, other: &mut Gap<'a>) {
         self.possible.1 = self.possible.1.max(other.possible.1);
@@ -119,6 +125,7 @@ pub fn between_lives<'a>(
 
     let one_sided = nodes.one_sided();
     let failed_disks = failed_disks(log, nodes);
+    let hangs = possible_hangs(log, nodes);
     let mut all = Vec::new();
 
     for (part, mut lives) in by_part {
@@ -127,14 +134,34 @@ pub fn between_lives<'a>(
 
         for mut gap in vacancies(service, &lives) {
             gap.certain = spans::without(&gap.certain, &one_sided);
-            all.extend(intent.divide(log, catalog, part, gap));
+            for (span, service) in owners(log, catalog, part, &gap) {
+                let pieces = intent.divide(log, catalog, part, Gap { service, ..gap.clone() });
+                all.extend(pieces.iter().filter_map(|piece| piece.share(span, service)));
+            }
         }
-        all.extend(without_disk(service, &lives, &failed_disks));
+
+        let mut others = while_impaired(service, &lives, &failed_disks);
+        others.extend(while_impaired(service, &lives, &hangs));
         if let Some(limit) = catalog.limit(part) {
-            all.extend(overlaps(service, &lives, limit));
+            others.extend(overlaps(service, &lives, limit));
+        }
+        for gap in others {
+            let owners = owners(log, catalog, part, &gap).into_iter();
+            all.extend(owners.filter_map(|(span, service)| gap.share(span, service)));
         }
     }
     all
+}
+
+/// When the gap of a part counts for which service. It begins in the one that the part had when it was first shown.
+fn owners(log: &Log<'_>, catalog: &Catalog, part: usize, gap: &Gap<'_>) -> Vec<(Span, usize)> {
+    let shown_at = log.facts[gap.sign].time.min(gap.begun_by()).max(gap.possible.0);
+    let mut memberships = catalog.memberships(part).filter(|(span, _)| span.1 > shown_at);
+
+    let first = memberships.next().map(|(span, service)| ((0, span.1), service));
+    let later =
+        memberships.filter(|(span, service)| span.1 != OPEN || !catalog.is_deleted(*service));
+    first.into_iter().chain(later).collect()
 }
 
 fn possible(life: &Life<'_>) -> Span {
@@ -182,11 +209,22 @@ fn vacancies<'a>(service: usize, lives: &[&Life<'a>]) -> Vec<Gap<'a>> {
     found
 }
 
-/// For each node, when its disk may have been unable to write, and the event that reports that.
-type FailedDisks<'a> = BTreeMap<&'a str, Vec<(Span, usize)>>;
+/// For each node, when it may not have served although no operation failed, and the event that shows that.
+type Impairments<'a> = BTreeMap<&'a str, Vec<(Span, usize)>>;
 
-fn failed_disks<'a>(log: &Log<'a>, nodes: &Nodes<'_, 'a>) -> FailedDisks<'a> {
-    let mut all = FailedDisks::new();
+fn possible_hangs<'a>(log: &Log<'a>, nodes: &Nodes<'_, 'a>) -> Impairments<'a> {
+    let mut all = Impairments::new();
+    for (at, fact) in log.facts.iter().enumerate() {
+        if let Some(span) = nodes.possible_hang(at) {
+            all.entry(fact.subject()).or_default().push((span, at));
+        }
+    }
+    all
+}
+
+/// A monitor that writes nothing does not notice what a failed disk does to clients.
+fn failed_disks<'a>(log: &Log<'a>, nodes: &Nodes<'_, 'a>) -> Impairments<'a> {
+    let mut all = Impairments::new();
     for (at, fact) in log.facts.iter().enumerate().filter(|(_, fact)| fact.is(Code::DiskFailed)) {
         let known = all.entry(fact.subject()).or_default();
         let worked_at = known.last().map_or(log.since, |(span, _)| span.1);
@@ -202,14 +240,18 @@ fn failed_disks<'a>(log: &Log<'a>, nodes: &Nodes<'_, 'a>) -> FailedDisks<'a> {
     all
 }
 
-/// When a part ran only on nodes whose disk had failed. A monitor that writes nothing does not notice what that does to clients.
-fn without_disk<'a>(service: usize, lives: &[&Life<'a>], disks: &FailedDisks<'a>) -> Vec<Gap<'a>> {
+/// When a part ran only on impaired nodes.
+fn while_impaired<'a>(
+    service: usize,
+    lives: &[&Life<'a>],
+    impairments: &Impairments<'a>,
+) -> Vec<Gap<'a>> {
     let mut sound = Vec::new();
     let mut doubtful = Vec::new();
 
     for life in lives {
         let (began, ended) = life.certain();
-        let failures = disks.get(life.node).map_or(&[][..], Vec::as_slice);
+        let failures = impairments.get(life.node).map_or(&[][..], Vec::as_slice);
         let first = failures.partition_point(|(span, _)| span.1 <= began);
         let during = failures[first..].iter().take_while(|(span, _)| span.0 < ended);
 

@@ -62,7 +62,7 @@ impl Intent {
         let mut intent = Intent { services: HashMap::new(), commits: Vec::new() };
         for (at, fact) in log.facts.iter().enumerate() {
             let service = match fact.what {
-                Some(Code::Result) => catalog.service_of(&fact.resource),
+                Some(Code::Result) => catalog.service_of(&fact.resource, fact.time),
                 Some(Code::ServiceDown | Code::StateEnded) => catalog.service_of_state(fact),
                 _ => None,
             };
@@ -136,8 +136,8 @@ impl Intent {
             let given_up_at = self.given_up_at(Some(gap.service), shown_at);
             unwanted.extend(given_up_at.map(|time| (time, OPEN)));
 
-            // The history of a deleted service ends.
-            if catalog.is_deleted(gap.service) {
+            // The history of a deleted part ends.
+            if catalog.is_deleted(catalog.parts[part].service) {
                 let sign = &log.facts[gap.sign];
                 let was_reported = signs.and_then(|signs| signs.reported_until) > Some(shown_at);
                 let was_stopped = sign.is(Code::Result) && !sign.failed && !was_reported;

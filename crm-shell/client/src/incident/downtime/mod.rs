@@ -104,7 +104,8 @@ impl<'a> Downtime<'a> {
         let mut lacks_disabled_part = service.is_none();
 
         let parts = catalog.parts.iter().enumerate();
-        for (number, part) in parts.filter(|(_, part)| Some(part.service) == service) {
+        let was_member = |part: usize| Some(catalog.service_at(part, log.since)) == service;
+        for (number, part) in parts.filter(|(number, _)| was_member(*number)) {
             let lives = self.replay.lives.iter().filter(|life| life.part == number);
             match lives.map(|life| life.up.latest_ms).min() {
                 Some(time) => returned_at = returned_at.max(time),

@@ -185,7 +185,7 @@ impl<'r, 'a> Replication<'r, 'a> {
         let released_at = self.released_at(primary, loss, from)?;
         let until = if released_at > self.log.now { ended } else { released_at.min(ended) };
 
-        let service = self.catalog.parts[self.part].service;
+        let service = self.catalog.service_at(self.part, sign.time);
         let gap = Gap::new(service, OutageKind::WritesBlocked, (from, until), loss.sign);
         (from < until).then(|| Gap { from: BTreeSet::from([primary.node]), ..gap })
     }

@@ -4,7 +4,7 @@ use super::*;
 
 impl Story {
     /// The states of a service, each with its beginning in seconds and its nodes. The bounds of outages are left out.
-    fn periods(&self, service: &str) -> Vec<String> {
+    pub(super) fn periods(&self, service: &str) -> Vec<String> {
         let all = self.analyze().periods(None, None);
         let own = all.into_iter().find(|history| history.service == service).unwrap();
 
@@ -32,7 +32,7 @@ impl Story {
         story
     }
 
-    fn outages_of(&self, service: &str) -> Vec<Outage> {
+    pub(super) fn outages_of(&self, service: &str) -> Vec<Outage> {
         let all = self.analyze().incidents.into_iter().flat_map(|incident| incident.outages);
         all.filter(|outage| outage.service == service).collect()
     }
@@ -414,4 +414,23 @@ fn a_fenced_node_that_boots_before_it_is_missed_is_part_of_that_fencing() {
     story.recover(60_700, plan);
     assert_eq!(story.only().class, Class::Planned);
     assert_eq!(outage(&story.only(), "web").at_most_ms, 2200);
+}
+
+#[test]
+fn a_long_silence_that_the_supervisor_has_not_survived_is_unknown() {
+    let mut story = Story::new();
+    story.boot(300_000, "n1", "crash", 200_000);
+    assert_eq!(story.periods("web"), ["0 Up n1"]);
+
+    story.entries.last_mut().unwrap().event.exit_code = None;
+    assert_eq!(story.periods("web"), ["0 Up n1", "200 Unknown", "300 Up n1"]);
+    assert_eq!(story.only().class, Class::Failure);
+
+    // It has resumed for a moment before it was killed.
+    story.add(298_600, Code::ConditionEnded, "n1", &[]);
+    assert_eq!(story.periods("web"), ["0 Up n1", "200 Unknown", "300 Up n1"]);
+
+    // The others have heard it until shortly before.
+    story.by("n2 n3").lose(296_000, "n1");
+    assert_eq!(story.periods("web"), ["0 Up n1"]);
 }

@@ -1,7 +1,9 @@
 //! Histories are written as the daemons record them, with times in milliseconds after [`T0`].
 
+mod advice;
 mod archive;
 mod causes;
+mod changes;
 mod history;
 mod malformed;
 mod outages;
@@ -177,7 +179,9 @@ impl Story {
     }
 
     fn start(&mut self, time: u64, node: &'static str, end: &str) {
-        self.by(node).add(time, Code::Started, node, &[]).action = end.into();
+        let event = self.by(node).add(time, Code::Started, node, &[]);
+        event.action = end.into();
+        event.exit_code = (end == "crash").then_some(139);
     }
 
     fn analyze(&self) -> Analysis {

@@ -92,6 +92,7 @@ impl<'a> Tracer<'_, 'a> {
                 return None;
             }
             Code::TransitionEnded | Code::Output | Code::Stopped | Code::Exited => return None,
+            Code::Regrouped | Code::Renamed | Code::RenamedInPlace => return None,
             Code::Condition
             | Code::ConditionEnded
             | Code::ServiceDown
@@ -264,9 +265,9 @@ impl<'a> Tracer<'_, 'a> {
         related.into_iter().fold(own, |thread, other| self.threads.unite(thread, other))
     }
 
-    fn concern(&mut self, thread: usize, resource: &str) {
+    fn concern(&mut self, thread: usize, resource: &str, time: u64) {
         let thread = self.threads.resolve(thread);
-        if let Some(service) = self.catalog.service_of(resource) {
+        if let Some(service) = self.catalog.service_of(resource, time) {
             self.threads.all[thread].services.insert(service);
             self.threads.all[thread].circles.insert(self.catalog.services[service].circle);
         }
@@ -296,7 +297,7 @@ impl<'a> Tracer<'_, 'a> {
 
     fn relation(&self, thread: usize, fact: &Fact<'_>) -> Relation {
         let thread = self.threads.get(thread);
-        let service = self.catalog.service_of(&fact.resource);
+        let service = self.catalog.service_of(&fact.resource, fact.time);
         let circle = service.map(|it| self.catalog.services[it].circle);
         // The failure of one resource says nothing about the others on its node, but may have that node fenced.
         let is_about_node = thread.kind != Kind::Failure || service.is_none();
@@ -360,7 +361,7 @@ impl<'a> Tracer<'_, 'a> {
                 .for_each(|it| it.push(thread));
             thread
         });
-        self.concern(thread, &fact.resource);
+        self.concern(thread, &fact.resource, fact.time);
         let resolved = self.threads.resolve(thread);
         self.threads.all[resolved].nodes.insert(fact.subject());
         self.failures.insert(&fact.event.resource, at);
@@ -401,7 +402,7 @@ impl<'a> Tracer<'_, 'a> {
         if connection == Some(thread) {
             self.threads.all[thread].kind = Kind::Node;
         }
-        fact.active.iter().for_each(|resource| self.concern(thread, resource));
+        fact.active.iter().for_each(|resource| self.concern(thread, resource, fact.time));
         thread
     }
 

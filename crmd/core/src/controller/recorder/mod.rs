@@ -128,7 +128,11 @@ impl Recorder {
         if event.causes.is_empty() {
             event.causes = implied;
         }
-        self.current.add([event.id]);
+
+        // These only describe a commit, and must not displace it from the causes of a transition.
+        if !matches!(event.code(), Some(Code::Regrouped | Code::Renamed | Code::RenamedInPlace)) {
+            self.current.add([event.id]);
+        }
     }
 
     /// Notes what an event means for later ones. Returns the causes that earlier ones imply for it.

@@ -18,7 +18,7 @@ const STATUS_LAG_MS: u64 = 60_000;
 /// The last event that mentions each deleted part, and that part. The latest comes first.
 pub fn deleted_parts(log: &Log<'_>, catalog: &Catalog) -> Vec<(usize, usize)> {
     let mut mentions = BTreeMap::new();
-    for (at, fact) in log.facts.iter().enumerate() {
+    for (at, fact) in log.facts.iter().enumerate().filter(|(_, fact)| !fact.is(Code::Regrouped)) {
         let operated = fact.is(Code::Result).then_some(&fact.resource);
         let parts =
             operated.into_iter().chain(&fact.active).filter_map(|name| catalog.part_of(name));
@@ -128,21 +128,47 @@ impl<'a> Player<'_, 'a> {
         );
     }
 
-    /// A commit may have renamed or released the deleted parts that no later event mentions.
+    /// A commit may have released the deleted parts that no later event mentions. Release 0.4 records no rename either.
     pub(super) fn retire(&mut self, commit: usize) {
-        let time = self.log.facts[commit].time;
         while let Some((_, part)) = self.deleted.pop_if(|(mention, _)| *mention < commit) {
-            for number in self.parts[part].open.clone() {
-                let life = &self.replay.lives[number];
-                if life.doubt.is_none_or(|doubt| doubt.is_harmless) {
-                    let ended = time.max(life.up.latest_ms);
-                    let at = Bounds { earliest_ms: ended, latest_ms: ended };
-                    let how = Ending::Retired;
-                    self.end(
-                        number,
-                        End { at, active_until: ended, noticed: None, sign: commit, how },
-                    );
+            for life in self.parts[part].open.clone() {
+                self.retire_life(life, commit);
+            }
+        }
+    }
+
+    /// Ends the history of a working instance without an outage.
+    fn retire_life(&mut self, number: usize, sign: usize) {
+        let life = &self.replay.lives[number];
+        if life.doubt.is_none_or(|doubt| doubt.is_harmless) {
+            let ended = self.log.facts[sign].time.max(life.up.latest_ms);
+            let at = Bounds { earliest_ms: ended, latest_ms: ended };
+            let how = Ending::Retired;
+            self.end(number, End { at, active_until: ended, noticed: None, sign, how });
+        }
+    }
+
+    /// The instances of a primitive continue under another ID.
+    pub(super) fn rename(&mut self, at: usize) {
+        let event = self.log.facts[at].event;
+        let old = event.resource.as_str();
+        let new = event.action.as_str();
+        let Some(part) = self.catalog.part_of(old) else { return };
+
+        if self.catalog.part_of(new) == Some(part) {
+            for instances in self.instances.values_mut() {
+                let Some(instance) = instances.remove(old) else { continue };
+                instances.insert(new, instance);
+                if let Some(life) = instance.life {
+                    self.replay.lives[life].resource = new;
                 }
+            }
+        }
+
+        // What remains has an instance number, or an ID that another primitive has now.
+        for life in self.parts[part].open.clone() {
+            if self.replay.lives[life].resource != new {
+                self.retire_life(life, at);
             }
         }
     }

@@ -25,6 +25,7 @@ impl<'a> Player<'_, 'a> {
         match code {
             Code::Result => self.result(at),
             Code::Commit => self.retire(at),
+            Code::RenamedInPlace => self.rename(at),
             Code::Lost => self.loss(at),
             Code::Left => self.departure(at),
             Code::Unresponsive => self.doubt_node(at, Some(self.nodes.of_unresponsive(at))),

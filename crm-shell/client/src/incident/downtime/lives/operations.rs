@@ -34,7 +34,7 @@ impl Player<'_, '_> {
 
         let repair = Repair {
             result: at,
-            service: self.catalog.parts[part].service,
+            service: self.catalog.service_at(part, fact.time),
             of_instance: instance
                 .life
                 .and_then(doubt_of)
@@ -198,7 +198,7 @@ impl Player<'_, '_> {
             return from;
         }
 
-        let service = self.catalog.parts[part].service;
+        let service = self.catalog.service_at(part, fact.time);
         let earlier = &self.states[..self.states.partition_point(|state| state.first < at)];
         let hold = earlier.iter().rfind(|state| {
             let is_concerned = state.services.is_empty() || state.services.contains(&service);

@@ -1,0 +1,108 @@
+//! Renamed and regrouped resources. [`cib`] is the configuration after the change.
+
+use super::*;
+
+impl Story {
+    /// Until `time`, the primitive `new` had the ID `former`. Returns the commit.
+    fn rename(&mut self, time: u64, code: Code, new: &str) -> u64 {
+        for entry in self.entries.iter_mut().filter(|entry| entry.event.time_ms < T0 + time) {
+            let Event { resource, active, promoted, .. } = &mut entry.event;
+            let ids = active.iter_mut().chain(promoted).chain([resource]);
+            ids.filter(|id| *id == new).for_each(|id| *id = "former".into());
+        }
+
+        let commit = self.by(ALL).add(time, Code::Commit, "n1", &[]).id;
+        let event = self.add(time, code, "", &[]);
+        event.resource = "former".into();
+        event.action = new.into();
+        commit
+    }
+
+    /// Until `time`, these primitives were part of `service`.
+    fn regroup(&mut self, time: u64, service: &str, members: &str) {
+        self.by(ALL).add(time, Code::Commit, "n1", &[]);
+        let event = self.add(time, Code::Regrouped, "", &[]);
+        event.resource = service.into();
+        event.active = names(members);
+    }
+}
+
+#[test]
+fn a_rename_in_place_changes_no_outage_before_during_or_after_it() {
+    for time in [20_000, 65_200, 200_000] {
+        let (mut story, _) = Story::failover();
+        let before = story.only().outages;
+
+        story.rename(time, Code::RenamedInPlace, "db");
+        assert_eq!(story.only().outages, before, "{time}");
+        assert_eq!(story.periods("db-clone"), ["0 Up n1", "59 Down", "65 Up n2"], "{time}");
+    }
+}
+
+#[test]
+fn a_rename_with_a_restart_is_a_planned_outage_of_its_service() {
+    let mut story = Story::new();
+    let commit = story.rename(20_000, Code::Renamed, "app");
+    let plan = story.plan(20_100, &[commit]);
+    story.op(20_200, "monitor", "app", "n1", plan).exit_code = Some(7);
+    story.op(20_300, "stop", "former", "n1", plan);
+    story.op(25_000, "start", "app", "n1", plan);
+
+    assert_eq!(story.periods("web"), ["0 Up n1", "20 Stopped", "25 Up n1"]);
+}
+
+#[test]
+fn an_earlier_outage_stays_with_the_service_of_its_time() {
+    let (mut story, _) = Story::failover();
+    let before = outage(&story.only(), "web").clone();
+    story.regroup(200_000, "shop", "ip app vm");
+
+    assert_eq!(story.outages_of("shop"), [Outage { service: "shop".into(), ..before }]);
+    for service in ["web", "vm"] {
+        assert_eq!(story.outages_of(service), []);
+        assert_eq!(story.periods(service), ["200 Up n2"]);
+    }
+}
+
+#[test]
+fn an_outage_passes_to_the_new_service_with_the_commit() {
+    let mut story = Story::new();
+    story.fail(100_000, "monitor", "mail", "n2", 0);
+    story.regroup(200_000, "web", "mail");
+    story.request(300_000, "start");
+
+    assert_eq!(story.periods("web"), ["0 Up n1 n2", "89 Down", "200 Up n1"]);
+    assert_eq!(story.periods("mail"), ["200 Down", "300 Up n2"]);
+}
+
+#[test]
+fn the_outage_of_a_deleted_member_stays_with_its_group() {
+    let mut story = Story::new();
+    story.fail(100_000, "monitor", "member", "n1", 0);
+    story.regroup(200_000, "web", "member");
+
+    assert_eq!(story.only().impact, "web was down for 1m40s to 1m50s");
+}
+
+#[test]
+fn a_primitive_has_no_history_of_its_own_while_it_is_in_a_group() {
+    let (mut story, _) = Story::failover();
+    story.regroup(20_000, "vm", "vm");
+    story.regroup(200_000, "web", "vm");
+
+    assert_eq!(story.periods("vm"), ["0 Up n1", "20 Unknown", "200 Up n2"]);
+}
+
+#[test]
+fn a_rename_that_was_not_kept_ends_its_outage_under_the_other_id() {
+    let mut story = Story::new();
+    let commit = story.add(20_000, Code::Commit, "n1", &[]).id;
+    let rename = story.add(20_000, Code::Renamed, "", &[]);
+    rename.resource = "db".into();
+    rename.action = "main-db".into();
+
+    let plan = story.plan(20_100, &[commit]);
+    story.op(20_300, "demote", "db", "n1", plan);
+    story.op(22_000, "promote", "main-db", "n1", plan);
+    assert_eq!(story.periods("db-clone"), ["0 Up n1", "20 Stopped", "22 Up n1"]);
+}

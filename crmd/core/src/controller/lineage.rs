@@ -1,0 +1,86 @@
+//! The events that record which primitives a commit has renamed or regrouped. Earlier events have their former IDs, and the
+//! new configuration does not tell which services they formed.
+
+use std::collections::BTreeMap;
+
+use crm_api::event::Code;
+use crm_api::proto::Event;
+use crm_core::cib::Element;
+use crm_core::model::change::{Renames, primitives};
+use crm_core::model::status::changes;
+
+/// The top-level resource of each primitive.
+type Services<'a> = BTreeMap<&'a str, &'a str>;
+
+/// `before` and `after` are whole documents.
+pub fn events(before: &Element, after: &Element, renames: &Renames) -> Vec<Event> {
+    let former = services(before);
+    let present = services(after);
+
+    let mut departures: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (&primitive, &service) in &former {
+        // The history takes a deleted primitive for a service of its own.
+        let next = present.get(renames.new_id(primitive)).copied().unwrap_or(primitive);
+        if next != service {
+            departures.entry(service).or_default().push(primitive.into());
+        }
+    }
+
+    let regroupings = departures.into_iter().map(|(service, members)| regrouping(service, members));
+    let renamed = renames.iter().filter(|(old, _)| former.contains_key(old));
+    regroupings.chain(renamed.map(|(old, new)| rename(after, old, new))).collect()
+}
+
+fn services(cib: &Element) -> Services<'_> {
+    let mut all = Services::new();
+    for top in cib.at(&["configuration", "resources"]).into_iter().flat_map(Element::children) {
+        let Some(service) = top.id() else { continue };
+        all.extend(primitives(top).map(|primitive| (primitive, service)));
+    }
+    all
+}
+
+fn regrouping(service: &str, members: Vec<String>) -> Event {
+    let text = match members == [service] {
+        true => format!("{service} is no longer the name of a service"),
+        false => format!("the service {service} no longer includes {}", members.join(", ")),
+    };
+    Event { resource: service.into(), active: members, ..Event::new(Code::Regrouped, "", text) }
+}
+
+fn rename(cib: &Element, old: &str, new: &str) -> Event {
+    let is_in_place = changes::renames(cib).any(|renamed| renamed.old == old && renamed.new == new);
+    let code = if is_in_place { Code::RenamedInPlace } else { Code::Renamed };
+
+    let text = format!("{old} is renamed to {new}");
+    Event { resource: old.into(), action: new.into(), ..Event::new(code, "", text) }
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+
+    use super::*;
+
+    fn cib(members: &str, others: &str) -> Element {
+        let [members, others] = [members, others].map(|ids| {
+            let all = ids.split_whitespace().map(|id| format!("<primitive id='{id}'/>"));
+            Vec::from_iter(all).concat()
+        });
+        let resources = format!("<resources><group id='web'>{members}</group>{others}</resources>");
+        parse(&format!("<cib><configuration>{resources}</configuration><status/></cib>")).unwrap()
+    }
+
+    #[test]
+    fn only_primitives_with_another_id_or_service_are_recorded() {
+        let before = cib("ip app cache log", "mail gone");
+        let after = cib("ip shop mail", "cache added");
+
+        let events = events(&before, &after, &Renames::one("app", "shop"));
+        let fields = events.iter().map(|event| {
+            format!("{} {} {}{}", event.code, event.resource, event.action, event.active.join(","))
+        });
+        let expected = ["regrouped mail mail", "regrouped web cache,log", "renamed app shop"];
+        assert_eq!(Vec::from_iter(fields), expected);
+    }
+}

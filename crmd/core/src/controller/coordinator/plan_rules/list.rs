@@ -6,8 +6,8 @@ use crm_core::model::status::{StatusMut, planning};
 use super::Code::{Daemon, Shared};
 use super::Stage::{self, Input, Omit, Order, Revise, State};
 use super::{
-    Rule, absent, busy, maintenance, migrations, probes, quorum, remote, removals, switchover,
-    unseen,
+    Rule, absent, busy, failed_stops, maintenance, migrations, probes, quorum, remote, removals,
+    switchover, unseen,
 };
 use crate::controller::roster::removed;
 
@@ -130,6 +130,11 @@ pub(super) static RULES: &[Rule] = &[
         "stale-records",
         "replicated data is not promoted while an absent node may have newer records",
         Input(Daemon(quorum::withhold_promotions)),
+    ),
+    rule(
+        "unstopped-primary",
+        "no database server is promoted while the old primary could be neither stopped nor fenced",
+        Input(Shared(failed_stops::withhold_promotions)),
     ),
     rule(
         "required-fencing",

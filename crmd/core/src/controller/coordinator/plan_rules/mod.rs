@@ -5,6 +5,7 @@
 
 mod absent;
 mod busy;
+mod failed_stops;
 mod holding;
 mod list;
 mod maintenance;

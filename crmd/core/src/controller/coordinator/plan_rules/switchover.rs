@@ -116,7 +116,7 @@ fn reordered(original: &Graph, clone: &str) -> Option<Graph> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use crm_core::rules::Moment;
     use crm_core::scheduler::{self, Input};
 
@@ -138,7 +138,7 @@ mod tests {
     }
 
     /// n1 is in standby, after this operation.
-    fn standby(operation: &str, result: u32) -> String {
+    pub fn standby(operation: &str, result: u32) -> String {
         format!(
             "<cib have-quorum='1'><configuration>
                <crm_config><cluster_property_set id='options'>

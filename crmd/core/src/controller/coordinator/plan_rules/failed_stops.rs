@@ -1,0 +1,96 @@
+//! No database server is promoted beside one that could not be stopped.
+//!
+//! The scheduler counts an instance as unpromoted after a failed demotion, and relies on the stop that follows. If that fails
+//! too and the node is not fenced, it promotes another instance, although the old primary may still accept writes.
+
+use crm_core::agents::{Facts, Manages};
+use crm_core::cib::Element;
+use crm_core::model::ownership::conflict;
+use crm_core::model::status::history::ResourceHistory;
+use crm_core::model::status::{self, NodeState};
+use crm_core::scheduler::model::{Cluster, Resource, Role, View as _};
+use crm_core::scheduler::{self, Input};
+
+use super::Situation;
+
+pub(super) fn withhold_promotions(situation: &Situation<'_>, input: &mut Element) {
+    // This spares most plans the analysis.
+    let histories = status::node_states(input).flat_map(NodeState::resources);
+    let has_failed_stop =
+        histories.filter_map(ResourceHistory::last_failure).any(|failure| failure.name() == "stop");
+    if !has_failed_stop {
+        return;
+    }
+
+    let cluster = scheduler::status(&Input::new(input, situation.now));
+    let nodes: Vec<&str> = cluster.nodes.iter().map(|node| &*node.name).collect();
+
+    for &top in &cluster.top {
+        let clone = &cluster[top];
+        if !clone.clone_data().is_some_and(|data| data.promotable && data.promoted_max == 1) {
+            continue;
+        }
+
+        let instances = || cluster.leaves(top).into_iter().map(|leaf| &cluster[leaf]);
+        let is_promoted = instances().any(|instance| instance.role == Role::Promoted);
+        if !is_promoted
+            && instances().any(|instance| is_stuck_primary(situation, &cluster, instance))
+        {
+            let constraint = format!("unstopped-primary-{}", clone.id);
+            conflict::forbid_promotion(input, &constraint, &clone.id, &nodes);
+        }
+    }
+}
+
+/// The history does not keep the role that an instance had before its stop. It counts as the primary, unless its agent has
+/// recorded another node.
+fn is_stuck_primary(situation: &Situation<'_>, cluster: &Cluster, instance: &Resource) -> bool {
+    let is_database = matches!(Facts::of(&instance.agent.kind).manages, Manages::Database(_));
+    if !(is_database && instance.failed && instance.blocked) {
+        return false;
+    }
+
+    let record = situation.properties().text(&format!("{}-primary", instance.xml_id));
+    let primary = record.and_then(|record| record.split_whitespace().next());
+    let mut nodes = instance.active_on.iter().map(|&node| &*cluster[node].name);
+    nodes.any(|node| primary.is_none_or(|primary| primary == node))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use crm_core::rules::Moment;
+
+    use super::super::switchover::tests::standby;
+    use super::*;
+
+    /// Whether n2 is promoted after a stop has failed on n1.
+    fn is_promoted(recorded_primary: &str, has_fencing: bool) -> bool {
+        let record = format!("<nvpair id='record' name='db-primary' value='{recorded_primary}'/>");
+        let xml = standby("stop", 1)
+            .replacen("db_last_0", "db_last_failure_0", 1)
+            .replace("value='false'/>", &format!("value='{has_fencing}'/>{record}"))
+            .replace("</resources>", "<primitive id='f' class='stonith' type='x'/></resources>");
+        let cib = crm_core::cib::parse(&xml).unwrap();
+
+        let now = Moment::default();
+        let input = Situation::new(&cib, &BTreeMap::new(), now, true, false).scheduler_input();
+        let graph = scheduler::schedule(&Input::new(&input, now)).graph;
+        graph
+            .included()
+            .any(|(_, action)| action.operation == "promote" && action.resource.is_some())
+    }
+
+    #[test]
+    fn a_primary_that_may_still_run_gets_no_successor() {
+        assert!(!is_promoted("n1 alone 2", false));
+        assert!(!is_promoted("", false));
+    }
+
+    #[test]
+    fn neither_a_stuck_replica_nor_a_fenced_primary_prevents_a_promotion() {
+        assert!(is_promoted("n2 alone 2", false));
+        assert!(is_promoted("n1 alone 2", true));
+    }
+}

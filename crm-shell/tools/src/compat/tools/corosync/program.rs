@@ -54,7 +54,9 @@ fn work(run: &mut Run<'_>) -> Done {
     }
 
     let invalid = |text: String| Failure::new(INVALID_CONF, text);
-    let path = run.options.last("config").unwrap_or(DEFAULT_CONF);
+    // Corosync 2 had this variable instead of -c, and Debian's Puppet module still uses it.
+    let from_environment = std::env::var("COROSYNC_MAIN_CONFIG_FILE").ok();
+    let path = run.options.last("config").or(from_environment.as_deref()).unwrap_or(DEFAULT_CONF);
     let text = files::read_text(path).map_err(invalid)?;
     let conf = ClusterConf::parse(path, &text).map_err(|error| invalid(error.to_string()))?;
 

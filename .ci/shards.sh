@@ -146,6 +146,10 @@ ansible_role() {
     apt_install ansible-core && system_tests --exitfirst scenes/programs/test_ansible_role.py
 }
 
+keepalived_playbook() {
+    apt_install ansible-core && system_tests --exitfirst scenes/programs/test_keepalived_playbook.py
+}
+
 in_guests() { # scene...
     local scene
     prepare executable hosts guests
@@ -335,6 +339,12 @@ shard_programs() {
     step "booth and podman on Debian 13" system_tests -n 2 scenes/programs/test_{booth,podman}.py
     step "Ansible role" ansible_role
     step "the systemd class" system_tests scenes/programs/test_systemd_class.py
+}
+
+shard_migration() {
+    prepare executable hosts
+    step "Puppet after a migration from Pacemaker" system_tests --exitfirst scenes/programs/test_puppet.py
+    step "Ansible after a migration from keepalived" keepalived_playbook
 }
 
 shard_replication() {

@@ -1,6 +1,5 @@
 """Runs the packaged Ansible role with the playbook of docs/guide/automation.md."""
 
-import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -8,6 +7,7 @@ from typing import ClassVar
 
 from lab import CURRENT, REPOSITORY, TOKEN, VIP, LabTest
 from offered import ON_DEBIAN_12
+from playbooks import changed_hosts, run_playbook
 
 INVENTORY = "[web]\nnode1\nnode2 crm_address=192.0.2.12\n"
 PASSWORD = "it's $ecret"
@@ -52,22 +52,12 @@ class Role(LabTest):
     def play(self, options: str = "", files: str | None = "fencing.crm, services.crm", succeeds: bool = True) -> str:
         """Runs the playbook, with other files unless that is None. The agents' packages would only take time."""
         variables = "crm_extra_packages: []" + ("" if files is None else f", crm_files: [{files}]")
-        command = ["ansible-playbook", "-i", "inventory", "site.yml", "-c", "hosts_exec", "-e", f"{{{variables}}}", *options.split()]
-        environment = self.lab.environment | {
-            "POWER_PASSWORD": PASSWORD,
-            "ANSIBLE_CONNECTION_PLUGINS": str(Path(__file__).with_name("ansible")),
-            "ANSIBLE_HOME": str(self.lab.directory / "ansible"),
-            "ANSIBLE_PYTHON_INTERPRETER": "/usr/bin/python3",
-            "LC_ALL": "C.UTF-8",
-        }
-        result = subprocess.run(command, cwd=self.repository, env=environment, input="", capture_output=True, text=True, timeout=900, check=False)
-        output = result.stdout + result.stderr
-        self.assertEqual(result.returncode == 0, succeeds, output)
+        output = run_playbook(self.lab, self.repository, "-e", f"{{{variables}}}", *options.split(), succeeds=succeeds, POWER_PASSWORD=PASSWORD)
         self.assertNotIn("$ecret", output)
         return output
 
     def assert_changed(self, output: str, *hosts: str) -> None:
-        self.assertEqual(tuple(re.findall(r"^(\S+) +: ok=\d+ +changed=[1-9]", output, re.MULTILINE)), hosts, output)
+        self.assertEqual(changed_hosts(output), hosts, output)
 
     def state(self) -> list[str]:
         return [node.run(STATE) for node in self.hosts]

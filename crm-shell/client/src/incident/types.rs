@@ -280,8 +280,8 @@ pub enum OutageKind {
     RanTwice,
     /// A member of a group did not run, a clone had no instance, or a promotable clone had no promoted one.
     Down,
-    /// Its semi-synchronous primary had lost the last replica, so commits may have waited. The lower bound is 0. Like an
-    /// unknown state, this is no downtime, and does not count as observed.
+    /// Its semi-synchronous primary had lost the last replica, so commits may have waited. The lower bound is 0, and the
+    /// upper bound counts as downtime.
     WritesBlocked,
     /// It was stopped on purpose, or removed, and no recovery was due. This is planned downtime.
     Disabled,

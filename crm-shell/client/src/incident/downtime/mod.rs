@@ -34,7 +34,7 @@ use self::intent::Intent;
 use self::lives::Replay;
 use super::log::Log;
 use super::services::{Catalog, Running};
-use super::spans::{self, Span};
+use super::spans::{self, OPEN, Span};
 use super::types::{Outage, OutageKind};
 
 /// What has happened to the services during one log.
@@ -74,9 +74,54 @@ impl<'a> Downtime<'a> {
             let archived = earlier.unplanned(&catalog.services[service].name);
             let current = known.get(&service).into_iter().flatten().copied();
 
-            let covered = spans::union(current.chain(archived));
+            let refuted = self.served_by_other_side(log, catalog, state, service);
+
+            let covered = spans::union(current.chain(archived).chain(refuted));
             self.gaps.extend(gaps::of_state(log, state, service, &covered));
         }
+    }
+
+    /// When a whole service ran on nodes that have not received its state. Both sides of a partition can keep quorum, and one
+    /// that cannot start the service then records it as down.
+    fn served_by_other_side(
+        &self,
+        log: &Log<'_>,
+        catalog: &Catalog,
+        state: &State,
+        service: usize,
+    ) -> Vec<Span> {
+        let recorders = log.facts[state.first].recorders;
+        // A state that was carried over from the archive has none.
+        if recorders.is_empty() {
+            return Vec::new();
+        }
+
+        let is_on_other_side =
+            |node: &str| log.knows(node) && !recorders.iter().any(|own| own == node);
+
+        let runs_of = |part: usize| {
+            let lives = self
+                .replay
+                .lives
+                .iter()
+                .filter(|life| life.part == part && is_on_other_side(life.node));
+            spans::union(lives.map(|life| {
+                (life.up.latest_ms, life.end.as_ref().map_or(OPEN, |end| end.at.earliest_ms))
+            }))
+        };
+
+        let parts = catalog.parts.iter().enumerate();
+        let needed = parts.filter(|(_, part)| part.service == service && part.is_needed);
+        let runs = needed.map(|(number, _)| runs_of(number));
+        let together = runs.reduce(|all, own| spans::without(&all, &spans::without(&all, &own)));
+
+        // A node that starts the service later may only have been absent when the state began.
+        let began = log.facts[state.first].time;
+        together
+            .into_iter()
+            .flatten()
+            .filter(|(from, until)| (*from..*until).contains(&began))
+            .collect()
     }
 
     /// The operations, each with the damage that it repairs.

@@ -64,6 +64,23 @@ fn a_planned_stop_that_leaves_no_node_is_a_failure_with_that_reason() {
 }
 
 #[test]
+fn a_service_is_not_down_while_the_other_side_of_a_partition_runs_it() {
+    let downtime = |side| {
+        let mut story = Story::new();
+        story.by("n2 n3").lose(60_000, "n1");
+        story.by("n1").lose(60_010, "n2 n3");
+        story.by(side).state(Code::ServiceDown, 65_000, 100_000);
+        for node in ["n1", "n2", "n3"] {
+            story.by(ALL).add(100_000, Code::Joined, node, &[]);
+        }
+        story.downtime().0
+    };
+
+    assert_eq!(downtime("n1"), 0);
+    assert_eq!(downtime("n2 n3"), 45);
+}
+
+#[test]
 fn a_failure_after_maintenance_may_be_as_old_as_that() {
     let mut story = Story::new();
     story.state(Code::Unmonitored, 100_000, 202_000);

@@ -20,7 +20,7 @@ pub struct Failure {
     pub began: i64,
     pub ended: Option<i64>,
     pub title: String,
-    /// For how long services were down, or their writes may have been blocked. None if neither, or if one is still down.
+    /// For how long services were down, or may not have served. None if neither, or if one is still down.
     pub impact: Option<String>,
     /// The services that it has interrupted.
     pub services: Vec<String>,
@@ -60,8 +60,12 @@ fn failure(incident: &Incident) -> Option<Failure> {
         return None;
     }
 
-    let has_stall = incident.outages.iter().any(|outage| outage.kind == OutageKind::WritesBlocked);
-    let has_impact = (has_outage || has_stall) && outages().all(|outage| outage.ended.is_some());
+    let may_have_outage = incident.outages.iter().any(|outage| {
+        outage.kind == OutageKind::WritesBlocked
+            || outage.kind == OutageKind::Unknown && outage.ended.is_some()
+    });
+    let has_impact =
+        (has_outage || may_have_outage) && outages().all(|outage| outage.ended.is_some());
 
     let (nodes, resources) = match &incident.cause {
         Cause::OperationFailed { resource, .. } | Cause::Condition { resource, .. } => {

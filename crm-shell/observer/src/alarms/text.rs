@@ -118,7 +118,13 @@ pub fn unobserved(account: &Account<'_>, reason: &str) -> Text {
         ("Why", Some(shortened(statement(reason), LONG_REASON))),
         ("The cluster", Some("keeps this alarm open until it sees the repair".into())),
     ];
-    Text::new(format!("no longer observed: {}", account.title), &lines)
+
+    let subject =
+        match account.failure.filter(|failure| account.is_failure_new && failure.has_outage()) {
+            Some(failure) => format!("{} may be down: {}", names(&failure.services), failure.title),
+            None => format!("no longer observed: {}", account.title),
+        };
+    Text::new(subject, &lines)
 }
 
 /// Services are up, and the alarm cannot end yet.

@@ -47,6 +47,14 @@ fn a_node_is_back_although_its_service_was_disabled() {
 }
 
 #[test]
+fn a_reset_during_maintenance_names_the_service_that_may_be_down() {
+    let mut unmonitored = healthy().after(&[power_loss(0)]);
+    unmonitored.service_mut("web").serving = Serving::Unknown;
+
+    assert_eq!(play(&[(900, unmonitored)]), ["30 node/n1 UNKNOWN: web may be down: n1 lost power"]);
+}
+
+#[test]
 fn a_node_that_stays_off_needs_a_person() {
     let messages = run(&[(10, being_fenced()), (9000, fenced().after(&[power_loss(0)]))]);
 

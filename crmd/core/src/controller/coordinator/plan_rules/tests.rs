@@ -1,3 +1,4 @@
+mod databases;
 mod plans;
 
 use std::sync::LazyLock;

@@ -10,11 +10,10 @@ use crm_client::access::{self, Access, AccessError};
 use crm_client::{Client, Observer, Planned, Question};
 use crm_language::message::Message;
 
+use self::settings::UNIT;
 use crate::levels::cluster::{continuation, state_disk, takes_the_quorum};
 use crate::printer::Printer;
 
-/// The unit of the daemon.
-pub(crate) const UNIT: &str = "crm.service";
 /// A unit of its own only where Corosync is the engine.
 const COROSYNC: &str = "corosync.service";
 /// How long the others wait for the daemon to come back before they take the node for lost.

@@ -6,8 +6,7 @@ use std::path::Path;
 use crm_client::files;
 use crm_language::message::Message;
 
-use super::UNIT;
-use super::settings::{Effect, Setting, Settings};
+use super::settings::{Effect, Setting, Settings, UNIT};
 use crate::session::{Outcome, Session};
 use crate::systemd::{has_systemd, systemctl};
 

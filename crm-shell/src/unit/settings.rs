@@ -4,6 +4,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+/// The unit of the daemon.
+pub(crate) const UNIT: &str = "crm.service";
 /// The drop-in directories of the aliases.
 const INHERITED: [&str; 2] = ["corosync.service.d", "pacemaker.service.d"];
 

@@ -1,5 +1,7 @@
 //! Generated argument lists, given to this shell and to crmsh. Both must store the same values.
 
+#![allow(clippy::unwrap_used)]
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};

@@ -4,8 +4,8 @@ use crm_client::access::Access;
 use crm_client::problems::{Code, Examination, Problem};
 
 use crate::systemd::property;
-use crate::unit::settings::Effect;
-use crate::unit::{UNIT, drop_ins};
+use crate::unit::drop_ins;
+use crate::unit::settings::{Effect, UNIT};
 
 /// Adds what the unit inherits from drop-ins of Corosync and Pacemaker.
 pub(super) fn examine(access: &mut dyn Access, examination: &mut Examination) {

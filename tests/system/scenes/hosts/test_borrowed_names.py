@@ -94,6 +94,14 @@ class Inventory(LabTest):
         self.assertIn("Purging configuration files for corosync", host.run(f"apt-get -qy purge {' '.join(PACKAGES)}"))
         self.assertEqual(host.run(read), before)
 
+    def test_the_last_change_is_in_local_time(self) -> None:
+        host = self.hosts[0]
+        host.run("crm cluster wait_for_startup 60; crm configure property batch-limit=7")
+        shown = r"$(crm_mon -1 | sed -n 's/.*Last change: *\(.*\) by .*/\1/p')"
+
+        moments = {host.run(f'export TZ={zone}; date +%s -d "{shown}"') for zone in ("UTC0", "JST-9")}
+        self.assertEqual(len(moments), 1)
+
     def test_unit_verbs(self) -> None:
         host = self.hosts[0]
         for unit in UNITS:

@@ -23,7 +23,8 @@ pub(super) fn print(session: &mut Session, conf: &ClusterConf) -> Outcome {
     }
     match assess(cib, conf) {
         Ok(report) => session.printer.print(&format!(
-            "\nAssessment for the time after 'crm maintenance off':\n\n{}",
+            "\nAssessment of the configuration, as if all services were started anew. They may run on other nodes now; \
+             after 'crm maintenance off', 'crm assess' uses their real places.\n\n{}",
             crm_assess::render(&report, false)
         )),
         Err(error) => {

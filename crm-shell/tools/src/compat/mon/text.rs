@@ -35,6 +35,7 @@ pub fn headline(scene: &Scene<'_>) -> Headline {
         stack: has(Section::Stack),
         dc: has(Section::Dc),
         times: has(Section::Times),
+        is_live: scene.live,
         counts: has(Section::Counts).then_some(scene.counts),
         options: has(Section::Options),
     }

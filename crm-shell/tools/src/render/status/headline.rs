@@ -2,7 +2,7 @@
 
 use crm_client::describe::ctime;
 use crm_core::cib::Element;
-use crm_core::model::properties::Properties;
+use crm_core::model::properties::{Properties, clock};
 use crm_core::scheduler::model::{
     Cluster, Location, NodeIx, NodeKind, QuorumPolicy, Release, Role,
 };
@@ -19,6 +19,8 @@ pub struct Headline {
     pub dc: bool,
     /// When the status was shown and the configuration changed.
     pub times: bool,
+    /// The document is a daemon's, which dates its last change in UTC.
+    pub is_live: bool,
     /// Nodes and resources.
     pub counts: Option<Counts>,
     /// Some cluster options.
@@ -78,13 +80,13 @@ pub fn headline_items(
     }
     if headline.times {
         items.push(Part::named("Last updated", ctime(now)));
-        let mut change = String::new();
-        let facts = [
-            ("", "cib-last-written"),
-            (" by ", "update-user"),
-            (" via ", "update-client"),
-            (" on ", "update-origin"),
-        ];
+
+        let mut change = match last_change(cib, "cib-last-written") {
+            Some(_) if headline.is_live => ctime(clock::last_commit(cib)),
+            written => written.unwrap_or_default().to_owned(),
+        };
+        let facts =
+            [(" by ", "update-user"), (" via ", "update-client"), (" on ", "update-origin")];
         for (before, name) in facts {
             if let Some(value) = last_change(cib, name) {
                 change.push_str(&format!("{before}{value}"));

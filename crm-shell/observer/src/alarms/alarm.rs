@@ -101,12 +101,13 @@ impl Alarm {
             || !self.told_operations.is_empty()
     }
 
-    /// Whether a message about the same node or outage was sent after a failure began.
+    /// Whether a message about the same node or outage was sent after a failure had certainly begun.
     pub fn has_covered(&self, failure: &Failure) -> bool {
         let is_own_node =
             matches!(&self.subject, Subject::Node(node) if failure.nodes.contains(node));
         let is_own_outage = self.told_services.iter().any(|name| failure.interrupts(name));
-        self.last_message.is_some_and(|sent| failure.began < sent) && (is_own_node || is_own_outage)
+        let begun_by = failure.interrupted_by.unwrap_or(failure.began);
+        self.last_message.is_some_and(|sent| begun_by < sent) && (is_own_node || is_own_outage)
     }
 
     /// Takes a new failure.
@@ -360,7 +361,9 @@ impl Alarm {
 
         let is_told = |name: &String| self.episode.told.contains(&Fact::Down(name.clone()));
         let is_news = match () {
-            () if self.episode.is_repeating => is_of_node && failure.has_outage(),
+            () if self.episode.is_repeating => {
+                is_of_node && (failure.has_outage() || failure.impact.is_some())
+            }
             () if is_of_node && !failure.nodes.is_empty() => true,
             () => !failure.services.iter().all(is_told),
         };

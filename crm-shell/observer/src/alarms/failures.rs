@@ -17,7 +17,10 @@ const SETUP_S: i64 = 10;
 pub struct Failure {
     /// Its ID, and those that it had before the histories of two partitions were merged.
     pub ids: Vec<String>,
+    /// The earliest time at which it may have begun.
     pub began: i64,
+    /// When its first outage had begun at the latest. For a node that nobody has seen fail, that can be minutes later.
+    pub interrupted_by: Option<i64>,
     pub ended: Option<i64>,
     pub title: String,
     /// For how long services were down, or may not have served. None if neither, or if one is still down.
@@ -76,6 +79,7 @@ fn failure(incident: &Incident) -> Option<Failure> {
     Some(Failure {
         ids: [&incident.id].into_iter().chain(&incident.aliases).cloned().collect(),
         began: seconds(incident.began_ms),
+        interrupted_by: outages().map(|outage| seconds(outage.began.latest_ms)).min(),
         ended: incident.ended_ms.map(seconds),
         title: title(incident),
         impact: has_impact.then(|| incident.impact.clone()),

@@ -55,6 +55,28 @@ fn a_reset_during_maintenance_names_the_service_that_may_be_down() {
 }
 
 #[test]
+fn an_unseen_reset_is_reported_although_it_may_have_preceded_the_last_message() {
+    let unseen = Failure { interrupted_by: Some(99), ..power_loss(1) };
+    let phases = [(100, healthy().after(&[power_loss(0)])), (100, healthy().after(&[unseen]))];
+
+    assert_eq!(
+        play(&phases)[1..],
+        ["103 node/n1 WARNING: 2 times within 30 minutes: n1 lost power"]
+    );
+}
+
+#[test]
+fn a_repeating_node_failure_is_reported_if_it_may_have_caused_an_outage() {
+    let after = |failure| (100, healthy().after(&[failure]));
+    let impact = Some("the state of web was unknown".into());
+    let hang = Failure { services: Vec::new(), impact, ..power_loss(200) };
+
+    let messages = play(&[after(power_loss(0)), after(power_loss(100)), after(hang)]);
+
+    assert_eq!(messages[2..], ["200 node/n1 WARNING: n1 lost power; the state of web was unknown"]);
+}
+
+#[test]
 fn a_node_that_stays_off_needs_a_person() {
     let messages = run(&[(10, being_fenced()), (9000, fenced().after(&[power_loss(0)]))]);
 

@@ -14,6 +14,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigSet, Signal};
+use nix::sys::signalfd::SignalFd;
 
 use crate::declare::{Code, Context, Failure};
 use crate::{process, state};
@@ -32,12 +33,27 @@ const UNIT: &str = "# Written by ocf:crm:check, and removed when it stops.\n[Ser
 /// The process itself. Signals with which the daemon reloads or reports do not end it.
 pub fn main(name: &str, pid_file: &str) -> ExitCode {
     use Signal::{SIGHUP, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
-    let signals = SigSet::from_iter([SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2]);
+    let mut signals = real_time_signals();
+    signals.extend([SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2]);
+
     let run = || -> io::Result<()> {
         signals.thread_block()?;
+        let pending = SignalFd::new(&signals)?;
         fs::write("/proc/self/comm", name)?;
         crm_text::atomic::replace_state(Path::new(pid_file), &format!("{}\n", std::process::id()))?;
-        while !matches!(signals.wait()?, SIGTERM | SIGINT) {}
+
+        while let Some(received) = pending.read_signal()? {
+            let number = received.ssi_signo;
+            match Signal::try_from(i32::try_from(number).map_err(io::Error::other)?) {
+                Ok(SIGTERM | SIGINT) => break,
+                Ok(SIGHUP) => crate::warn(&format!(
+                    "the placeholder for {name} reads no file on SIGHUP; run 'systemctl reload {name}'"
+                )),
+                _ => crate::warn(&format!(
+                    "the placeholder for {name} writes no dump on signal {number}; run 'crm status'"
+                )),
+            }
+        }
         fs::remove_file(pid_file)
     };
     match run() {
@@ -47,6 +63,15 @@ pub fn main(name: &str, pid_file: &str) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// They are the signals without a name.
+fn real_time_signals() -> SigSet {
+    let mut signals = SigSet::all();
+    for named in Signal::iterator() {
+        signals.remove(named);
+    }
+    signals
 }
 
 /// Whether a process runs under this name in this network namespace, so not in a container.
@@ -106,6 +131,11 @@ impl<'a> Placeholder<'a> {
         Ok(Some(Self { name, run, watch: RefCell::default() }))
     }
 
+    /// The real daemon's. It is also the placeholder's `argv[0]`, which monitoring scripts look for.
+    fn executable(&self) -> PathBuf {
+        Path::new("/usr/sbin").join(self.name)
+    }
+
     fn pid_file(&self) -> PathBuf {
         self.run.join(format!("{}.pid", self.name))
     }
@@ -153,7 +183,7 @@ impl<'a> Placeholder<'a> {
             watch.is_established = true;
         }
         let before = std::mem::replace(&mut watch.pid, self.pid());
-        let is_installed = Path::new("/usr/sbin").join(self.name).exists();
+        let is_installed = self.executable().exists();
         if watch.pid.is_some() {
             watch.beside_package = is_installed.then(Instant::now);
         } else if !is_installed
@@ -188,7 +218,7 @@ impl<'a> Placeholder<'a> {
         };
         if !self.units().is_dir() || as_unit().is_err() {
             let mut command = Command::new(program);
-            command.arg0(self.name).args(arguments).env_clear().process_group(0);
+            command.arg0(self.executable()).args(arguments).env_clear().process_group(0);
             *child = Some(command.stdin(Stdio::null()).spawn()?);
         }
         let end = Instant::now() + WAIT;
@@ -203,14 +233,15 @@ impl<'a> Placeholder<'a> {
 
     fn write_drop_in(&self, program: &str, arguments: &[&str]) -> io::Result<()> {
         let drop_in = self.drop_in();
-        let (name, arguments) = (self.name, arguments.join(" "));
+        let name = self.name;
+        let command_line = format!("{} {}", self.executable().display(), arguments.join(" "));
         let text = format!(
             "# Written by ocf:crm:check, and removed when it stops.\n\
              [Unit]\nDescription=Placeholder for {name}: the cluster serves on this node while it runs\n\
              ConditionFileNotEmpty=\n\
              [Service]\nType=exec\nPIDFile=\nExecStartPre=\nExecStartPost=\nExecStop=\nExecStopPost=\n\
              ExecReload=\nExecReload=\"{program}\" import --reload {name}\nTimeoutStartSec=10min\n\
-             ExecStart=\nExecStart=\"@{program}\" {name} {arguments}\n"
+             ExecStart=\nExecStart=\"@{program}\" {command_line}\n"
         );
         drop_in.parent().map_or(Ok(()), fs::create_dir_all)?;
         fs::write(&drop_in, text)?;

@@ -30,6 +30,9 @@ use self::state::Activity;
 use self::unit::Unit;
 use crate::operation::{ExecutionStatus, ExitCode, Operation};
 
+/// The drop-in with which an import keeps an enabled unit from starting beside the cluster.
+pub const BOOT_GUARD: &str = "crm-replaced.conf";
+
 /// The pause between attempts while systemd is unavailable.
 const RETRY: Duration = Duration::from_millis(200);
 

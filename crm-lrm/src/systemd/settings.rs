@@ -51,7 +51,10 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
         bus.neighbors(path, &["WantedBy", "RequiredBy", "BoundBy", "TriggeredBy"]).await?;
     let (targets, others): (Vec<_>, Vec<_>) =
         dependents.into_iter().partition(|unit| unit_type(unit) == "target");
+    let drop_ins: Vec<String> = bus.property(path, "Unit", "DropInPaths").await?;
+    let is_guarded = drop_ins.iter().any(|file| file.ends_with(super::BOOT_GUARD));
     let enabled = match bus.property::<String>(path, "Unit", "UnitFileState").await?.as_str() {
+        _ if is_guarded => false,
         "enabled" | "enabled-runtime" => true,
         // From fstab or an init script, whose generator also adds it to a boot target.
         "generated" => !targets.is_empty(),

@@ -134,7 +134,10 @@ fn without_keepalived(
         }
         (outcome, _) => outcome,
     }?;
-    keepalived::disable(session);
+    // Whether the units are enabled is up to the tool that reloads.
+    if !request.is_reload {
+        keepalived::replace_at_boot(session);
+    }
     Ok(committed)
 }
 

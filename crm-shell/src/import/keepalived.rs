@@ -6,11 +6,12 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use crm_language::message::Message;
+use crm_lrm::systemd::BOOT_GUARD;
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{machine, verify};
+use super::{boot_guard, machine, verify};
 use crate::session::{Failure, Session};
 
 const DEFAULT_FILE: &str = "/etc/keepalived/keepalived.conf";
@@ -56,8 +57,24 @@ fn answers(question: &str, answer: &str) -> bool {
     systemctl(&[question]).is_some_and(|output| output.stdout.trim_ascii() == answer.as_bytes())
 }
 
+/// Returns whether systemd has loaded the guard. Versions before 243 ignore it.
+fn install_guard(session: &mut Session) -> bool {
+    let reload = || Command::new("systemctl").arg("daemon-reload").output();
+    let is_loaded = boot_guard::write().and_then(|()| reload()).is_ok()
+        && systemctl(&["show", "-p", "ExecCondition"])
+            .is_some_and(|output| String::from_utf8_lossy(&output.stdout).contains(BOOT_GUARD));
+
+    if !is_loaded {
+        if let Err(error) = boot_guard::remove() {
+            session.warn(error);
+        }
+        let _ = reload();
+    }
+    is_loaded
+}
+
 /// Keeps keepalived from starting at the next boot, where it would compete with the cluster.
-pub fn disable(session: &mut Session) {
+pub fn replace_at_boot(session: &mut Session) {
     if !machine::has_systemd() {
         return session.note("make sure that keepalived does not start at boot any more");
     }
@@ -66,9 +83,17 @@ pub fn disable(session: &mut Session) {
     if was_masked {
         systemctl(&["unmask", "--runtime"]);
     }
-    if answers("is-enabled", "enabled") {
+
+    let is_guarded = crate::daemon::has_unit() && install_guard(session);
+    let is_enabled = answers("is-enabled", "enabled");
+    if is_enabled {
         // After a hand-back the cluster is disabled, and the host would boot with neither.
         crate::daemon::start_at_boot(session);
+    }
+    if is_enabled && is_guarded {
+        session
+            .note("keepalived.service stays enabled, but does not start keepalived while crm runs");
+    } else if is_enabled {
         systemctl(&["disable"]);
         match answers("is-enabled", "enabled") {
             true => session.warn("keepalived.service could not be disabled, and would compete with the cluster after a reboot; run 'systemctl disable keepalived'"),
@@ -159,6 +184,10 @@ impl Keepalived {
 
     /// Starts it as it was started before, after a stop if it still runs.
     pub fn restart(&self) -> Result<(), String> {
+        if machine::has_systemd() {
+            boot_guard::remove()?;
+        }
+        // This also reloads the unit.
         systemctl(&["unmask", "--runtime"]);
         if self.was_enabled {
             systemctl(&["enable"]);

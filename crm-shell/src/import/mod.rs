@@ -17,6 +17,7 @@ use crate::session::{Call, Failure, Outcome, Session};
 
 mod apply;
 mod assessment;
+mod boot_guard;
 mod converge;
 mod keepalived;
 mod machine;
@@ -260,6 +261,9 @@ pub fn import(session: &mut Session, call: &Call<'_>) -> Outcome {
     }
     // The report may have passwords, and would go to the journal.
     if request.is_reload {
+        for mistake in &import.account.mistakes {
+            session.warn(format!("{}: {}", mistake.at, mistake.text));
+        }
         apply::apply(session, &request, &import)?;
         session.note("the changed files are in effect");
         return Ok(());

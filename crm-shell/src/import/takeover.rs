@@ -54,7 +54,7 @@ pub fn take_over(
         verify::expect_started(session, own, node, None)?;
         let before = session.access.cib()?;
         verify::expect_healthy(session, &before, &import.routers, node, &served)?;
-        keepalived::disable(session);
+        keepalived::replace_at_boot(session);
         let is_alone = running.kill()?;
         remove_interfaces(session, own);
         remove_firewall_table(session, own, !is_alone);

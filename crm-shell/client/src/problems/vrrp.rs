@@ -91,6 +91,18 @@ fn routers(cib: &Element) -> BTreeMap<String, &str> {
     all
 }
 
+/// The checks that run a placeholder, which every imported router tracks.
+fn placeholders(cib: &Element) -> impl Iterator<Item = &str> {
+    let resources = cib.at(&["configuration", "resources"]).into_iter();
+    resources
+        .flat_map(Element::descendants)
+        .filter(|element| {
+            element.attr("provider") == Some("crm") && element.attr("type") == Some("check")
+        })
+        .filter(|check| check.descendants().any(|pair| pair.attr("name") == Some("placeholder")))
+        .filter_map(Element::id)
+}
+
 fn of_document(cib: &Element, is_online: impl Fn(&str) -> bool) -> Vec<Problem> {
     let (routers, mut all) = (routers(cib), Vec::new());
     for state in status::node_states(cib).filter(|_| !routers.is_empty()) {
@@ -98,7 +110,12 @@ fn of_document(cib: &Element, is_online: impl Fn(&str) -> bool) -> Vec<Problem> 
         for (name, value) in state.attributes() {
             let Some(id) = routers.get(name) else { continue };
             let why = || state.attribute(&format!("{}-why", name.strip_suffix("-state")?));
-            let faulty = || value.starts_with("FAULT ").then(|| fault(id, node, why()));
+            let remedy = || {
+                let check = placeholders(cib).find(|check| state.attribute(check) == Some("0"))?;
+                let reason = state.attribute(&format!("{check}-why"))?;
+                Some(format!("{check} on {node}: {reason}"))
+            };
+            let faulty = || value.starts_with("FAULT ").then(|| fault(id, node, why(), remedy()));
             all.extend(problem(id, node, value).or_else(faulty));
         }
     }
@@ -115,10 +132,12 @@ fn problem(id: &str, node: &str, state: &str) -> Option<Problem> {
     }
 }
 
-fn fault(id: &str, node: &str, why: Option<&str>) -> Problem {
+fn fault(id: &str, node: &str, why: Option<&str>, remedy: Option<String>) -> Problem {
     let why = why.unwrap_or("FAULT");
     let text = format!("{id} does not take its addresses on {node} ({why})");
-    let help = format!("repair what its checks test on {node}; 'crm why {id}' lists them");
+    let help = remedy.unwrap_or_else(|| {
+        format!("repair what its checks test on {node}; 'crm why {id}' lists them")
+    });
     Problem::new(Code::VrrpUnavailable, id, text, help)
 }
 

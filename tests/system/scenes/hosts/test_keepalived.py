@@ -117,7 +117,7 @@ class Pair(LabTest):
         self.assertRegex(report, r"(?s)^# Differences that matter\n\n[^\n]*check_nginx.sh:6 stops keepalived.*\n# Assessment\n")
         for host in self.hosts:
             self.assertFalse(runs_real_keepalived(host))
-            self.assertEqual(state_of_unit(host), "disabled")
+            self.assertEqual(state_of_unit(host), "enabled")
             self.assertFalse(host.succeeds("systemctl is-failed keepalived"))
             self.assertIn("token: 6000", host.run("cat /etc/crm/cluster.conf"))
 
@@ -164,6 +164,64 @@ class Pair(LabTest):
         self.served_by(master)
         master.run("systemctl stop keepalived")
         self.served_by(backup)
+
+
+class Tools(LabTest):
+    """What monitoring plug-ins and roles do to keepalived after the import."""
+
+    host_count = 1
+
+    @classmethod
+    def prepare(cls) -> None:
+        (host,) = cls.hosts
+        start_keepalived(host, conf(150, "/bin/true"))
+        wait_until("keepalived is master", lambda: holds(host))
+        host.run(IMPORT)
+
+    def test_1_monitoring_finds_the_placeholder_and_does_not_end_it(self) -> None:
+        (host,) = self.hosts
+        pid = host.run("pidof keepalived").strip()
+        self.assertEqual(host.run("pgrep -f ^/usr/sbin/keepalived").strip(), pid)
+
+        for signal in (10, 12, 34, 36, 64):
+            host.run(f"kill -{signal} {pid}")
+            host.wait_for(f"journalctl -u keepalived | grep 'no dump on signal {signal}.*crm status'")
+        host.run(f"kill -HUP {pid}")
+        host.wait_for("journalctl -u keepalived | grep 'SIGHUP.*systemctl reload keepalived'")
+        self.assertEqual(host.run("pidof keepalived").strip(), pid)
+        self.assertTrue(holds(host))
+
+    def test_2_a_reload_logs_an_ignored_line_and_leaves_the_unit_enabled(self) -> None:
+        (host,) = self.hosts
+        text = conf(150, "/bin/true").replace(f"{VIP}/24", f"{VIP}/24\n192.0.2.888/24")
+        line = text.splitlines().index("192.0.2.888/24") + 1
+        host.write(CONF, text)
+        host.run("systemctl reload keepalived")
+
+        host.wait_for(f"journalctl -u keepalived | grep 'WARNING: {CONF}:{line}: '")
+        self.assertEqual(state_of_unit(host), "enabled")
+        self.assertNotIn("unit-enabled", host.attempt("crm --json cluster health").output)
+
+    def test_3_the_status_says_how_to_end_a_stop(self) -> None:
+        (host,) = self.hosts
+        host.run("systemctl stop keepalived")
+        host.wait_for("crm status | grep 'systemctl start keepalived'")
+
+    def test_4_the_enabled_unit_starts_keepalived_only_without_crm(self) -> None:
+        (host,) = self.hosts
+        host.reboot()
+        wait_until("the address is back", lambda: holds(host))
+        self.assertFalse(runs_real_keepalived(host))
+
+        host.run("crm -w node standby")
+        host.wait_for("test ! -e /run/systemd/system/keepalived.service.d/zz-crm-placeholder.conf")
+        host.run("systemctl daemon-reload; systemctl start keepalived")
+        self.assertFalse(runs_real_keepalived(host))
+        host.wait_for("journalctl -u keepalived | grep 'crm has replaced keepalived'")
+
+        host.run("crm cluster stop; apt-get -qy remove crm")
+        host.reboot()
+        wait_until("keepalived serves", lambda: holds(host) and runs_real_keepalived(host))
 
 
 class OneHost(LabTest):

@@ -19,7 +19,7 @@ FILES = {
     - template: {src: keepalived.conf.j2, dest: /etc/keepalived/keepalived.conf, validate: keepalived -t -f %s}
       notify: reload
     - systemd: {name: nginx, state: started, enabled: true}
-    - systemd: {name: keepalived, state: started, enabled: "{{ at_boot }}"}
+    - systemd: {name: keepalived, state: started, enabled: true}
   handlers:
     - name: reload
       systemd: {name: keepalived, state: reloaded}
@@ -52,8 +52,8 @@ def advice(host: Host, code: str) -> list[str]:
 
 class FromKeepalived(MigrationDay):
     @classmethod
-    def play(cls, *addresses: str, at_boot: bool = False) -> tuple[str, ...]:
-        variables = json.dumps({"addresses": addresses, "at_boot": at_boot})
+    def play(cls, *addresses: str) -> tuple[str, ...]:
+        variables = json.dumps({"addresses": addresses})
         return changed_hosts(run_playbook(cls.lab, cls.lab.directory, "-e", variables))
 
     @classmethod
@@ -64,7 +64,7 @@ class FromKeepalived(MigrationDay):
             host.write("/etc/keepalived/site.inc", "# Local settings\n")
         on_each(cls.hosts, lambda host: host.apt_install("python3-apt"))
 
-        cls.play(VIP, at_boot=True)
+        cls.play(VIP)
         cls.hosts[0].wait_for(holds(VIP))
         cls.hosts[1].wait_for(f"! {holds(VIP)}")
         cls.start_client()
@@ -77,13 +77,15 @@ class FromKeepalived(MigrationDay):
             master.run(next(line for line in invitation.splitlines() if "--token" in line))
             self.wait_until_healthy()
 
-    def test_2_the_enabled_unit_is_a_problem(self) -> None:
+    def test_2_the_enabled_unit_is_a_problem_only_without_its_guard(self) -> None:
+        master = self.hosts[0]
         with self.undisturbed():
-            self.assertEqual(self.play(VIP, at_boot=True), BOTH)
-            self.assertEqual(advice(self.hosts[0], "unit-enabled"), [f"run 'systemctl disable keepalived.service' on {name}" for name in BOTH])
-
-            self.assertEqual(self.play(VIP), BOTH)
             self.assertEqual(self.play(VIP), ())
+
+            master.run("rm /etc/systemd/system/keepalived.service.d/crm-replaced.conf; systemctl daemon-reload")
+            (command,) = advice(master, "unit-enabled")
+            self.assertIn("on node1, repeat 'crm import", command)
+            master.run(f"crm import {CONF} --apply")
             self.wait_until_healthy()
 
     def test_3_a_reload_applies_the_change(self) -> None:

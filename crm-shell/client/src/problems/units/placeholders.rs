@@ -1,4 +1,5 @@
-//! The units of daemons that the cluster has replaced. At boot, such a unit starts the real daemon.
+//! The units of daemons that the cluster has replaced. At boot, such a unit starts the real daemon, unless
+//! the import has guarded it.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,9 @@ pub(super) fn check(
             let text = format!(
                 "{unit} is enabled on {node}: after a reboot, the daemon that the cluster has replaced would run beside it"
             );
-            let help = format!("run 'systemctl disable {unit}' on {node}");
+            let help = format!(
+                "on {node}, repeat 'crm import FILE --apply', or run 'systemctl disable {unit}'"
+            );
             survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
         }
     }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::downtime::{Coverage, Downtime};
 use super::log::Log;
+use super::renames::Lineage;
 use super::services::{Catalog, Running};
 use super::types::{Bounds, Cause, Class, Incident, OutageKind};
 use super::{Analysis, compose, words};
@@ -154,6 +155,21 @@ impl Analysis {
         let incidents = incidents.into_iter().map(Incident::summary).collect();
         (Index { checkpoint: end, coverage, incidents }, records)
     }
+}
+
+/// Applies the renames since the checkpoint to an archived incident.
+pub fn rename(incident: &mut Incident, lineage: &Lineage) {
+    let mut is_changed = false;
+    for outage in &mut incident.outages {
+        let present = lineage.present_id(&outage.service, 0).to_owned();
+        is_changed |= present != outage.service;
+        outage.service = present;
+    }
+
+    if is_changed {
+        incident.impact = words::impact(&incident.cause, &incident.outages);
+    }
+    lineage.add_ids(incident);
 }
 
 /// Ends or prolongs the outages of an archived incident that were open at the checkpoint.

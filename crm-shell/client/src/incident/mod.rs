@@ -5,7 +5,7 @@
 //!
 //! | stage | module |
 //! | --- | --- |
-//! | index the events and the configuration | `log`, `services` |
+//! | index the events and the configuration | `log`, `services`, `renames` |
 //! | find the history of each service's state | `downtime`, `spans` |
 //! | follow each event's causes back to a first cause | `threads`, `contact` |
 //! | decide what has happened to a lost node | `loss` |
@@ -23,6 +23,7 @@ mod log;
 mod loss;
 mod outages;
 mod phases;
+mod renames;
 mod render;
 mod services;
 mod source;
@@ -81,9 +82,11 @@ impl Analysis {
         let initial = if log.skipped.is_empty() { &checkpoint.running[..] } else { &[] };
         let mut downtime = Downtime::new(&log, &catalog, &nodes, initial);
         let mut history = ServiceHistory::default();
-        history.coverage = downtime.coverage(&log, &catalog).after(earlier);
+        history.coverage =
+            downtime.coverage(&log, &catalog).after(earlier.renamed(&catalog.lineage));
 
         for incident in &mut incidents {
+            archive::rename(incident, &catalog.lineage);
             archive::resume(incident, &log, &catalog, &downtime);
             for outage in &incident.outages {
                 history.add(outage.clone(), incident.class == Class::Planned);
@@ -107,6 +110,7 @@ impl Analysis {
         }
 
         for mut incident in explanations.into_values() {
+            catalog.lineage.add_ids(&mut incident);
             note_unobserved(&mut incident, &history.coverage);
             incidents.push(incident);
         }

@@ -11,6 +11,7 @@ use crm_lrm::operation::signals_failures;
 use serde::{Deserialize, Serialize};
 
 use super::log::{Fact, Log};
+use super::renames::Lineage;
 use super::spans::{OPEN, Span};
 
 /// A top-level resource.
@@ -52,6 +53,8 @@ pub struct Running {
 pub struct Catalog {
     pub services: Vec<Service>,
     pub parts: Vec<Part>,
+    /// Services have their present names.
+    pub lineage: Lineage,
     /// What the status has as active, and by when it had been started.
     pub running: Vec<(Running, Option<u64>)>,
     /// The nodes that the status has as members.
@@ -125,6 +128,9 @@ impl Catalog {
             catalog.has_time_rules = objects.any(|element| element.name() == "date_expression");
         }
 
+        let is_configured = |id: &str| catalog.named(id).or(catalog.part_of(id)).is_some();
+        catalog.lineage = Lineage::new(log, is_configured);
+
         let is_rename = |fact: &&Fact<'_>| fact.is(Code::Renamed) || fact.is(Code::RenamedInPlace);
         for fact in log.facts.iter().rev().filter(is_rename) {
             catalog.add_rename(&fact.resource, &fact.action);
@@ -183,10 +189,15 @@ impl Catalog {
         self.services_by_name.get(service).copied()
     }
 
+    /// The service that had this name at `time`.
+    pub fn named_at(&self, service: &str, time: u64) -> Option<usize> {
+        self.named(self.lineage.present_id(service, time))
+    }
+
     /// The service that the record of a state is about. It may have been renamed or regrouped since.
     pub fn service_of_state(&self, record: &Fact<'_>) -> Option<usize> {
         let mut parts = std::iter::once(&record.resource).chain(&record.active);
-        self.named(&record.resource)
+        self.named_at(&record.resource, record.time)
             .or_else(|| parts.find_map(|part| self.service_of(part, record.time)))
     }
 
@@ -256,11 +267,12 @@ impl Catalog {
 
     /// The service that some parts had before a commit.
     fn add_former_service(&mut self, regrouping: &Fact<'_>) {
+        let present = self.lineage.present_id(&regrouping.resource, regrouping.time).to_owned();
         for name in &regrouping.active {
             let part = self.known_part(name);
-            let service = self.named(&regrouping.resource).unwrap_or_else(|| {
+            let service = self.named(&present).unwrap_or_else(|| {
                 let service = self.services.len();
-                self.add_service(&regrouping.resource, (false, None), false);
+                self.add_service(&present, (false, None), false);
                 self.services[service].circle = self.services[self.parts[part].service].circle;
                 service
             });
@@ -275,7 +287,8 @@ impl Catalog {
         }
 
         let service = self.services.len();
-        self.add_service(&record.resource, (false, None), false);
+        let present = self.lineage.present_id(&record.resource, record.time).to_owned();
+        self.add_service(&present, (false, None), false);
 
         // A group or a clone is listed with its members.
         let members = record.active.iter().filter(|name| **name != record.resource);

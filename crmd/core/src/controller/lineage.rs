@@ -1,7 +1,7 @@
-//! The events that record which primitives a commit has renamed or regrouped. Earlier events have their former IDs, and the
+//! The events that record which resources a commit has renamed or regrouped. Earlier events have their former IDs, and the
 //! new configuration does not tell which services they formed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::event::Code;
 use crm_api::proto::Event;
@@ -21,14 +21,23 @@ pub fn events(before: &Element, after: &Element, renames: &Renames) -> Vec<Event
     for (&primitive, &service) in &former {
         // The history takes a deleted primitive for a service of its own.
         let next = present.get(renames.new_id(primitive)).copied().unwrap_or(primitive);
-        if next != service {
+        if next != renames.new_id(service) {
             departures.entry(service).or_default().push(primitive.into());
         }
     }
 
     let regroupings = departures.into_iter().map(|(service, members)| regrouping(service, members));
-    let renamed = renames.iter().filter(|(old, _)| former.contains_key(old));
-    regroupings.chain(renamed.map(|(old, new)| rename(after, old, new))).collect()
+    let mut all = Vec::from_iter(regroupings);
+
+    let former_services = BTreeSet::from_iter(former.values().copied());
+    for (old, new) in renames.iter() {
+        if former.contains_key(old) {
+            all.push(rename(rename_code(after, old, new), old, new));
+        } else if former_services.contains(old) {
+            all.push(rename(Code::Regrouped, old, new));
+        }
+    }
+    all
 }
 
 fn services(cib: &Element) -> Services<'_> {
@@ -48,10 +57,12 @@ fn regrouping(service: &str, members: Vec<String>) -> Event {
     Event { resource: service.into(), active: members, ..Event::new(Code::Regrouped, "", text) }
 }
 
-fn rename(cib: &Element, old: &str, new: &str) -> Event {
+fn rename_code(cib: &Element, old: &str, new: &str) -> Code {
     let is_in_place = changes::renames(cib).any(|renamed| renamed.old == old && renamed.new == new);
-    let code = if is_in_place { Code::RenamedInPlace } else { Code::Renamed };
+    if is_in_place { Code::RenamedInPlace } else { Code::Renamed }
+}
 
+fn rename(code: Code, old: &str, new: &str) -> Event {
     let text = format!("{old} is renamed to {new}");
     Event { resource: old.into(), action: new.into(), ..Event::new(code, "", text) }
 }
@@ -69,6 +80,18 @@ mod tests {
         });
         let resources = format!("<resources><group id='web'>{members}</group>{others}</resources>");
         parse(&format!("<cib><configuration>{resources}</configuration><status/></cib>")).unwrap()
+    }
+
+    #[test]
+    fn a_renamed_service_loses_no_members() {
+        let before = cib("ip app", "mail");
+        let renames = Renames::from_iter([("mail", "post"), ("web", "site")]);
+
+        let events = events(&before, &renames.applied_to(&before), &renames);
+        let fields = events.iter().map(|event| {
+            format!("{} {} {} {:?}", event.code, event.resource, event.action, event.active)
+        });
+        assert_eq!(Vec::from_iter(fields), ["renamed mail post []", "regrouped web site []"]);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::lives::Life;
 use super::states::State;
 use crate::incident::log::Log;
+use crate::incident::renames::Lineage;
 use crate::incident::services::Catalog;
 use crate::incident::spans::{self, OPEN, Span};
 
@@ -124,6 +125,26 @@ impl Coverage {
             }
         }
         coverage
+    }
+
+    /// Gives the services of an archive their present names.
+    pub fn renamed(self, lineage: &Lineage) -> Coverage {
+        let present = |name: &str| lineage.present_id(name, 0).to_owned();
+        let mut renamed =
+            Coverage { observed: self.observed, now: self.now, ..Coverage::default() };
+
+        for (name, time) in self.services {
+            let first = renamed.services.entry(present(&name)).or_insert(time);
+            *first = time.min(*first);
+        }
+        for (name, stays) in self.stays {
+            unite(renamed.stays.entry(present(&name)).or_default(), stays);
+        }
+        for (name, spans) in self.unmonitored {
+            let all = renamed.unmonitored.entry(present(&name)).or_default();
+            *all = spans::union(all.iter().copied().chain(spans));
+        }
+        renamed
     }
 
     /// Adds what an earlier part of the history has observed.

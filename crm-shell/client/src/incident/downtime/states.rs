@@ -36,9 +36,11 @@ pub fn find(log: &Log<'_>, catalog: &Catalog) -> Vec<State> {
                 if !open.contains_key(name) =>
             {
                 let services = match code {
-                    Code::Unmonitored => {
-                        fact.active.iter().filter_map(|name| catalog.named(name)).collect()
-                    }
+                    Code::Unmonitored => fact
+                        .active
+                        .iter()
+                        .filter_map(|name| catalog.named_at(name, fact.time))
+                        .collect(),
                     _ => Vec::from_iter(catalog.service_of_state(fact)),
                 };
                 let span = (fact.time.saturating_sub(fact.duration), OPEN);

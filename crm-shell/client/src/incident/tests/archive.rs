@@ -6,6 +6,11 @@ const DAY: u64 = 86_400_000;
 
 /// The analysis of n2 at each of these times is archived, except the last.
 fn in_stages(story: &Story, times: &[u64]) -> Analysis {
+    in_stages_with(story, times, |_| cib())
+}
+
+/// The same, with the configuration of each time.
+pub fn in_stages_with(story: &Story, times: &[u64], cib_at: impl Fn(u64) -> Element) -> Analysis {
     let mut whole = story.merged();
     for (seq, entry) in
         (1..).zip(whole.entries.iter_mut().filter(|it| it.recorded_by.contains(&"n2".into())))
@@ -19,7 +24,7 @@ fn in_stages(story: &Story, times: &[u64]) -> Analysis {
         let mut part = whole.clone();
         part.entries.retain(|it| it.event.time_ms <= T0 + time);
         index.checkpoint.trim(&mut part);
-        Analysis::after(index, &part, Some(&cib()), T0 + time)
+        Analysis::after(index, &part, Some(&cib_at(*time)), T0 + time)
     })
 }
 

@@ -1,5 +1,8 @@
 //! Renamed and regrouped resources. [`cib`] is the configuration after the change.
 
+use crm_core::model::change::Renames;
+
+use super::archive::in_stages_with;
 use super::*;
 
 impl Story {
@@ -16,6 +19,16 @@ impl Story {
         event.resource = "former".into();
         event.action = new.into();
         commit
+    }
+
+    /// One commit renames groups or clones.
+    fn rename_services(&mut self, time: u64, renames: &Renames) {
+        self.by(ALL).add(time, Code::Commit, "n1", &[]);
+        for (old, new) in renames.iter() {
+            let event = self.add(time, Code::Regrouped, "", &[]);
+            event.resource = old.into();
+            event.action = new.into();
+        }
     }
 
     /// Until `time`, these primitives were part of `service`.
@@ -105,4 +118,47 @@ fn a_rename_that_was_not_kept_ends_its_outage_under_the_other_id() {
     story.op(20_300, "demote", "db", "n1", plan);
     story.op(22_000, "promote", "main-db", "n1", plan);
     assert_eq!(story.periods("db-clone"), ["0 Up n1", "20 Stopped", "22 Up n1"]);
+}
+
+#[test]
+fn the_history_follows_a_renamed_service_into_and_out_of_the_archive() {
+    let swap = Renames::from_iter([("web", "db-clone"), ("db-clone", "web")]);
+    for renames in [Renames::one("shop", "web"), swap] {
+        let (mut story, _) = Story::failover();
+        let expected = story.analyze();
+        story.rename_services(300_000, &renames);
+
+        let former = renames.inverse().applied_to(&cib());
+        let cib_at = |time| if time < 300_000 { former.clone() } else { cib() };
+        for times in [&[1_000_000][..], &[200_000, 1_000_000], &[200_000, 400_000, 1_000_000]] {
+            let analysis = in_stages_with(&story, times, cib_at);
+            assert_eq!(analysis.availability(None, None), expected.availability(None, None));
+
+            for name in renames.iter().flat_map(<[&str; 2]>::from) {
+                assert_eq!(analysis.find(name).unwrap().impact, expected.incidents[0].impact);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_service_keeps_the_outage_of_a_former_member_through_two_renames() {
+    let mut story = Story::new();
+    story.fail(100_000, "monitor", "member", "n1", 0);
+    story.regroup(200_000, "shop", "member");
+    story.rename_services(300_000, &Renames::one("shop", "front"));
+    story.rename_services(400_000, &Renames::one("front", "web"));
+    assert_eq!(story.only().impact, "web was down for 1m40s to 1m50s");
+
+    story.rename_services(500_000, &Renames::one("web", "not-kept"));
+    assert_eq!(story.only().impact, "web was down for 1m40s to 1m50s");
+}
+
+#[test]
+fn both_ids_of_a_renamed_member_select_its_incident() {
+    let mut story = Story::new();
+    story.fail(100_000, "monitor", "app", "n1", 0);
+    story.rename(200_000, Code::RenamedInPlace, "app");
+
+    assert_eq!(story.only().resources, ["app", "former", "web"]);
 }

@@ -182,12 +182,8 @@ impl<'a> Parts<'_, 'a> {
         let outages: Vec<_> = found.iter().map(|found| found.outage.clone()).collect();
         let nodes = self.nodes();
         let steps = steps::steps(log, &told, self.verdict, &nodes);
-        let began_ms = if self.verdict.is_some_and(|it| !it.lost.is_empty()) {
-            // A reset that no other node has seen is recorded only after the boot.
-            anchor.time.saturating_sub(if anchor.is(Code::Started) { anchor.interval } else { 0 })
-        } else {
-            log.facts[root].time
-        };
+        let loss = self.verdict.filter(|verdict| !verdict.lost.is_empty());
+        let began_ms = loss.map_or(log.facts[root].time, |verdict| verdict.time);
         let began_ms = steps.first().map_or(began_ms, |it| it.time_ms.min(began_ms));
         let is_open =
             outages.iter().any(|it| it.ended.is_none() && it.kind != OutageKind::Disabled);
@@ -200,7 +196,7 @@ impl<'a> Parts<'_, 'a> {
             class: self.class(&cause, !outages.is_empty()),
             began_ms,
             ended_ms: (!is_open).then_some(last),
-            title: words::title(&cause),
+            title: self.verdict.map_or_else(|| words::title(&cause), Verdict::title),
             impact: words::impact(&cause, &outages),
             resources: self
                 .resources()

@@ -9,7 +9,7 @@ use super::downtime::Nodes;
 use super::log::{Fact, LATENCY_MS, Log};
 use super::threads::{Kind, Threads};
 use super::types::{Cause, Loss};
-use super::words::{clock, duration, some};
+use super::words::{clock, duration, some, title};
 
 /// The most events of one thread that are weighed. The first ones decide.
 const MAX_EVIDENCE: usize = 4096;
@@ -23,8 +23,23 @@ pub struct Verdict<'a> {
     pub lost: Vec<&'a str>,
     /// The earliest time at which they may have failed.
     began: u64,
+    /// The date of the incident, if nodes are lost.
+    pub time: u64,
+    /// What looks like the crash of a daemon may have been a hang of its machine.
+    may_have_hung: bool,
     pub evidence: Vec<String>,
     pub unknown: Vec<String>,
+}
+
+impl Verdict<'_> {
+    pub fn title(&self) -> String {
+        match &self.cause {
+            Cause::DaemonCrash { node } if self.may_have_hung => {
+                format!("{node} hung, or its daemon was killed")
+            }
+            cause => title(cause),
+        }
+    }
 }
 
 /// The verdicts by thread.
@@ -213,6 +228,8 @@ impl<'a> Case<'_, 'a> {
             anchor,
             lost,
             began: self.log.facts[anchor].began(),
+            time: self.log.facts[anchor].time,
+            may_have_hung: false,
             evidence: Vec::new(),
             unknown: Vec::new(),
         }
@@ -299,6 +316,8 @@ impl<'a> Case<'_, 'a> {
                 "The machine {fate}, and a new daemon started at {}{reason}.",
                 clock(start.time)
             ));
+            verdict.may_have_hung =
+                started_at.and_then(|at| self.nodes.possible_hang(at)).is_some();
             return if end == Some(PreviousEnd::Crash) {
                 Fate::Daemon(DaemonFault::Crash)
             } else {
@@ -423,6 +442,7 @@ impl<'a> Case<'_, 'a> {
             let mut signs = earlier.filter(|it| it.is_recorded_by(node) && !it.is(Code::Stalled));
             verdict.began =
                 signs.next().map(Fact::began).max(fact.last_alive()).unwrap_or(self.log.since);
+            verdict.time = self.nodes.failure_time(anchor);
         } else {
             verdict.evidence.push(format!("{}.", fact.text));
         }

@@ -148,6 +148,18 @@ pub fn title(cause: &Cause) -> String {
                 outcome(*exit_code, *timed_out, reason)
             )
         }
+        // It had ended before, and the demotion was only the first to report that.
+        Cause::OperationFailed {
+            node,
+            resource,
+            action,
+            exit_code: Some(7),
+            timed_out: false,
+            reason,
+            ..
+        } if action == "demote" => {
+            format!("{resource} failed on {node}: {}", outcome(Some(7), false, reason))
+        }
         Cause::OperationFailed { node, resource, action, exit_code, timed_out, reason, .. } => {
             format!(
                 "{action} of {resource} failed on {node}: {}",

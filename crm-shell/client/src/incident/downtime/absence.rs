@@ -278,6 +278,23 @@ impl<'l, 'a> Nodes<'l, 'a> {
 
     /// When the predecessor of the daemon that starts at `at` was last known to run.
     fn last_alive(&self, at: usize) -> u64 {
+        let last_write = self.log.facts[at].last_alive();
+        self.last_event(at).map(Fact::began).max(last_write).unwrap_or(self.log.since)
+    }
+
+    /// The date of a failure that only the start at `at` reports: the last sign of life before it.
+    pub fn failure_time(&self, at: usize) -> u64 {
+        if let Some((from, _)) = self.possible_hang(at) {
+            return from;
+        }
+
+        let start = &self.log.facts[at];
+        let last_write = start.time.saturating_sub(start.interval);
+        self.last_event(at).map_or(last_write, |event| event.time.max(last_write))
+    }
+
+    /// The last event of the predecessor of the daemon that starts at `at`.
+    fn last_event(&self, at: usize) -> Option<&'l Fact<'a>> {
         let start = &self.log.facts[at];
         let own = self.during(self.by_recorder.get(start.subject()), (0, start.time));
 
@@ -287,9 +304,7 @@ impl<'l, 'a> Nodes<'l, 'a> {
             !(fact.is(Code::Stalled) || is_early_view && fact.time + LATE_ACCOUNT_MS >= start.time)
         };
         let earlier = own.iter().rev().filter(|other| **other < at).take(MAX_EVENTS);
-        let last_event = earlier.map(|other| &self.log.facts[*other]).find(is_sign);
-
-        last_event.map(Fact::began).max(start.last_alive()).unwrap_or(self.log.since)
+        earlier.map(|other| &self.log.facts[*other]).find(is_sign)
     }
 
     /// A daemon reports that its predecessor did not stop in an orderly way.

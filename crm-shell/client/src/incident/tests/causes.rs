@@ -576,3 +576,37 @@ fn a_stop_without_an_event_is_planned_if_the_configuration_has_a_time_rule() {
     let analysis = Analysis::new(&story.merged(), Some(&timed), T0 + 200_000);
     assert_eq!(analysis.incidents.last().unwrap().class, Class::Planned);
 }
+
+/// n1 last writes its sign of life at 200 s, records an event at 250 s, and starts again without a supervisor's account.
+fn unseen_end(end: &str, time: u64) -> Incident {
+    let mut story = Story::new();
+    story.by("n1").add(250_000, Code::Commit, "n1", &[]);
+
+    let start = story.add(time, Code::Started, "n1", &[]);
+    start.action = end.into();
+    start.interval_ms = time - 200_000;
+    story.only()
+}
+
+#[test]
+fn an_unseen_end_is_not_dated_before_the_last_event_of_its_node() {
+    for (end, time) in [("crash", 270_000), ("crash", 300_000), ("reset", 300_000)] {
+        assert_eq!(unseen_end(end, time).began_ms, T0 + 250_000, "{end} {time}");
+    }
+}
+
+#[test]
+fn a_possible_hang_of_the_machine_is_not_called_a_crash() {
+    assert_eq!(unseen_end("crash", 300_000).title, "n1 hung, or its daemon was killed");
+    assert_eq!(unseen_end("crash", 270_000).title, "the daemon of n1 crashed");
+}
+
+#[test]
+fn a_demotion_that_finds_nothing_running_is_not_blamed() {
+    let mut story = Story::new();
+    story.fail(100_000, "demote", "db", "n1", 0);
+    assert_eq!(story.only().title, "demote of db failed on n1: exit code 1");
+
+    story.entries.last_mut().unwrap().event.exit_code = Some(7);
+    assert_eq!(story.only().title, "db failed on n1: it was not running");
+}

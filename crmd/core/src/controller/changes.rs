@@ -51,7 +51,11 @@ pub fn on_commit(
         }
     }
 
-    for event in lineage::events(before, cx.document(), &renames) {
+    let recorded = match cx.all_support(Capability::Release05) {
+        true => renames.clone(),
+        false => lineage::with_services(before, cx.document(), &renames),
+    };
+    for event in lineage::events(before, cx.document(), &recorded) {
         out.record(event);
     }
     renames

@@ -38,9 +38,26 @@ Without a command, crm opens a prompt on a terminal, or reads commands from stan
 Exit status: 0 success, 1 failure, 2 usage error.
 ";
 
+/// The commands that the guides teach, with the question that each one answers.
+const FIRST_COMMANDS: [(&str, &str); 5] = [
+    ("status", "What runs where, and is it protected?"),
+    ("cluster health", "Is anything wrong, and what should I do?"),
+    ("why", "Why does a resource run there, or nowhere?"),
+    ("incident", "What has happened, and for how long were services down?"),
+    ("assess", "What would happen if something failed?"),
+];
+
 /// The help of a level: its commands, one a line.
 pub fn level(level: Level) -> String {
     let mut out = format!("{}\n\n", title(level));
+    if level == Level::Root {
+        out.push_str("Start with:\n");
+        for (command, question) in FIRST_COMMANDS {
+            out.push_str(&format!("  {command:14}  {question}\n"));
+        }
+        out.push('\n');
+    }
+
     let width = available(level).map(|c| c.name.len()).max().unwrap_or(0);
     let line = |c: &Command| format!("  {:width$}  {}\n", c.name, c.about);
     let (levels, commands): (Vec<&Command>, Vec<&Command>) =
@@ -304,6 +321,19 @@ fn capital(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_overview_begins_with_commands_that_exist() {
+        let overview = level(Level::Root);
+        assert!(overview.starts_with("crm: the cluster shell\n\nStart with:\n  status "));
+        assert!(!level(Level::Cluster).contains("Start with:"));
+
+        for (command, _) in FIRST_COMMANDS {
+            let words: Vec<String> = command.split(' ').map(String::from).collect();
+            let help = topic(Level::Root, &words).unwrap();
+            assert!(help.starts_with(&format!("{command}: ")), "{help}");
+        }
+    }
 
     #[test]
     fn there_is_help_for_everything() {

@@ -39,6 +39,9 @@ pub struct Alarm {
     /// When it has ended recently.
     #[serde(default)]
     ends: Vec<i64>,
+    /// When the episodes with those ends had begun, by their ends.
+    #[serde(default)]
+    beginnings: BTreeMap<i64, i64>,
     /// The last of those was the only message of a repaired failure.
     #[serde(default)]
     was_repaired: bool,
@@ -79,6 +82,7 @@ impl Alarm {
             subject,
             episode: Episode::default(),
             ends: Vec::new(),
+            beginnings: BTreeMap::new(),
             was_repaired: false,
             last_message: None,
             told_services: BTreeSet::new(),
@@ -137,6 +141,7 @@ impl Alarm {
         timer: &mut Timer,
     ) -> Option<Message> {
         self.ends.retain(|ended| view.now - ended < REPETITION_S);
+        self.beginnings.retain(|ended, _| self.ends.contains(ended));
         self.told_operations.retain(|told| failed_resources(cause).any(|own| own == told));
 
         if cause.is_active() {
@@ -299,7 +304,7 @@ impl Alarm {
 
         if keeps_returning && !self.episode.is_repeating && *verdict == Verdict::Right {
             self.episode.is_repeating = true;
-            self.episode.since = self.ends.first().copied();
+            self.episode.since = self.beginnings.values().chain(&self.ends).min().copied();
             let text = text::repeating(&self.account(cause, view), self.ends.len() + 1);
             self.retell(Vec::new());
             return self.send(Label::Warning, &text, cause, view);
@@ -314,6 +319,7 @@ impl Alarm {
         let message = self.send(label, &text, cause, view);
 
         self.ends.push(view.now);
+        self.beginnings.extend(self.episode.since.map(|since| (view.now, since)));
         self.was_repaired = is_repaired;
         self.episode = Episode::default();
         message

@@ -230,11 +230,13 @@ impl Account<'_> {
 
     fn ending(&self, subject: String) -> Text {
         let cause = self.failure.map_or(self.title, |failure| &failure.title);
+        // The alarm can be older than the failure whose cause and impact follow.
+        let began = self.failure.map(|failure| failure.began).or(self.since);
         let cleanup = self.cause.with_role(Role::FailedOperation).next().map(advice);
 
         let lines = [
             ("Now", self.states()),
-            ("Began", self.since.map(offset_time)),
+            ("Began", began.map(offset_time)),
             ("Cause", beyond(&subject, [cause.into()])),
             ("Impact", self.failure.and_then(|failure| failure.impact.clone())),
             ("To do", cleanup),

@@ -1,5 +1,7 @@
 //! Repaired failures, repetitions and clocks.
 
+use crm_client::describe::offset_time;
+
 use super::*;
 
 fn repaired(crashes: &[Failure]) -> View {
@@ -34,6 +36,16 @@ fn its_repetition_is_an_alarm_that_reports_only_a_lasting_outage() {
             "1990 service/web RESOLVED: web is up; it was: web failed on n1",
         ]
     );
+}
+
+#[test]
+fn a_repetition_dates_from_the_first_failure_and_its_end_from_the_last() {
+    let crashes = [crash(0), crash(15)];
+    let messages = run(&[(15, repaired(&crashes[..1])), (9000, repaired(&crashes))]);
+
+    let [_, (_, repetition), (_, end)] = &messages[..] else { panic!("{messages:?}") };
+    assert!(repetition.body.contains(&format!("Since: {}", offset_time(0))), "{repetition:?}");
+    assert!(end.body.contains(&format!("Began: {}", offset_time(15))), "{end:?}");
 }
 
 #[test]

@@ -89,7 +89,7 @@ pub enum Fencing {
     /// It can reset only the node on which it runs.
     OnlyItself,
     /// It reports success without acting on its target.
-    Pretended,
+    Simulated,
 }
 
 /// Whether an agent depends on the ID of its resource, as for the name of a PID file or of a node attribute.

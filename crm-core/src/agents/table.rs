@@ -125,7 +125,7 @@ pub(super) static AGENTS: &[(&[&str], Facts)] = &[
     (&["external/ssh", "ssh"], fence_agent(Fencing::Login)),
     (&["external/kdumpcheck", "fence_kdump"], fence_agent(Fencing::CrashDump)),
     (&["suicide"], fence_agent(Fencing::OnlyItself)),
-    (&["fence_dummy", "fence_heuristics_ping", "null"], fence_agent(Fencing::Pretended)),
+    (&["fence_dummy", "fence_heuristics_ping", "null"], fence_agent(Fencing::Simulated)),
 ];
 
 const fn web_server(check: Check) -> Facts {

@@ -28,7 +28,7 @@ pub fn shortcoming(kind: &str, is_reachable: bool) -> Option<&'static str> {
 
 /// Whether an agent reports success without acting on its target.
 pub fn fences_nothing(kind: &str) -> bool {
-    Facts::of(kind).fencing() == Some(Fencing::Pretended)
+    Facts::of(kind).fencing() == Some(Fencing::Simulated)
 }
 
 /// The parameters that identify the machine of an agent for a management controller, which can fence only that one.

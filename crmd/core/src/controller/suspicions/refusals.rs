@@ -27,9 +27,9 @@ pub(super) fn applies(cx: &Context, node: NodeId, device: &FenceDevice) -> bool 
 /// The device has called the node off while that was running.
 pub(super) fn add(cx: &Context, node: NodeId, device: &FenceDevice, out: &mut Outbox) {
     // A stand-in for tests watches no machine, and is reported as such.
-    let is_pretended = Facts::of(&device.agent.kind).fencing() == Some(Fencing::Pretended);
+    let is_simulated = Facts::of(&device.agent.kind).fencing() == Some(Fencing::Simulated);
 
-    if !is_pretended && !applies(cx, node, device) {
+    if !is_simulated && !applies(cx, node, device) {
         store(cx, node, device, Some(selection(device)), out);
     }
 }

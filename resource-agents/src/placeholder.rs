@@ -153,6 +153,11 @@ impl<'a> Placeholder<'a> {
         self.units().join(format!("{}.d/zz-crm-placeholder.conf", self.unit()))
     }
 
+    /// It tells the unit that the cluster is starting it. Only a start from outside imports the daemon's file again.
+    fn own_start_marker(&self) -> PathBuf {
+        self.drop_in().with_extension("starting")
+    }
+
     fn pid(&self) -> Option<i32> {
         let pid = fs::read_to_string(self.pid_file()).ok()?.trim().parse().ok()?;
         (has_name(pid, self.name) && is_placeholder(pid)).then_some(pid)
@@ -235,12 +240,18 @@ impl<'a> Placeholder<'a> {
         let drop_in = self.drop_in();
         let name = self.name;
         let command_line = format!("{} {}", self.executable().display(), arguments.join(" "));
+        let import = format!("\"{program}\" import --reload {name}");
+        let marker = self.own_start_marker();
+        // A file that cannot be imported is a finding. It must not keep the host from serving what it has served.
+        let import_at_start =
+            format!("-/bin/sh -c 'rm \"{}\" 2> /dev/null || exec {import}'", marker.display());
+
         let text = format!(
             "# Written by ocf:crm:check, and removed when it stops.\n\
              [Unit]\nDescription=Placeholder for {name}: the cluster serves on this node while it runs\n\
              ConditionFileNotEmpty=\n\
              [Service]\nType=exec\nPIDFile=\nExecStartPre=\nExecStartPost=\nExecStop=\nExecStopPost=\n\
-             ExecReload=\nExecReload=\"{program}\" import --reload {name}\nTimeoutStartSec=10min\n\
+             ExecStartPost={import_at_start}\nExecReload=\nExecReload={import}\nTimeoutStartSec=10min\n\
              ExecStart=\nExecStart=\"@{program}\" {command_line}\n"
         );
         drop_in.parent().map_or(Ok(()), fs::create_dir_all)?;
@@ -261,6 +272,8 @@ impl<'a> Placeholder<'a> {
             fs::write(&file, UNIT)?;
             systemctl(&["daemon-reload"])?;
         }
+
+        fs::write(self.own_start_marker(), "")?;
         systemctl(&["restart", &unit]).map(drop)
     }
 

@@ -24,7 +24,7 @@ pub fn write() -> io::Result<()> {
 [Service]
 ExecCondition=/bin/sh -c 'if test ! -e {PLACEHOLDER} && test -e "{conf}" && \
     systemctl show -p Job -p ActiveState crm.service | grep -qE "=([1-9]|activ|deactiv)"; then \
-    echo "not started: crm has replaced keepalived. To run both, remove {own} and run systemctl daemon-reload"; \
+    echo "not started: crm has replaced keepalived. In standby, run crm node online. To run both, remove {own} and run systemctl daemon-reload"; \
     exit 1; fi'
 "#,
         conf = paths::cluster_conf().display(),

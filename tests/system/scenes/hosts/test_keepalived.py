@@ -202,6 +202,21 @@ class Tools(LabTest):
         self.assertEqual(state_of_unit(host), "enabled")
         self.assertNotIn("unit-enabled", host.attempt("crm --json cluster health").output)
 
+    def test_2b_a_restart_imports_the_file_and_survives_a_broken_one(self) -> None:
+        (host,) = self.hosts
+        second = "192.0.2.101"
+        text = conf(150, "/bin/true").replace(f"{VIP}/24", f"{VIP}/24\n{second}/24")
+
+        host.write(CONF, text.replace("interface eth0", "interface eht0"))
+        host.run("systemctl restart keepalived")
+        wait_until("the address is back", lambda: holds(host))
+        host.wait_for("crm --json cluster health | grep import-outdated")
+
+        host.write(CONF, text)
+        host.run("systemctl restart keepalived")
+        host.wait_for(f"ip -o address | grep -F ' {second}/'")
+        self.assertNotIn("import-outdated", host.attempt("crm --json cluster health").output)
+
     def test_3_the_status_says_how_to_end_a_stop(self) -> None:
         (host,) = self.hosts
         host.run("systemctl stop keepalived")

@@ -41,8 +41,9 @@ pub fn apply(
     let own = membership::own_node(request, import)?;
     let running = if is_keepalived { Keepalived::find(&request.inputs[0].name)? } else { None };
     editor::settle(session)?;
-    if running.is_some() {
+    if let Some(running) = &running {
         refusal::check_cluster(session, request)?;
+        running.warn_of_interfaces(session);
     }
     if !is_keepalived {
         refusal::check_agents(import)?;

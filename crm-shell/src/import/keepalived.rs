@@ -29,6 +29,14 @@ fn is_placeholder(words: &[String]) -> bool {
     matches!(words, [_, agent, placeholder, ..] if agent == "agent" && placeholder == "placeholder")
 }
 
+/// Whether an argument of keepalived has `--snmp` or `-x`, which can follow other letters that take no value.
+fn enables_snmp(word: &str) -> bool {
+    const FLAGS: &str = "CDGILPRVXadln";
+
+    let letters = word.strip_prefix('-').unwrap_or_default();
+    word == "--snmp" || letters.trim_start_matches(|flag| FLAGS.contains(flag)).starts_with('x')
+}
+
 /// Whether the placeholder runs.
 pub fn has_placeholder() -> bool {
     machine::processes(&["keepalived"]).into_iter().any(|pid| is_placeholder(&command_line(pid)))
@@ -144,6 +152,15 @@ impl Keepalived {
         }))
     }
 
+    /// Warns of the interfaces that its command line has turned on. The translation sees only its file.
+    pub fn warn_of_interfaces(&self, session: &mut Session) {
+        if let Some(option) = self.words.iter().skip(1).find(|word| enables_snmp(word)) {
+            let text = format!("keepalived runs with {option}, but crm has no SNMP interface");
+            let help = "change the checks of keepalived's MIB to 'crm metrics' or 'crm cluster health --nagios'";
+            session.printer.say(&Message::warning(text).help(help));
+        }
+    }
+
     fn pids(&self) -> Vec<i32> {
         processes().into_iter().filter(|(_, file)| *file == self.file).map(|(pid, _)| pid).collect()
     }
@@ -206,5 +223,16 @@ impl Keepalived {
         }
         let runs = verify::until(WAIT, || !self.pids().is_empty());
         if runs { Ok(()) } else { Err("it has exited; see its log".into()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snmp_is_recognized_among_other_options() {
+        assert!(["--snmp", "-x", "-Dx"].into_iter().all(enables_snmp));
+        assert!(!["--dont-fork", "-D", "-f/etc/x.conf", "x"].into_iter().any(enables_snmp));
     }
 }

@@ -9,8 +9,9 @@ const NEWEST: usize = 100;
 const REMEMBERED: usize = 300;
 /// A failure that has ended longer ago is no news.
 const RECENT_S: i64 = 3600;
-/// The first run with a recipient may begin this long after the commit that has added it.
-const SETUP_S: i64 = 10;
+/// The first run with a recipient may begin this long after the end of a failure that has followed its addition. After a
+/// blackout, a node without quorum serves for up to a minute before it watches.
+const SETUP_S: i64 = 75;
 
 /// An incident, without the text that may not leave the cluster.
 #[derive(Clone, Debug, Default)]

@@ -95,6 +95,20 @@ fn a_failure_is_not_reported_again_when_a_node_brings_its_history() {
 }
 
 #[test]
+fn the_first_run_reports_a_failure_that_may_have_followed_the_addition_of_the_recipient() {
+    for (ended, expected) in [(40, 1), (20, 0)] {
+        let view = |now| View {
+            now,
+            ..healthy().after(&[Failure { ended: Some(ended), ..power_loss(0) }])
+        };
+        let mut alarms = Alarms::new(&view(100), Vec::new());
+
+        let messages = [100, 103].map(|now| alarms.update(&view(now)).messages.len());
+        assert_eq!(messages, [0, expected]);
+    }
+}
+
+#[test]
 fn a_step_of_the_clock_hides_no_failure() {
     let mut alarms = Alarms::new(&healthy(), Vec::new());
     let mut labels = Vec::new();

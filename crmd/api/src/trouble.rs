@@ -165,6 +165,9 @@ troubles! {
     LostCopy { nodes: Vec<String> } =
         "the configuration cannot be changed before {nodes} is back: a disk here is new or was damaged, and {nodes} \
          may have newer commits. If it is lost permanently, confirm that: {nodes:clearstate}";
+    /// So many members' disks have failed that no commit can be acknowledged.
+    TooFewDisks = "the configuration cannot be changed, because too few disks work. Fence devices and holds such as \
+                   standby are excepted";
     /// No node has an intact copy of the configuration.
     LostCopies = "the configuration cannot be changed: every copy of it was damaged, so the newest commits may be \
                   missing. Compare 'crm configure show' with a backup, then make the file accept in the directory of \

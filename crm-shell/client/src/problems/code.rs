@@ -194,7 +194,7 @@ codes! {
     NoCoordinator "no-coordinator" Warning Cluster
         "No coordinator (DC) has been elected.";
     ConfigurationReadOnly "configuration-read-only" Warning Cluster
-        "Commits are refused, because a newer configuration may exist elsewhere. Holds and repairs of fencing may still be possible.";
+        "Commits are refused, because a newer configuration may exist elsewhere, or too few disks work. Holds and repairs of fencing may still be possible.";
     ConfigurationProvisional "configuration-provisional" Warning Cluster
         "The latest commits are on too few disks, and are merged when the missing nodes return.";
     ConfigurationConflict "configuration-conflict" Warning Cluster

@@ -96,6 +96,10 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
                 format!("run 'crm cluster start' on {}, or {}", nodes.join(", "), confirm(nodes));
             (Code::ConfigurationReadOnly, "", help)
         }
+        T::TooFewDisks => {
+            let help = "repair the failed disks, or run 'crm cluster start' on a node whose disk works";
+            (Code::ConfigurationReadOnly, "", help.into())
+        }
         T::LostCopies => (Code::ConfigurationReadOnly, "", LOG.into()),
         T::NotStopped { resources } => (Code::ResourceMultipleActive, first(resources), LOG.into()),
         T::NothingPrevents | T::FencingOff => (Code::FencingDisabled, "", DEFINE_DEVICE.into()),
@@ -126,12 +130,10 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
             let help = format!("if it keeps failing, {}", confirm(std::slice::from_ref(node)));
             (Code::NodeUnclean, node, help)
         }
-        T::NotYetFenced { node } => {
-            (Code::NodeUnclean, node, "'crm history latest' shows the progress".into())
-        }
-        T::Leased { node } | T::BeingFenced { node, .. } | T::SwitchedOn { node } => {
-            (Code::NodeUnclean, node, WATCH.into())
-        }
+        T::NotYetFenced { node }
+        | T::Leased { node }
+        | T::BeingFenced { node, .. }
+        | T::SwitchedOn { node } => (Code::NodeUnclean, node, WATCH.into()),
         T::OwnWatchdog { .. } | T::NoWatchdog { .. } | T::IdleWatchdogs => {
             (Code::Watchdog, "", "'crm sbd status' shows the watchdog settings".into())
         }

@@ -157,6 +157,7 @@ fn the_sentences_of_release_0_2_are_read_and_are_still_sent() {
         "InternalError",
         "FencingContinues",
         "Condition",
+        "TooFewDisks",
     ];
     let is_released = |kind: &&str| !later.contains(kind);
     assert_eq!(kinds, SENTENCES.iter().map(|(kind, _)| *kind).filter(is_released).collect());

@@ -205,9 +205,7 @@ impl Context {
     pub fn read_only_warning(&self) -> Option<Trouble> {
         let lacks_disks =
             || self.may_commit_provisionally() && self.may_commit() && !self.cib.has_enough_disks();
-        let text = "too few disks work: except for fence devices and for holds such as standby, the configuration cannot be changed";
-        let warning =
-            self.obstacle().or_else(|| lacks_disks().then(|| Trouble::Other(text.into())));
+        let warning = self.obstacle().or_else(|| lacks_disks().then_some(Trouble::TooFewDisks));
         warning.filter(|_| !(self.ignores_quorum() && self.may_commit_provisionally()))
     }
 

@@ -70,6 +70,11 @@ class DropIns(LabTest):
         peer = next(other for other in self.hosts if other is not host)
         peer.wait_for("systemctl is-active nginx")
 
+    def test_health_names_a_masked_alias(self) -> None:
+        for verb, is_named in ("mask", True), ("unmask", False):
+            output = self.active.run(f"systemctl {verb} pacemaker; crm cluster health 2>&1")
+            self.assertEqual("pacemaker.service is masked" in output, is_named, output)
+
     def test_a_timer_counts_as_a_start_at_boot(self) -> None:
         host = self.active
         host.write("/etc/systemd/system/pacemaker.timer", "[Timer]\nOnBootSec=1d\n[Install]\nWantedBy=timers.target\n")

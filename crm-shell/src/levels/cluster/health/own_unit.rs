@@ -1,13 +1,19 @@
 //! The checks of the daemon's own unit on this node.
 
+use std::path::Path;
+
 use crm_client::access::Access;
 use crm_client::problems::{Code, Examination, Problem};
 
-use crate::systemd::property;
+use crate::systemd::{has_systemd, property};
 use crate::unit::drop_ins;
 use crate::unit::settings::{Effect, UNIT};
 
-/// Adds what the unit inherits from drop-ins of Corosync and Pacemaker.
+const ALIASES: [&str; 2] = ["corosync.service", "pacemaker.service"];
+/// Where `systemctl mask` puts its links.
+const MASKS: [&str; 2] = ["/etc/systemd/system", "/run/systemd/system"];
+
+/// Adds what the unit inherits from drop-ins of Corosync and Pacemaker, and which of their names no longer reach it.
 pub(super) fn examine(access: &mut dyn Access, examination: &mut Examination) {
     if !access.is_live() || crate::setup::remote::is_joined() {
         return;
@@ -34,6 +40,22 @@ pub(super) fn examine(access: &mut dyn Access, examination: &mut Examination) {
             drop_ins::HELP
         ));
     }
+
+    for unit in masked_aliases() {
+        examination.notes.push(format!(
+            "{unit} is masked, so 'systemctl stop {unit}' succeeds and leaves the daemon running; use {UNIT}, or run \
+             'systemctl unmask {unit}'"
+        ));
+    }
+}
+
+/// A mask replaces an alias of the unit, and systemd then takes that name for an inactive unit.
+fn masked_aliases() -> impl Iterator<Item = &'static str> {
+    let is_masked = |unit: &&str| {
+        let mut links = MASKS.iter().filter_map(|dir| Path::new(dir).join(unit).read_link().ok());
+        links.any(|target| target == Path::new("/dev/null"))
+    };
+    ALIASES.into_iter().filter(|_| has_systemd()).filter(is_masked)
 }
 
 /// Whether neither the unit nor a timer that starts it is enabled.

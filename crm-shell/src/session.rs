@@ -197,6 +197,13 @@ impl Session {
         }
     }
 
+    /// Whether the output is for a script that was written for crmsh.
+    pub(crate) fn wants_crmsh_format(&self) -> bool {
+        self.options.value("status_format") == "crmsh"
+            && !self.printer.json
+            && !std::io::stdout().is_terminal()
+    }
+
     /// Says a warning.
     pub fn warn(&mut self, text: impl Into<String>) {
         self.printer.say(&Message::warning(text));

@@ -30,10 +30,7 @@ pub fn print(session: &mut Session, words: &[String]) -> Outcome {
     }
 
     let words: Vec<String> = words.iter().filter(|word| !word.is_empty()).cloned().collect();
-    let is_for_script = session.options.value("status_format") == "crmsh"
-        && !session.printer.json
-        && !std::io::stdout().is_terminal();
-    if words.is_empty() && !is_for_script {
+    if words.is_empty() && !session.wants_crmsh_format() {
         let overview = look_at(session)?;
         if session.printer.json {
             return session.printer.print_json(&overview);
@@ -51,7 +48,7 @@ pub fn print(session: &mut Session, words: &[String]) -> Outcome {
         let exit = mon::simple_status(session.access.as_mut(), &mut sink);
         return finish(session, &sink, exit.0);
     }
-    if is_for_script || words.iter().any(|word| word.starts_with('-')) {
+    if session.wants_crmsh_format() || words.iter().any(|word| word.starts_with('-')) {
         return as_crmsh(session, &words);
     }
     with_problems(session, &words)

@@ -121,8 +121,9 @@ fn commands_to_return(keeps_corosync: bool, disabled: &BTreeSet<String>) -> Vec<
     let others: String = others.flat_map(|unit| [" ", unit]).collect();
     let mut commands = vec!["crm cluster stop".to_owned(), "crm cluster disable".into()];
     commands.extend(has_sbd.then(|| "systemctl enable sbd".into()));
-    commands
-        .push(format!("# if they were removed, install {daemons} and the package with crm_mon"));
+    commands.push(format!(
+        "# if they were removed, install {daemons} and the package with crm_mon; keep corosync.conf if you are asked"
+    ));
     commands.push(format!("systemctl enable --now {daemons}{others}"));
     commands
 }

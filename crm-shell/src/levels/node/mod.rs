@@ -469,6 +469,10 @@ fn utilization(session: &mut Session, call: &Call<'_>) -> Outcome {
 fn server(session: &mut Session, call: &Call<'_>) -> Outcome {
     let wanted = call.texts();
     let names = if wanted.is_empty() { open(session)?.now.node_names() } else { wanted };
+    if session.wants_crmsh_format() {
+        return print_host_names(session, &names);
+    }
+
     let config = crate::conf_file::read_config()?;
     let address = |name: &String| {
         crm_messaging::config::address_of(&config, name).unwrap_or_else(|| name.clone())
@@ -482,5 +486,17 @@ fn server(session: &mut Session, call: &Call<'_>) -> Outcome {
         out.push_str(&format!("{name}: {}\n", address(&name)));
     }
     session.printer.print(&out);
+    Ok(())
+}
+
+/// As crmsh does: a member's name, or the host to which a remote node's connection goes.
+fn print_host_names(session: &mut Session, nodes: &[String]) -> Outcome {
+    let cib = session.access.cib()?;
+
+    for node in nodes {
+        let connection = remote::connection(&cib, node);
+        let server = connection.and_then(|primitive| value_of(primitive, "server"));
+        session.printer.print(&format!("{}\n", server.unwrap_or(node)));
+    }
     Ok(())
 }

@@ -110,6 +110,7 @@ class Migration(LabTest):
         for host in self.hosts:
             self.assertRegex(host.run("crm status"), r"(?s)partition with quorum.*Online: \[ node1 node2 \].*Started node")
         self.assertIn("nodes available", first.run("script -qec 'crm status' /dev/null"))
+        self.assertEqual(sorted(first.run("crm node server").split()), ["node1", "node2"])
         self.assertIn("services", json.loads(first.run("crm --json status")))
 
     def return_to_pacemaker(self) -> None:

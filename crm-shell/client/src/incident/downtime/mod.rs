@@ -90,14 +90,8 @@ impl<'a> Downtime<'a> {
         state: &State,
         service: usize,
     ) -> Vec<Span> {
-        let recorders = log.facts[state.first].recorders;
-        // A state that was carried over from the archive has none.
-        if recorders.is_empty() {
-            return Vec::new();
-        }
-
-        let is_on_other_side =
-            |node: &str| log.knows(node) && !recorders.iter().any(|own| own == node);
+        let other_side = state.other_side(log);
+        let is_on_other_side = |node: &str| other_side.contains(&node);
 
         let runs_of = |part: usize| {
             let lives = self

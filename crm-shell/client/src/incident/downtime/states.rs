@@ -24,6 +24,38 @@ pub struct State {
     pub services: Vec<usize>,
 }
 
+impl State {
+    /// The nodes with a complete history that were not in the ring in which it was recorded. The lack of their copy does not
+    /// tell that, because a node's events are fetched only for the times in which it was apart.
+    pub fn other_side<'a>(&self, log: &Log<'a>) -> Vec<&'a str> {
+        let record = &log.facts[self.first];
+        let earlier = log.facts[..self.first].iter().rev();
+        let own_view =
+            earlier.filter(|fact| fact.recorders.iter().any(|node| record.is_recorded_by(node)));
+
+        let all = log.merged.recorders.iter().map(String::as_str);
+        let mut undecided: Vec<&str> =
+            all.filter(|node| log.knows(node) && !record.is_recorded_by(node)).collect();
+        let mut apart = Vec::new();
+
+        for fact in own_view {
+            let is_about_undecided = undecided.contains(&fact.subject());
+            match fact.what {
+                _ if undecided.is_empty() => break,
+                // That daemon has not met them since.
+                Some(Code::Started) if record.is_recorded_by(fact.subject()) => {
+                    apart.append(&mut undecided);
+                }
+                Some(Code::Lost) if is_about_undecided => apart.push(fact.subject()),
+                Some(Code::Joined) => {}
+                _ => continue,
+            }
+            undecided.retain(|node| *node != fact.subject());
+        }
+        apart
+    }
+}
+
 /// All states, in the order of their first events.
 pub fn find(log: &Log<'_>, catalog: &Catalog) -> Vec<State> {
     let mut states: Vec<State> = Vec::new();

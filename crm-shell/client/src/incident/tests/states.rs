@@ -81,6 +81,14 @@ fn a_service_is_not_down_while_the_other_side_of_a_partition_runs_it() {
 }
 
 #[test]
+fn a_member_whose_copy_of_a_state_was_not_fetched_does_not_refute_it() {
+    let mut story = Story::new();
+    story.by("n1").state(Code::ServiceDown, 65_000, 100_000);
+
+    assert_eq!(story.downtime().0, 45);
+}
+
+#[test]
 fn a_failure_after_maintenance_may_be_as_old_as_that() {
     let mut story = Story::new();
     story.state(Code::Unmonitored, 100_000, 202_000);

@@ -43,7 +43,7 @@ pub fn apply(
     editor::settle(session)?;
     if let Some(running) = &running {
         refusal::check_cluster(session, request)?;
-        running.warn_of_interfaces(session);
+        running.warn_of_snmp(session);
     }
     if !is_keepalived {
         refusal::check_agents(import)?;

@@ -152,8 +152,8 @@ impl Keepalived {
         }))
     }
 
-    /// Warns of the interfaces that its command line has turned on. The translation sees only its file.
-    pub fn warn_of_interfaces(&self, session: &mut Session) {
+    /// Warns if its command line has turned on SNMP. The translation sees only its file.
+    pub fn warn_of_snmp(&self, session: &mut Session) {
         if let Some(option) = self.words.iter().skip(1).find(|word| enables_snmp(word)) {
             let text = format!("keepalived runs with {option}, but crm has no SNMP interface");
             let help = "change the checks of keepalived's MIB to 'crm metrics' or 'crm cluster health --nagios'";

@@ -1,17 +1,13 @@
 //! The checks of the daemon's own unit on this node.
 
-use std::path::Path;
-
 use crm_client::access::Access;
 use crm_client::problems::{Code, Examination, Problem};
 
-use crate::systemd::{has_systemd, property};
+use crate::systemd::property;
 use crate::unit::drop_ins;
 use crate::unit::settings::{Effect, UNIT};
 
 const ALIASES: [&str; 2] = ["corosync.service", "pacemaker.service"];
-/// Where `systemctl mask` puts its links.
-const MASKS: [&str; 2] = ["/etc/systemd/system", "/run/systemd/system"];
 
 /// Adds what the unit inherits from drop-ins of Corosync and Pacemaker, and which of their names no longer reach it.
 pub(super) fn examine(access: &mut dyn Access, examination: &mut Examination) {
@@ -51,11 +47,7 @@ pub(super) fn examine(access: &mut dyn Access, examination: &mut Examination) {
 
 /// A mask replaces an alias of the unit, and systemd then takes that name for an inactive unit.
 fn masked_aliases() -> impl Iterator<Item = &'static str> {
-    let is_masked = |unit: &&str| {
-        let mut links = MASKS.iter().filter_map(|dir| Path::new(dir).join(unit).read_link().ok());
-        links.any(|target| target == Path::new("/dev/null"))
-    };
-    ALIASES.into_iter().filter(|_| has_systemd()).filter(is_masked)
+    ALIASES.into_iter().filter(|unit| property(unit, "LoadState") == "masked")
 }
 
 /// Whether neither the unit nor a timer that starts it is enabled.

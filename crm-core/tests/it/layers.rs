@@ -27,9 +27,9 @@ const CRATES: [(&str, Layers); 5] = [
             &[""],
         ],
     ),
-    ("crm-shell/language", &[&["token", "message", "visible", "vocabulary", "written"], &[""]]),
+    ("crm-client/language", &[&["token", "message", "visible", "vocabulary", "written"], &[""]]),
     (
-        "crm-shell/client",
+        "crm-client",
         &[
             &["paths", "sys", "files", "neighbours", "clock"],
             &["access"],

@@ -99,7 +99,7 @@ fn every_problem_of_a_daemon_advises_valid_commands() {
 fn every_command_in_the_sources_of_problems_is_valid() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let sources = [
-        "crm-shell/client/src/problems",
+        "crm-client/src/problems",
         "crmd/core/src/controller",
         "crmd/src/engine",
         "crm-messaging/src/engine",

@@ -6,7 +6,7 @@ use crm_core::Score;
 use crm_core::agents::{Facts, Fencing};
 use crm_core::model::status::failures::Kind;
 use crm_core::scheduler::model::Cluster;
-use crmd_core::controller::rules::Device;
+use crm_rules::fencing::Device;
 
 use crate::{Name, Nodes};
 

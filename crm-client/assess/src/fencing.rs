@@ -10,7 +10,7 @@ use crm_core::rules::Moment;
 use crm_core::scheduler::model::{Cluster, Role};
 use crm_lrm::stonith::{HostCheck, host_check, is_static_host, listed, word};
 use crm_messaging::group::NodeId;
-use crmd_core::controller::rules::{Device, fence_levels};
+use crm_rules::fencing::{Device, fence_levels};
 
 use crate::defects::FailedTest;
 use crate::devices::{failures, fences_nothing, machine, shortcoming};

@@ -12,7 +12,8 @@ use crm_core::scheduler::{Input, Recorded};
 use crm_core::transition::Limits;
 use crm_messaging::config::ClusterConf;
 use crm_messaging::group::NodeId;
-use crmd_core::controller::rules::{self as daemon, Situation};
+use crm_rules::limits::limits;
+use crm_rules::plan::Situation;
 
 use crate::agents::Agents;
 use crate::defects::{FailedTest, LossyInstance, Obstacle, StaleCopy, Unfit};
@@ -109,7 +110,7 @@ impl Rules {
             fencing: Fencing::new(cib, cluster, &voting, &online, settings),
             durations: Durations::read(cluster),
             agents: Agents::read(cluster),
-            limits: daemon::limits(cib),
+            limits: limits(cib),
             transition_delay: ms(properties.transition_delay()),
             has_leases,
             unconfirmed: leased.map(|(_, name)| name.as_str().into()).collect(),

@@ -13,7 +13,7 @@ use crm_core::scheduler::input::op_config;
 use crm_core::scheduler::model::{OnFail, QuorumPolicy, Role, RscIx, Task};
 use crm_core::transition::AgentRef;
 use crm_lrm::operation::signals_failures;
-use crmd_core::controller::rules::LEASE_MARGIN;
+use crm_rules::leases::MARGIN as LEASE_MARGIN;
 
 use crate::baseline::{Baseline, monitor_interval};
 use crate::cause::INJECTED;

@@ -12,12 +12,12 @@ use crm_core::model::status::history::{self, ResourceHistory, base};
 use crm_core::model::status::{self, NodeState, changes, failures};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Commit, Forget};
+use crm_rules::related::Related;
 
 use super::cib::calls::Host;
 use super::context::{Context, StatusWriter};
 use super::membership::Capability;
 use super::outbox::Outbox;
-use super::related::Related;
 use super::{lineage, operations};
 
 /// How far the clock of a node may be behind that of the one that has made a commit.

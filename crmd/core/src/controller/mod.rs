@@ -33,7 +33,6 @@ mod node_troubles;
 mod observations;
 mod operations;
 mod reconfiguration;
-mod related;
 mod remotes;
 mod requests;
 mod saved_status;
@@ -55,7 +54,6 @@ mod receipts;
 mod recorder;
 mod report;
 mod routing;
-pub mod rules;
 mod view_change;
 pub mod wire;
 

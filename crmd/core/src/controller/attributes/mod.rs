@@ -15,9 +15,9 @@ use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, Settle};
+use crm_rules::nodes::node_entries;
 use prost::Message as _;
 
-use super::cib::configuration;
 use super::context::{Context, StatusWriter};
 use super::events::{Change, FencedNode};
 use super::membership::Capability;
@@ -300,8 +300,7 @@ impl Attributes {
                 );
                 known
             } else {
-                let entry = configuration::node_entries(cx.document())
-                    .find(|entry| entry.id() == Some(&id));
+                let entry = node_entries(cx.document()).find(|entry| entry.id() == Some(&id));
                 entry.map(attributes::permanent).unwrap_or_default()
             };
             let wanted =
@@ -347,8 +346,7 @@ fn report(cx: &Context, changed: &[&AttributeChange], out: &mut Outbox) {
 
 /// The remote and guest nodes that can have attributes: those with a state, and those with an entry.
 fn remote_names(cib: &Element) -> BTreeSet<&str> {
-    let entries =
-        configuration::node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
+    let entries = node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
     entries
         .filter_map(Element::id)
         .chain(remote_state::all(cib).map(|state| state.name()))

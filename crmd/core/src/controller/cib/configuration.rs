@@ -2,11 +2,7 @@
 
 use crm_core::cib::Element;
 use crm_messaging::group::NodeId;
-
-/// The `<node>` entries of the configuration.
-pub fn node_entries(cib: &Element) -> impl Iterator<Item = &Element> {
-    cib.at(&["configuration", "nodes"]).into_iter().flat_map(Element::children)
-}
+use crm_rules::nodes::node_entries;
 
 /// Whether the configuration has an entry for a node.
 pub fn has_entry(cib: &Element, node: NodeId) -> bool {

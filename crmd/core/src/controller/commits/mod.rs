@@ -19,10 +19,11 @@ use crm_core::model::ownership::Purpose;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{self, Commit};
+use crm_rules::nodes::node_entries;
 
 use super::authority::{Acceptance, Edit};
+use super::cib::CLUSTER_USER;
 use super::cib::Rejection;
-use super::cib::{CLUSTER_USER, configuration};
 use super::context::Context;
 use super::events::Event;
 use super::lifecycle::Lifecycle;
@@ -39,8 +40,7 @@ const MAX_TRIES: u32 = 16;
 
 /// A remote node whose entry has the ID of its connection. Releases without remote nodes reject that as a duplicate.
 fn entry_beside_connection(cib: &Element) -> Option<&str> {
-    let entries =
-        configuration::node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
+    let entries = node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
     entries.filter_map(Element::id).find(|id| remote::connection(cib, id).is_some())
 }
 

@@ -15,13 +15,14 @@ use crm_messaging::group::ListId;
 use crm_messaging::invariant;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Result as OpResult, Step};
+use crm_rules::limits::limits;
+use crm_rules::plan::{Busy, Verdict};
 
 use super::describe::{describe, multiply_active};
 use super::hold::Hold;
 use super::input::{self, has_lost_node, misses_a_member, pending};
-use super::limits::limits;
 use super::overdue::{self, Overdue};
-use super::plan_rules::{Busy, Live, Situation, Verdict};
+use super::plan_rules::Live;
 use super::planner::{Planner, Urgency};
 use super::rule_clock::RuleClock;
 use super::transitions::Transitions;
@@ -341,7 +342,7 @@ impl Coordinator {
         if !is_large || !delay.is_zero() || !has_lost_node(cx) || misses_a_member(cx) {
             return;
         }
-        let whole = Situation::of(Live::new(cx)).scheduler_input();
+        let whole = Live::new(cx).situation().scheduler_input();
         let Some(document) = input::without_services(whole) else { return };
         let graph = schedule(&Input::new(&document, cx.moment())).graph;
         // A device may have powered off an ordered target already, with the record still on its way.
@@ -429,7 +430,7 @@ impl Coordinator {
         if self.planner.start(cx, is_blocked, must_stop, lineage.plan + 1) {
             lineage.plan += 1;
             lineage.causes.start_plan();
-            let cib = Situation::of(Live { to_evacuate, ..Live::new(cx) }).scheduler_input();
+            let cib = Live { to_evacuate, ..Live::new(cx) }.situation().scheduler_input();
             out.push(Effect::Plan { generation: lineage.plan, cib, now_s: cx.now.wall_ms / 1000 });
         }
     }
@@ -491,7 +492,8 @@ impl Coordinator {
         }
         let (newcomers, until) = &self.newcomers;
         let unprobed = Some(newcomers).filter(|_| cx.now.mono < *until);
-        let situation = Situation::of(Live { unprobed, ..Live::new(cx) }).with_busy(self.busy(cx));
+        let live = Live { unprobed, ..Live::new(cx) };
+        let situation = live.situation().with_busy(self.busy(cx));
         let revised = situation.revise(&mut graph);
         let summary =
             format!("{} action{}", graph.work(), if graph.work() == 1 { "" } else { "s" });

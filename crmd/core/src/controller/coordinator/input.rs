@@ -6,10 +6,11 @@ use crm_core::model::properties::{name, written};
 use crm_core::model::status::history::{self, Operation, ResourceHistory};
 use crm_core::model::status::{self, Standing, StatusMut, remote_state};
 use crm_messaging::group::NodeId;
+use crm_rules::nodes::node_entries;
 
 use crate::controller::Settings;
 use crate::controller::cib::calls::Host;
-use crate::controller::cib::configuration::{self, node_entries};
+use crate::controller::cib::configuration;
 use crate::controller::context::Context;
 
 /// The non-recurring operations whose result a member has yet to report: the node, the resource and the entry.

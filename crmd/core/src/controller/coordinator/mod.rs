@@ -9,7 +9,6 @@ mod causes;
 mod describe;
 mod hold;
 mod input;
-pub(super) mod limits;
 mod load;
 mod overdue;
 pub(super) mod plan_rules;

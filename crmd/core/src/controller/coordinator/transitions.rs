@@ -10,6 +10,7 @@ use crm_core::transition::{ABORT_ALL, Action, ActionId, ActionIx, ActionKind, En
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Forget, Order};
+use crm_rules::actions::executor_of;
 
 use super::input::pending;
 use super::remote;
@@ -212,7 +213,7 @@ impl Transitions {
             transition.finish_all(|action| !is_awaited(action), Ending::Failed);
             transition.executor.withhold(|action| {
                 action.kind == ActionKind::RscOp
-                    && remote::executor_of(action).is_some_and(|node| !cx.is_member_named(node))
+                    && executor_of(action).is_some_and(|node| !cx.is_member_named(node))
             });
             (transition.probes_until, transition.draining_since) = (None, None);
             let is_running = transition.in_flight().next().is_some();
@@ -269,7 +270,7 @@ impl Transitions {
         action: &Action,
         out: &mut Outbox,
     ) -> bool {
-        let is_absent = remote::executor_of(action).is_some_and(|node| !cx.is_member_named(node));
+        let is_absent = executor_of(action).is_some_and(|node| !cx.is_member_named(node));
         let outcome = if is_absent && action.kind == ActionKind::RscOp {
             // The status is behind the membership. The timeout leads to a new plan.
             Err(ABSENT_TIMEOUT)
@@ -495,7 +496,7 @@ fn running_name<'a>(cx: &'a Context, host: &Host, action: &'a Action) -> Option<
 
 /// The order for an action; none if its node is unknown.
 fn order(cx: &Context, action: &Action, key: &TransitionKey, count: String) -> Option<Order> {
-    let node = cx.node_named(remote::executor_of(action)?)?;
+    let node = cx.node_named(executor_of(action)?)?;
     let (resource, interval_ms) = (action.resource.as_ref(), action.interval_ms());
     let remote = remote::node_of(cx, action).unwrap_or_default();
     let name = running_name(cx, &Host::of(node, remote), action);

@@ -9,8 +9,8 @@ use std::time::Duration;
 use crm_api::trouble::Trouble;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Agent, AskFence, FenceOrder, Fenced, FencingUnderWay};
+use crm_rules::fencing::{Device, Step, TargetKind, Unfencing, Wanted, attempts, use_same_devices};
 
-use super::devices::{Device, Step, TargetKind, Unfencing, Wanted, attempts, use_same_devices};
 use super::orders::{Order, Orders, Outcome, time_allowed};
 use super::records::new_record;
 use super::round::Round;

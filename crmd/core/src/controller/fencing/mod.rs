@@ -27,9 +27,10 @@ use crm_messaging::proto::peer::remote_change::Kind;
 use crm_messaging::proto::peer::{
     AskFence, FenceOrder, FenceOutcome, Fenced, FencingUnderWay, Hello, RemoteChange,
 };
+use crm_rules::fencing::{WATCHDOG, is_for_other_nodes};
+use crm_rules::nodes::node_entries;
 
 use super::FenceVerdict;
-use super::cib::configuration::node_entries;
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
 use super::membership::Capability;
@@ -37,7 +38,7 @@ use super::outbox::Outbox;
 use super::requests::{Asker, answer};
 use super::roster::removed::find_node;
 use super::watchdogs::Watchdogs;
-pub use devices::{WATCHDOG, levels, local_devices, watchdog_wait};
+pub use devices::{levels, local_devices, watchdog_wait};
 use jobs::{Job, State};
 pub use log::{log_need, log_record};
 use orders::Orders;
@@ -481,7 +482,7 @@ impl Fencing {
         }
         self.orders.add(cx, &order);
         // A device for other nodes declines at once. Naming it would look like a wiring error.
-        if !devices::is_for_other_nodes(&order.params, &order.target) {
+        if !is_for_other_nodes(&order.params, &order.target) {
             log::log_order(cx, &order, out);
         }
         if order.device == WATCHDOG && cx.node_named(&order.target) == Some(cx.local()) {

@@ -13,8 +13,9 @@ use crm_core::model::status;
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Fenced, Hello};
+use crm_rules::fencing::WATCHDOG;
 
-use super::{SCHEDULER, WATCHDOG, same_purpose};
+use super::{SCHEDULER, same_purpose};
 use crate::controller::context::Context;
 use crate::controller::roster::removed::find_node;
 

@@ -8,9 +8,10 @@ use crm_core::model::status::fencing::{Attempt, State, attempts};
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Fenced, Forget};
+use crm_rules::fencing::WATCHDOG;
 
+use super::SCHEDULER;
 use super::orders::Orders;
-use super::{SCHEDULER, WATCHDOG};
 use crate::controller::Effect;
 use crate::controller::cib::calls::Host;
 use crate::controller::context::{Context, StatusWriter};

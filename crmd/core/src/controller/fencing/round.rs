@@ -3,8 +3,7 @@
 use std::collections::VecDeque;
 
 use crm_messaging::group::NodeId;
-
-use super::devices::{Step, is_for_other_nodes};
+use crm_rules::fencing::{Step, is_for_other_nodes};
 
 /// Where a round is in its attempts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

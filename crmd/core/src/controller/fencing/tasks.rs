@@ -10,8 +10,8 @@ use crm_core::devices::is_self_fencing;
 use crm_lrm::FenceDevice;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::FenceOrder;
+use crm_rules::fencing::WATCHDOG;
 
-use super::WATCHDOG;
 use super::devices::local_devices;
 use super::orders::Orders;
 use super::power::ReportedOff;

@@ -12,6 +12,7 @@ use crm_messaging::group::{Departure, NodeId, View};
 use crm_messaging::invariant;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Forget, LeaseOver};
+use crm_rules::leases::{MARGIN, holds_in_force};
 
 use super::holds;
 use crate::controller::context::{Context, StatusWriter};
@@ -19,9 +20,7 @@ use crate::controller::events::FencedNode;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 
-/// Added to a lease, because the two sides detect a partition at different times.
-pub const MARGIN: Duration = Duration::from_millis(500);
-/// The same for a member whose daemon hangs: its supervisor has to kill it first.
+/// Added to the lease of a member whose daemon hangs, instead of [`MARGIN`]: its supervisor has to kill it first.
 pub const HUNG_MARGIN: Duration = Duration::from_millis(26_500);
 /// Added while it is uncertain that a majority is in the view. Also the interval at which an expiry is repeated.
 const UNCERTAINTY: Duration = Duration::from_secs(1);
@@ -239,7 +238,7 @@ pub fn clean_up_holds(
 pub(super) fn hold_warnings(cx: &Context) -> Vec<Trouble> {
     let mut warnings = Vec::new();
     for (&node, name) in cx.nodes() {
-        let holds = holds::in_force(cx.document(), node);
+        let holds = holds_in_force(cx.document(), node);
         for failed in [false, true] {
             let chosen = holds.iter().filter(|hold| hold.failed_stop.is_some() == failed);
             let ids: BTreeSet<&str> = chosen.map(|hold| hold.resource).collect();

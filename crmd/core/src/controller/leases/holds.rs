@@ -8,7 +8,7 @@ use crm_core::lease::{self, StopOrder, step};
 use crm_core::model::properties::Properties;
 use crm_core::model::status::history::{Activity, base};
 use crm_core::model::status::holds::{self, Hold, Lease};
-use crm_core::model::status::{self, Standing, StatusMut, history};
+use crm_core::model::status::{self, StatusMut, history};
 use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_messaging::group::NodeId;
@@ -35,18 +35,6 @@ pub(super) fn configured_lease(cib: &Element) -> Duration {
 /// The lease to wait for. An unreachable node does not know that the property has been lowered.
 pub(super) fn lease_of(cib: &Element, node: NodeId) -> Duration {
     holds::lease(cib, node).as_ref().map_or(lease::DEFAULT, lease_in).max(configured_lease(cib))
-}
-
-/// The holds that are in force: those of a node that is offline, with no lease or restart left to wait for.
-pub(in crate::controller) fn in_force(cib: &Element, node: NodeId) -> Vec<Hold<'_>> {
-    let is_held = || match status::standing(cib, node) {
-        Some(Standing::Member | Standing::Leased | Standing::Away) => false,
-        Some(Standing::Left) => true,
-        // With fencing, such a node is fenced instead.
-        _ => Properties::in_force(cib).relies_on_leases(),
-    };
-    let all: Vec<Hold<'_>> = holds::on_member(cib, node).collect();
-    if all.is_empty() || is_held() { all } else { Vec::new() }
 }
 
 /// The lease of a node has expired. A resource whose stop failed there is not assumed to have stopped, nor are the

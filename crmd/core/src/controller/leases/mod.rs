@@ -28,7 +28,7 @@ use super::{Effect, Saved};
 use crate::stops::{Sequence, StopRules};
 use crate::watch::Instruction;
 pub use expiry::{
-    HUNG_MARGIN, MARGIN, clean_up_holds, longest_lease, on_expiry, on_fenced, stopped_within,
+    HUNG_MARGIN, clean_up_holds, longest_lease, on_expiry, on_fenced, stopped_within,
 };
 
 /// How long the coordinator of a partition without quorum has to stop the resources. After that, each node stops its own.

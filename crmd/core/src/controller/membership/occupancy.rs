@@ -2,10 +2,10 @@
 
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
+use crm_rules::leases::holds_in_force;
 
 use super::Capability;
 use crate::controller::context::Context;
-use crate::controller::leases::holds;
 
 /// What the status shows about the resources of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub fn occupancy(cx: &Context, node: NodeId) -> Occupancy {
         }
         Some(Standing::Left | Standing::Fenced) if has_holds() => Occupancy::MayRun,
         Some(Standing::Left | Standing::Fenced) => Occupancy::Idle,
-        _ if !holds::in_force(cib, node).is_empty() => Occupancy::MayRun,
+        _ if !holds_in_force(cib, node).is_empty() => Occupancy::MayRun,
         Some(Standing::Lost) if cx.is_fencing_enabled() || !has_outlived_lease(cx, node) => {
             Occupancy::MayRun
         }

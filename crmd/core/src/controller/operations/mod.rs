@@ -20,9 +20,9 @@ use crm_lrm::operation::ExecutionStatus;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Failure, Forget, Order, Result as OpResult};
+use crm_rules::nodes::node_entries;
 
 use super::cib::calls::{self, Host};
-use super::cib::configuration::node_entries;
 use super::context::{Context, StatusWriter};
 use super::events::{Change, Event};
 use super::facts::migrations;

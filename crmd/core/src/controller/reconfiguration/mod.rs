@@ -20,8 +20,8 @@ use crm_messaging::group::{ListId, NodeId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, NodeList, ask};
 use crm_messaging::quorum::Electorate;
+use crm_rules::nodes::node_entries;
 
-use super::cib::configuration::node_entries;
 use super::context::Context;
 use super::events::Event;
 use super::membership::Capability;

@@ -28,12 +28,12 @@ use crm_messaging::proto::peer::{
     AttributeChange, Failure as Reported, Forget, Order, RemoteChange, Result as OpResult,
 };
 use crm_remote::link::{Command, Event, Failure};
+use crm_rules::fencing::WATCHDOG;
 
 use super::cib::calls::{self, Host};
 use super::context::{Context, StatusWriter};
 use super::events::FencedNode;
 use super::execution::orders::{cancelled_operation, service_of};
-use super::fencing::WATCHDOG;
 use super::outbox::Outbox;
 use super::replica::Chain;
 use link::{Link, Stage, announce, command, done};

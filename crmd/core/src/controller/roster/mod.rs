@@ -114,7 +114,7 @@ impl Roster {
 
     /// The node with this name or number.
     pub fn node_named(&self, name: &str) -> Option<NodeId> {
-        find(&self.settings.nodes, name)
+        crm_rules::nodes::find(&self.settings.nodes, name)
     }
 
     /// The sum of the votes of some nodes.
@@ -232,15 +232,6 @@ impl Roster {
         self.settings.votes.extend(nodes.keys().map(|node| (*node, 0)));
         self.settings.nodes.extend(nodes);
     }
-}
-
-/// The node with this name or number.
-pub fn find(nodes: &BTreeMap<NodeId, String>, name: &str) -> Option<NodeId> {
-    let by_name = nodes.iter().find(|(_, n)| *n == name).map(|(&id, _)| id);
-    by_name.or_else(|| {
-        let id = NodeId(name.parse().ok()?);
-        nodes.contains_key(&id).then_some(id)
-    })
 }
 
 #[cfg(test)]

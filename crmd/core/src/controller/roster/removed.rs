@@ -12,8 +12,9 @@ use crm_core::model::status::{self, Standing, StatusMut};
 use crm_core::scalar::is_true;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Hello;
+use crm_rules::nodes::node_entries;
 
-use crate::controller::cib::configuration::{self, has_entry, node_entries};
+use crate::controller::cib::configuration::{self, has_entry};
 use crate::controller::context::Context;
 use crate::controller::membership::{Capability, Occupancy, occupancy};
 

@@ -18,13 +18,12 @@ use crm_core::model::status::{self, Standing};
 use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{AttributeChange, FenceOutcome};
+use crm_rules::fencing::{WATCHDOG, is_for_other_nodes};
 
 use super::cib::configuration;
 use super::context::Context;
 use super::execution::Execution;
 use super::facts;
-use super::fencing::WATCHDOG;
-use super::fencing::devices::is_for_other_nodes;
 use super::outbox::Outbox;
 use super::{Service, Watchdog};
 

@@ -8,9 +8,9 @@ use crm_core::model::properties::Properties;
 use crm_core::model::status::{self, history};
 
 use crm_messaging::proto::peer::envelope::Body;
+use crm_rules::nodes::node_entries;
 
 use super::*;
-use crate::controller::cib::configuration::node_entries;
 use crate::controller::replica::Chain;
 use crate::controller::wire;
 

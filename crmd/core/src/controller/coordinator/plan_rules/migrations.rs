@@ -5,16 +5,17 @@ use std::collections::BTreeSet;
 use crm_core::cib::remote;
 use crm_core::model::status::{Host, Standing, history};
 use crm_core::transition::{Action, ActionKind, Graph};
+use crm_rules::actions::is_on_connection;
+use crm_rules::plan::{Selection, Verdict};
 
-use super::{Live, Selection, Verdict};
 use crate::controller::context::Context;
 use crate::controller::coordinator::input::pending;
-use crate::controller::coordinator::remote::{ANNOUNCE, is_on_connection};
+use crate::controller::coordinator::remote::ANNOUNCE;
 use crate::controller::facts::{self, Migration};
 
 /// Omits the departure of the target, where the resource would run unnoticed. While a guest's virtual machine is being
 /// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either.
-pub(super) fn omit_until_located(cx: &Live<'_>, selection: &mut Selection) -> Verdict {
+pub(super) fn omit_until_located(cx: &Context, selection: &mut Selection) -> Verdict {
     let mut verdict = Verdict::Complete;
     for migration in facts::migrations::all(cx.document()) {
         let operations = operations(cx, &selection.graph, &migration);
@@ -50,7 +51,7 @@ fn may_continue_unseen(cx: &Context, migration: &Migration) -> bool {
 }
 
 /// A partition that cannot fence a lost target does not restart the resource, which may have arrived there.
-pub(super) fn omit_restarts(cx: &Live<'_>, selection: &mut Selection) -> Verdict {
+pub(super) fn omit_restarts(cx: &Context, selection: &mut Selection) -> Verdict {
     if cx.may_run_services() {
         return Verdict::Complete;
     }

@@ -6,10 +6,12 @@ use crm_core::model::status::remote_state::{Phase, RemoteState};
 use crm_core::model::status::{self, StatusMut, planning, remote_state};
 use crm_core::scalar::is_true;
 use crm_core::transition::{Action, ActionId, ActionKind, Graph, Presence};
+use crm_rules::actions::is_on_connection;
+use crm_rules::leases;
+use crm_rules::plan::{Selection, Verdict};
 
-use super::{Live, Selection, Verdict, absent};
 use crate::controller::context::Context;
-use crate::controller::coordinator::remote::{ANNOUNCE, is_on_connection, node_of};
+use crate::controller::coordinator::remote::{ANNOUNCE, node_of};
 use crate::controller::remotes;
 
 /// Whether the plan has to do without remote nodes: a member is too old for them, and none has been used yet.
@@ -25,17 +27,17 @@ fn states(cx: &Context) -> impl Iterator<Item = RemoteState<'_>> {
 }
 
 fn is_left_alone(cx: &Context, member: &str) -> bool {
-    cx.node_named(member).is_some_and(|node| absent::is_left_alone(cx.document(), node))
+    cx.node_named(member).is_some_and(|node| leases::is_left_alone(cx.document(), node))
 }
 
-pub(super) fn hide(cx: &Live<'_>, input: &mut Element) {
+pub(super) fn hide(cx: &Context, input: &mut Element) {
     if are_hidden(cx) {
         planning::remove_remote_nodes(input);
     }
 }
 
 /// Adjusts the states of the nodes that no order can reach.
-pub(super) fn show_unconnected(cx: &Live<'_>, input: &mut Element) {
+pub(super) fn show_unconnected(cx: &Context, input: &mut Element) {
     let cib = cx.document();
     for state in states(cx) {
         let name = state.name();
@@ -62,7 +64,7 @@ pub(super) fn show_unconnected(cx: &Live<'_>, input: &mut Element) {
     }
 }
 
-pub(super) fn show_holds(cx: &Live<'_>, input: &mut Element) {
+pub(super) fn show_holds(cx: &Context, input: &mut Element) {
     remotes::holds::show(cx, input, |member| is_left_alone(cx, member));
 }
 
@@ -76,7 +78,7 @@ fn is_disconnected_guest(cib: &Element, state: RemoteState<'_>) -> bool {
 
 /// A guest that this partition has never reached may run anything, like one whose connection was given up. The scheduler
 /// decides whether its virtual machine is running, stopped or still to be probed.
-pub(super) fn add_unseen_guests(cx: &Live<'_>, input: &mut Element) {
+pub(super) fn add_unseen_guests(cx: &Context, input: &mut Element) {
     let cib = cx.document();
     let Some(configuration) = cib.child("configuration").filter(|_| !are_hidden(cx)) else {
         return;
@@ -92,7 +94,7 @@ pub(super) fn add_unseen_guests(cx: &Live<'_>, input: &mut Element) {
 /// Makes `remote-allow-migrate` default to true for a guest that can migrate. Its connection would otherwise be stopped
 /// for the whole migration, and any plan made meanwhile would restart the guest for having active resources and no
 /// connection.
-pub(super) fn migrate_connections(cx: &Live<'_>, input: &mut Element) {
+pub(super) fn migrate_connections(cx: &Context, input: &mut Element) {
     states(cx).filter_map(RemoteState::container).for_each(|it| migrate_connection(input, it));
 }
 
@@ -123,7 +125,7 @@ fn migrate_connection(input: &mut Element, container: &str) {
 
 /// The pseudo actions that fence a guest or change the maintenance of remote nodes have to reach the status. Each gets an
 /// action that announces it before its dependents start, even in an aborted transition.
-pub(super) fn add_announcements(cx: &Live<'_>, graph: &mut Graph) {
+pub(super) fn add_announcements(cx: &Context, graph: &mut Graph) {
     let is_announced = |action: &Action| {
         let fences = action.operation == "stonith" && action.meta("stonith_action") != Some("on");
         action.kind == ActionKind::Pseudo
@@ -148,7 +150,7 @@ pub(super) fn add_announcements(cx: &Live<'_>, graph: &mut Graph) {
 }
 
 /// Omits the actions that an older member would misread, if there is such a member and remote nodes are in use.
-pub(super) fn omit_unsupported(cx: &Live<'_>, selection: &mut Selection) -> Verdict {
+pub(super) fn omit_unsupported(cx: &Context, selection: &mut Selection) -> Verdict {
     if cx.supports_remote_nodes() || are_hidden(cx) {
         return Verdict::Complete;
     }

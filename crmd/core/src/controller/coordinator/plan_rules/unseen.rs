@@ -9,8 +9,8 @@ use crm_core::model::status::remote_state::{self, Phase};
 use crm_core::scheduler::model::{Node, NodeKind, Role};
 use crm_core::scheduler::{self, Input};
 
-use super::Live;
 use super::remote::are_hidden;
+use crate::controller::context::Context;
 
 /// The meta attributes that keep a connection from starting, with the values that allow it.
 const ENABLED: [(&str, &str); 3] =
@@ -18,7 +18,7 @@ const ENABLED: [(&str, &str); 3] =
 
 /// While nothing can start anywhere, the question of what such a node runs is put off. Otherwise a connection that is
 /// disabled or unmanaged is started once, so that the node is probed. It is fenced only if that fails.
-pub(super) fn spare_remote_nodes(cx: &Live<'_>, input: &mut Element) {
+pub(super) fn spare_remote_nodes(cx: &Context, input: &mut Element) {
     let Some(configuration) = cx.document().child("configuration") else { return };
     let mut unseen = remote::nodes(configuration);
     unseen.retain(|node| {

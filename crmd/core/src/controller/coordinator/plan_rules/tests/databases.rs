@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use crm_core::rules::Moment;
 use crm_core::scheduler::{self, Input};
 use crm_core::transition::{ActionIx, ActionKind, Graph};
+use crm_rules::plan::Situation;
 
-use super::super::Situation;
+use super::left_out;
 
 /// A node whose instance has this score and last operation. The digest is that of no parameters.
 fn node_state(id: u32, score: u32, operation: &str, result: u32) -> String {
@@ -54,8 +55,10 @@ fn order(xml: &str) -> String {
     let nodes = BTreeMap::new();
     let now = Moment::default();
     let scheduled = scheduler::schedule(&Input::new(&cib, now)).graph;
-    let graph =
-        Situation::new(&cib, &nodes, now, true, false).select(scheduled, |_, _, _| {}).graph;
+    let graph = Situation::new(&cib, &nodes, now, true, false)
+        .without_rule(left_out())
+        .select(scheduled, |_, _, _| {})
+        .graph;
     assert_eq!(graph.deadlocked().count(), 0);
 
     let chains = graph.included().map(|(ix, _)| longest_chain(&graph, ix));
@@ -101,7 +104,9 @@ fn is_promoted(recorded_primary: &str, has_fencing: bool) -> bool {
     let cib = crm_core::cib::parse(&xml).unwrap();
 
     let now = Moment::default();
-    let input = Situation::new(&cib, &BTreeMap::new(), now, true, false).scheduler_input();
+    let input = Situation::new(&cib, &BTreeMap::new(), now, true, false)
+        .without_rule(left_out())
+        .scheduler_input();
     let graph = scheduler::schedule(&Input::new(&input, now)).graph;
     graph.included().any(|(_, action)| action.operation == "promote" && action.resource.is_some())
 }

@@ -5,11 +5,12 @@ use crm_core::model::status::remote_state::Phase;
 use crm_core::model::status::{Standing, StatusMut};
 use crm_core::scalar::secret::DECLARED;
 use crm_core::scheduler::{Input, schedule};
-use crm_core::transition::{ActionIx, Mark};
+use crm_core::transition::{Action, ActionIx, Mark};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::proto::peer::envelope::Body;
 
 use super::super::*;
+use super::left_out;
 use crate::controller::cib::calls::Host;
 use crate::controller::context::Context;
 use crate::controller::testing::*;
@@ -78,12 +79,13 @@ struct Plan(Selection);
 
 impl Plan {
     fn of(cx: &Context) -> Plan {
-        Plan::in_situation(&Situation::of(Live::new(cx)))
+        Plan::in_situation(cx, Live::new(cx).situation())
     }
 
-    fn in_situation(situation: &Situation<'_>) -> Plan {
+    fn in_situation(cx: &Context, situation: Situation<'_>) -> Plan {
+        let situation = situation.without_rule(left_out());
         let input = situation.scheduler_input();
-        let mut graph = schedule(&Input::new(&input, situation.now)).graph;
+        let mut graph = schedule(&Input::new(&input, cx.moment())).graph;
         situation.revise(&mut graph);
         Plan(situation.select(graph, |_, _, _| {}))
     }
@@ -214,8 +216,10 @@ fn a_clone_in_a_minority_stops_before_another_member_is_fenced() {
     let mut cx = with(context(&[]), &[&clone, B, DEVICE], "", &records);
     cx.cib.tamper(|cib| StatusMut::new(cib).set_quorum(false));
 
-    let plan =
-        Plan::in_situation(&Situation::new(cx.document(), cx.nodes(), cx.moment(), false, false));
+    let plan = Plan::in_situation(
+        &cx,
+        Situation::new(cx.document(), cx.nodes(), cx.moment(), false, false),
+    );
 
     assert!(!plan.orders("stonith-n2-reboot n2", "a_stop_0 n1"));
 }
@@ -258,7 +262,7 @@ fn a_frozen_partition_fences_no_member() {
     for is_frozen in [false, true] {
         let situation = Situation::new(cx.document(), cx.nodes(), cx.moment(), true, is_frozen);
 
-        assert_eq!(Plan::in_situation(&situation).executes("stonith-n2-reboot n2"), !is_frozen);
+        assert_eq!(Plan::in_situation(&cx, situation).executes("stonith-n2-reboot n2"), !is_frozen);
     }
 }
 
@@ -269,7 +273,7 @@ fn nothing_moves_to_a_node_that_has_just_joined_before_it_is_probed() {
     let joined = BTreeSet::from([Host::Member(N3)]);
 
     let plan =
-        Plan::in_situation(&Situation::of(Live { unprobed: Some(&joined), ..Live::new(&cx) }));
+        Plan::in_situation(&cx, Live { unprobed: Some(&joined), ..Live::new(&cx) }.situation());
 
     assert!(Plan::of(&cx).executes("a_stop_0 n1"));
     assert!(!plan.executes("a_stop_0 n1"));

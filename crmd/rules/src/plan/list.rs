@@ -1,21 +1,18 @@
 //! The rules, in the order in which they apply. A later rewrite of the input overrides an earlier one.
 
-use crm_core::model::properties::{clock, name, override_value};
-use crm_core::model::status::{StatusMut, planning};
+use crm_core::model::properties::clock;
+use crm_core::model::status::planning;
 
-use super::Code::{Daemon, Shared};
+use super::Code::{Daemon, DaemonOnly, Shared};
 use super::Stage::{self, Input, Omit, Order, Revise, State};
-use super::{
-    Rule, absent, busy, failed_stops, maintenance, migrations, probes, quorum, remote, removals,
-    switchover, unseen,
-};
-use crate::controller::roster::removed;
+use super::{Rule, absent, busy, failed_stops, maintenance, probes, quorum, removals, switchover};
 
 const fn rule(name: &'static str, summary: &'static str, stage: Stage) -> Rule {
     Rule { name, summary, stage }
 }
 
-pub(super) static RULES: &[Rule] = &[
+/// Every rule.
+pub static RULES: &[Rule] = &[
     rule(
         "pinned-properties",
         "properties with date rules have the values that are in force in the cluster",
@@ -39,12 +36,12 @@ pub(super) static RULES: &[Rule] = &[
     rule(
         "successors",
         "what a commit has added or changed waits for what it has removed",
-        Input(Daemon(removals::mark_successors)),
+        Input(DaemonOnly(removals::mark_successors)),
     ),
     rule(
         "declared-secrets",
         "an executor learns which parameters were declared as secrets",
-        Input(Daemon(|_, input| crm_core::redact::declared::tell_executors(input))),
+        Input(DaemonOnly(|_, input| crm_core::redact::declared::tell_executors(input))),
     ),
     rule(
         "held-resources",
@@ -74,32 +71,32 @@ pub(super) static RULES: &[Rule] = &[
     rule(
         "hidden-remote-nodes",
         "remote nodes are not used before all members support them",
-        Input(Daemon(remote::hide)),
+        Input(Daemon(|daemon, input| daemon.hide_remote_nodes(input))),
     ),
     rule(
         "migrating-connections",
         "the connection of a guest migrates with its virtual machine",
-        Input(Daemon(remote::migrate_connections)),
+        Input(Daemon(|daemon, input| daemon.migrate_connections(input))),
     ),
     rule(
         "unconnected-remote-nodes",
         "the resources of a remote node without a connection count as active",
-        Input(Daemon(remote::show_unconnected)),
+        Input(Daemon(|daemon, input| daemon.show_unconnected_remote_nodes(input))),
     ),
     rule(
         "held-remote-resources",
         "what was left running on a remote node still counts as running",
-        Input(Daemon(remote::show_holds)),
+        Input(Daemon(|daemon, input| daemon.show_remote_holds(input))),
     ),
     rule(
         "unseen-guests",
         "a running guest that has never been reached may run anything",
-        Input(Daemon(remote::add_unseen_guests)),
+        Input(Daemon(|daemon, input| daemon.add_unseen_guests(input))),
     ),
     rule(
         "unseen-remote-nodes",
         "a remote node that has never been reached is probed instead of fenced",
-        Input(Daemon(unseen::spare_remote_nodes)),
+        Input(Daemon(|daemon, input| daemon.spare_unseen_remote_nodes(input))),
     ),
     rule(
         "awaited-remote-nodes",
@@ -109,17 +106,17 @@ pub(super) static RULES: &[Rule] = &[
     rule(
         "removed-nodes",
         "a node that may run resources counts even if its entry was deleted",
-        Input(Daemon(|cx, input| removed::restore_entries(cx, input))),
+        Input(Daemon(|daemon, input| daemon.restore_removed_nodes(input))),
     ),
     rule(
         "unlisted-nodes",
         "an entry for a machine outside the cluster counts as offline",
-        Input(Daemon(|cx, input| removed::mark_unlisted(cx, input))),
+        Input(Daemon(|daemon, input| daemon.mark_unlisted_nodes(input))),
     ),
     rule(
         "idle-newcomers",
         "a frozen minority places nothing on a node that has not had quorum since it started",
-        Input(Daemon(quorum::keep_newcomers_idle)),
+        Input(Daemon(|daemon, input| daemon.keep_newcomers_idle(input))),
     ),
     rule(
         "frozen-partition",
@@ -129,7 +126,7 @@ pub(super) static RULES: &[Rule] = &[
     rule(
         "stale-records",
         "replicated data is not promoted while an absent node may have newer records",
-        Input(Daemon(quorum::withhold_promotions)),
+        Input(Daemon(|daemon, input| daemon.withhold_stale_promotions(input))),
     ),
     rule(
         "unstopped-primary",
@@ -139,20 +136,12 @@ pub(super) static RULES: &[Rule] = &[
     rule(
         "required-fencing",
         "on the Corosync engine, nothing is managed without fencing",
-        Input(Daemon(|cx, input| {
-            if cx.lacks_required_fencing() {
-                override_value(input, name::MAINTENANCE, "true");
-            }
-        })),
+        Input(Daemon(|daemon, input| daemon.require_fencing(input))),
     ),
     rule(
         "rejoined-targets",
         "nothing runs on a node that has rejoined while it is being fenced",
-        Input(Daemon(|live, input| {
-            for node in live.to_evacuate {
-                StatusMut::new(input).set_transient(node, "standby", Some("true"));
-            }
-        })),
+        Input(Daemon(|daemon, input| daemon.evacuate_rejoined_targets(input))),
     ),
     rule(
         "stop-before-fencing",
@@ -162,7 +151,7 @@ pub(super) static RULES: &[Rule] = &[
     rule(
         "fence-together",
         "a partition that has never had quorum fences all absent nodes at once",
-        Revise(Daemon(quorum::fence_together)),
+        Revise(Daemon(|daemon, graph| daemon.fence_together(graph))),
     ),
     rule(
         "postponed-source-stop",
@@ -172,7 +161,7 @@ pub(super) static RULES: &[Rule] = &[
     rule(
         "announcements",
         "the fencing of a guest and the maintenance of a remote node are recorded before the next action",
-        Order(Daemon(remote::add_announcements)),
+        Order(Daemon(|daemon, graph| daemon.add_announcements(graph))),
     ),
     rule(
         "probe-before-leaving",
@@ -237,26 +226,26 @@ pub(super) static RULES: &[Rule] = &[
     rule(
         "no-start-on-newcomers",
         "a frozen minority starts nothing on a node that has not had quorum since it started",
-        Omit(Daemon(quorum::omit_on_newcomers)),
+        Omit(Daemon(|daemon, selection| daemon.omit_on_newcomers(selection))),
     ),
     rule(
         "unsupported-remote-nodes",
         "remote nodes stay as they are while a member does not support them",
-        Omit(Daemon(remote::omit_unsupported)),
+        Omit(Daemon(|daemon, selection| daemon.omit_unsupported_remote_actions(selection))),
     ),
     rule(
         "lost-migration-target",
         "a minority does not restart a resource that may have migrated to a lost node",
-        Omit(Daemon(migrations::omit_restarts)),
+        Omit(Daemon(|daemon, selection| daemon.omit_restarts_after_migration(selection))),
     ),
     rule(
         "unlocated-migration",
         "the target of a migration stays, and nothing starts beside a migrating guest, until the resource is located",
-        Omit(Daemon(migrations::omit_until_located)),
+        Omit(Daemon(|daemon, selection| daemon.omit_until_located(selection))),
     ),
     rule(
         "probe-before-stopping",
         "nothing stops while nodes that have just joined are probed",
-        Omit(Daemon(probes::omit_stops)),
+        Omit(Daemon(|daemon, selection| daemon.omit_stops_until_probed(selection))),
     ),
 ];

@@ -7,7 +7,7 @@ use crm_core::cib::Element;
 /// The relatives of some resources: everything in the same group, clone or bundle, and everything
 /// that an order or a colocation joins to one of them, directly or through others.
 #[derive(Debug)]
-pub(super) struct Related {
+pub struct Related {
     related: BTreeSet<String>,
     /// Everything in the configuration.
     known: BTreeSet<String>,
@@ -15,7 +15,7 @@ pub(super) struct Related {
 
 impl Related {
     /// The relatives of `some`, named without instance numbers.
-    pub(super) fn new(cib: &Element, some: &BTreeSet<String>) -> Related {
+    pub fn new(cib: &Element, some: &BTreeSet<String>) -> Related {
         let ties = ties(cib);
         let mut ties_of: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, tie) in ties.iter().enumerate() {
@@ -45,7 +45,7 @@ impl Related {
 
     /// Whether a resource, named without its instance number, is one of them. That has to be assumed
     /// of what the configuration does not have.
-    pub(super) fn has(&self, resource: &str) -> bool {
+    pub fn has(&self, resource: &str) -> bool {
         self.related.contains(resource) || !self.known.contains(resource)
     }
 }

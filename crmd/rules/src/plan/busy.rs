@@ -6,8 +6,8 @@ use crm_core::model::status::history::base;
 use crm_core::transition::{Action, ActionKind};
 
 use super::{Selection, Situation, Verdict};
-use crate::controller::coordinator::remote::{is_on_connection, node_among};
-use crate::controller::related::Related;
+use crate::actions::{is_on_connection, node_among};
+use crate::related::Related;
 
 /// What a plan cannot be sure of.
 #[derive(Debug, Default)]

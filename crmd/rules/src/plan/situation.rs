@@ -1,8 +1,7 @@
 //! What the rules know.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crm_core::cib::Element;
@@ -12,9 +11,7 @@ use crm_core::scheduler::model::Cluster;
 use crm_core::scheduler::{self, Input};
 use crm_messaging::group::NodeId;
 
-use super::Busy;
-use crate::controller::cib::calls::Host;
-use crate::controller::context::Context;
+use super::{Busy, DaemonRules};
 
 /// The state of a partition for which a plan is made.
 pub struct Situation<'a> {
@@ -24,32 +21,11 @@ pub struct Situation<'a> {
     pub(super) has_quorum: bool,
     pub(super) is_frozen: bool,
     pub(super) busy: Busy,
-    pub(super) live: Option<Live<'a>>,
+    /// None in a client.
+    pub(super) daemon: Option<&'a dyn DaemonRules>,
+    pub(super) left_out: Option<&'a str>,
     /// The scheduler's input, and what the scheduler reads from it.
     analysis: OnceCell<(Element, Arc<Cluster>)>,
-}
-
-/// What only the coordinator knows.
-pub(in crate::controller::coordinator) struct Live<'a> {
-    pub cx: &'a Context,
-    /// The nodes that have rejoined while they are being fenced.
-    pub to_evacuate: &'a [&'a str],
-    /// The nodes that have just joined, while stops wait for their probes.
-    pub unprobed: Option<&'a BTreeSet<Host>>,
-}
-
-impl<'a> Live<'a> {
-    pub fn new(cx: &'a Context) -> Live<'a> {
-        Live { cx, to_evacuate: &[], unprobed: None }
-    }
-}
-
-impl Deref for Live<'_> {
-    type Target = Context;
-
-    fn deref(&self) -> &Context {
-        self.cx
-    }
 }
 
 impl<'a> Situation<'a> {
@@ -62,16 +38,29 @@ impl<'a> Situation<'a> {
         has_quorum: bool,
         is_frozen: bool,
     ) -> Situation<'a> {
-        let (busy, live, analysis) = Default::default();
-        Situation { cib, nodes, now, has_quorum, is_frozen, busy, live, analysis }
+        Situation {
+            cib,
+            nodes,
+            now,
+            has_quorum,
+            is_frozen,
+            busy: Busy::default(),
+            daemon: None,
+            left_out: None,
+            analysis: OnceCell::new(),
+        }
     }
 
-    /// The coordinator's own partition.
-    pub(in crate::controller::coordinator) fn of(live: Live<'a>) -> Situation<'a> {
-        let cx = live.cx;
-        let is_frozen = cx.is_outdated() || cx.awaits_confirmation();
-        let seen = Self::new(cx.document(), cx.nodes(), cx.moment(), cx.has_quorum(), is_frozen);
-        Situation { live: Some(live), ..seen }
+    /// The same as the coordinator sees it, with the rules that only a daemon applies.
+    #[must_use]
+    pub fn in_daemon(self, daemon: &'a dyn DaemonRules) -> Situation<'a> {
+        Situation { daemon: Some(daemon), ..self }
+    }
+
+    /// The same without the rule of this name. A test shows with this that another test needs the rule.
+    #[must_use]
+    pub fn without_rule(self, left_out: Option<&'a str>) -> Situation<'a> {
+        Situation { left_out, ..self }
     }
 
     /// The same with operations in progress.

@@ -12,17 +12,11 @@ use crm_core::transition::ActionKind;
 use crm_messaging::group::NodeId;
 
 use super::{Selection, Situation, Verdict};
-use crate::controller::coordinator::remote::executor_of;
-use crate::controller::leases::holds;
+use crate::actions::executor_of;
+use crate::leases::{holds_in_force, is_left_alone};
 
 /// The exit code of a monitor that finds a promoted instance.
 const RC_PROMOTED: i32 = 8;
-
-/// Whether a node is one of these.
-pub(super) fn is_left_alone(cib: &Element, node: NodeId) -> bool {
-    matches!(status::standing(cib, node), Some(Standing::Leased | Standing::Away))
-        || !holds::in_force(cib, node).is_empty()
-}
 
 fn all<'a>(situation: &Situation<'a>) -> impl Iterator<Item = (NodeId, &'a str)> + use<'a> {
     let cib = situation.cib;
@@ -34,7 +28,7 @@ fn all<'a>(situation: &Situation<'a>) -> impl Iterator<Item = (NodeId, &'a str)>
 pub(super) fn show_holds(situation: &Situation<'_>, input: &mut Element) {
     let mut status = StatusMut::new(input);
     for (&node, name) in situation.nodes {
-        let held = holds::in_force(situation.cib, node);
+        let held = holds_in_force(situation.cib, node);
         // The history of a node that left cleanly is still valid, and has its shutdown locks.
         if !held.is_empty() && status::standing(situation.cib, node) != Some(Standing::Left) {
             status.node(node, name).erase_history();
@@ -57,7 +51,7 @@ pub(super) fn forbid_probes(situation: &Situation<'_>, input: &mut Element) {
     let only_stops =
         !situation.has_quorum && matches!(policy, QuorumPolicy::Stop | QuorumPolicy::Suicide);
     for (node, name) in all(situation) {
-        if only_stops || !holds::in_force(situation.cib, node).is_empty() {
+        if only_stops || !holds_in_force(situation.cib, node).is_empty() {
             let ban = Element::new("rsc_location")
                 .with("id", format!("lease-no-probes-{node}"))
                 .with("rsc-pattern", ".*")

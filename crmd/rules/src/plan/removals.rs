@@ -10,7 +10,7 @@ use crm_core::model::status::changes::{Recorded, Wait, removals};
 use crm_core::model::status::history::base;
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Presence};
 
-use super::{Live, Selection, Situation, Verdict};
+use super::{Selection, Situation, Verdict};
 
 /// The meta attribute of a successor that has not been probed, and must not start. It travels with the plan, because the
 /// removal may end while the scheduler runs.
@@ -64,8 +64,8 @@ fn probe_only_on(configuration: &mut Element, resource: &str, node: &str) {
 }
 
 /// See [`WAITS`].
-pub(super) fn mark_successors(cx: &Live<'_>, input: &mut Element) {
-    for removal in removals(cx.document()) {
+pub(super) fn mark_successors(situation: &Situation<'_>, input: &mut Element) {
+    for removal in removals(situation.cib) {
         let (configuration, is_progressing) =
             (input.child_or_insert("configuration"), removal.is_progressing());
         for (id, wait) in removal.waiting() {

@@ -12,16 +12,16 @@ use std::sync::Arc;
 
 use crm_core::cib::attributes::value_of;
 use crm_core::lease::{StopOrder, step};
+use crm_core::model::status::facts::{self, Fact};
 use crm_core::model::status::history::base;
 use crm_core::model::status::{self, Host, holds};
 use crm_core::scheduler::model::{Cluster, Resource};
 use crm_core::scheduler::{self, Input};
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph};
 
-use super::absent::is_left_alone;
 use super::{Selection, Situation, Verdict};
-use crate::controller::cib::configuration::node_entries;
-use crate::controller::{facts, roster};
+use crate::leases::is_left_alone;
+use crate::nodes::{self, node_entries};
 
 /// Postpones the stop on a source that the resource has left, without holding up its recovery or a further move.
 pub(super) fn waive_on_sources(situation: &Situation<'_>, graph: &mut Graph) -> Verdict {
@@ -49,7 +49,11 @@ pub(super) fn omit_migration_stops(
         Host::Member(node) => situation.nodes.get(&node).cloned(),
         Host::Remote(name) => Some(name),
     };
-    let targets: BTreeSet<(String, String)> = facts::migrations::all(situation.cib)
+    let targets: BTreeSet<(String, String)> = facts::all(situation.cib)
+        .filter_map(|fact| match fact {
+            Fact::Migration(migration) => Some(migration),
+            _ => None,
+        })
         .filter_map(|migration| Some((name(migration.target)?, migration.resource)))
         .filter(|(name, _)| cluster.node_named(name).is_some_and(|node| cluster[node].maintenance))
         .collect();
@@ -139,7 +143,7 @@ fn may_concern(
 
 /// Whether the cluster would remember that a resource runs on a node after that node has left.
 fn would_be_held(situation: &Situation<'_>, node: &str, resource: &str) -> bool {
-    let members = roster::find(situation.nodes, node).into_iter();
+    let members = nodes::find(situation.nodes, node).into_iter();
     let mut all = members.flat_map(|node| holds::on_member(situation.cib, node));
     all.any(|hold| base(hold.resource) == resource)
 }

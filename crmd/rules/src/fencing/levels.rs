@@ -8,7 +8,7 @@ use regex::Regex;
 
 /// The devices of each level for `target`, by level: the levels that name it, or else those of the
 /// first pattern or node attribute in the document that means it.
-pub(super) fn topology(cib: &Element, target: &str) -> BTreeMap<u32, Vec<String>> {
+pub fn topology(cib: &Element, target: &str) -> BTreeMap<u32, Vec<String>> {
     let all: Vec<&Element> = cib
         .at(&["configuration", "fencing-topology"])
         .into_iter()

@@ -1,0 +1,20 @@
+//! The nodes of the configuration and of the node list.
+
+use std::collections::BTreeMap;
+
+use crm_core::cib::Element;
+use crm_messaging::group::NodeId;
+
+/// The `<node>` entries of the configuration.
+pub fn node_entries(cib: &Element) -> impl Iterator<Item = &Element> {
+    cib.at(&["configuration", "nodes"]).into_iter().flat_map(Element::children)
+}
+
+/// The node with this name or number.
+pub fn find(nodes: &BTreeMap<NodeId, String>, name: &str) -> Option<NodeId> {
+    let by_name = nodes.iter().find(|(_, n)| *n == name).map(|(&id, _)| id);
+    by_name.or_else(|| {
+        let id = NodeId(name.parse().ok()?);
+        nodes.contains_key(&id).then_some(id)
+    })
+}

@@ -1,0 +1,198 @@
+//! Everything by which the coordinator's plans differ from what the scheduler makes of the CIB.
+//!
+//! [`RULES`] is the one ordered list, and this file applies it. The daemon, the predictor and `crm why` all do
+//! that with a [`Situation`]. docs/design/plan-rules.md describes each rule.
+
+mod absent;
+mod busy;
+mod daemon;
+mod failed_stops;
+mod holding;
+mod list;
+mod maintenance;
+mod probes;
+mod quorum;
+mod removals;
+mod situation;
+mod switchover;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use crm_core::cib::Element;
+use crm_core::model::status;
+use crm_core::transition::{Action, ActionId, Executor, Graph, Limits};
+
+pub use busy::Busy;
+pub use daemon::DaemonRules;
+pub use list::RULES;
+pub use situation::Situation;
+
+/// One difference between the coordinator's plans and the scheduler's.
+#[derive(Debug)]
+pub struct Rule {
+    /// The name in the manual and in `crm why`.
+    pub name: &'static str,
+    /// What it does, for users.
+    pub summary: &'static str,
+    stage: Stage,
+}
+
+/// When a rule applies, and what it changes. The stages run in this order.
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// Corrects a copy of the document for every reader, including the status display.
+    State(fn(&Element, &mut Element)),
+    /// Rewrites the scheduler's input.
+    Input(Code<Element, ()>),
+    /// Changes the plan, before it is reported.
+    Revise(Code<Graph, Verdict>),
+    /// Adds to the order of execution.
+    Order(Code<Graph, ()>),
+    /// Omits actions, and so everything that waits for them.
+    Omit(Code<Selection, Verdict>),
+}
+
+/// The code of a rule, by what it has to know.
+#[derive(Debug)]
+enum Code<T, R> {
+    /// It needs only what a client can know too.
+    Shared(fn(&Situation<'_>, &mut T) -> R),
+    /// It needs no more than that, but clients skip it.
+    DaemonOnly(fn(&Situation<'_>, &mut T) -> R),
+    /// It needs the daemon's own state, and is skipped elsewhere.
+    Daemon(fn(&dyn DaemonRules, &mut T) -> R),
+}
+
+impl<T, R> Clone for Code<T, R> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<T, R> Copy for Code<T, R> {}
+
+impl<T, R: Default> Code<T, R> {
+    fn apply(self, situation: &Situation<'_>, subject: &mut T) -> R {
+        match (self, situation.daemon) {
+            (Code::Shared(code), _) | (Code::DaemonOnly(code), Some(_)) => code(situation, subject),
+            (Code::Daemon(code), Some(daemon)) => code(daemon, subject),
+            (Code::Daemon(_) | Code::DaemonOnly(_), None) => R::default(),
+        }
+    }
+}
+
+/// What the rules have left of a plan. The greatest verdict counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    /// All of it.
+    #[default]
+    Complete,
+    /// A part may be missing. The event that it waits for leads to the next plan.
+    Reduced,
+    /// A part waits for probes. Their expected results cause no plan, so the coordinator has to make one.
+    AwaitsProbes,
+}
+
+impl Verdict {
+    /// The verdict of a rule that omits actions until probes have reported.
+    #[must_use]
+    pub fn until_probed(self) -> Verdict {
+        if self == Verdict::Complete { self } else { Verdict::AwaitsProbes }
+    }
+}
+
+/// A graph, and the actions that must not start.
+#[derive(Debug)]
+pub struct Selection {
+    /// The whole plan.
+    pub graph: Graph,
+    /// The actions that must not start.
+    pub omitted: BTreeSet<ActionId>,
+}
+
+impl Selection {
+    /// Omits the actions that must wait. Returns whether there are any.
+    pub fn omit(&mut self, must_wait: impl Fn(&Action) -> bool) -> Verdict {
+        let mut verdict = Verdict::Complete;
+        for (_, action) in self.graph.included().filter(|(_, action)| must_wait(action)) {
+            self.omitted.insert(action.id);
+            verdict = Verdict::Reduced;
+        }
+        verdict
+    }
+}
+
+impl Situation<'_> {
+    /// The rules that apply.
+    fn rules(&self) -> impl Iterator<Item = &'static Rule> {
+        RULES.iter().filter(|rule| self.left_out != Some(rule.name))
+    }
+
+    /// A document after the rules of the first stage. Later stages add simulated state, which users must not see.
+    pub fn corrected(cib: &Element) -> Element {
+        let mut corrected = cib.clone();
+        for rule in RULES {
+            if let Stage::State(correct) = rule.stage {
+                correct(cib, &mut corrected);
+            }
+        }
+        corrected
+    }
+
+    /// The document that the scheduler gets.
+    pub fn scheduler_input(&self) -> Element {
+        let mut input = status::published(self.cib);
+        for rule in self.rules() {
+            self.rewrite(rule, &mut input);
+        }
+        input
+    }
+
+    fn rewrite(&self, rule: &Rule, input: &mut Element) {
+        match rule.stage {
+            Stage::State(correct) => correct(self.cib, input),
+            Stage::Input(code) => code.apply(self, input),
+            Stage::Revise(_) | Stage::Order(_) | Stage::Omit(_) => {}
+        }
+    }
+
+    /// Turns the scheduler's graph into the plan that is reported.
+    pub fn revise(&self, graph: &mut Graph) -> Verdict {
+        let verdicts = self.rules().filter_map(|rule| match rule.stage {
+            Stage::Revise(code) => Some(code.apply(self, graph)),
+            _ => None,
+        });
+        verdicts.fold(Verdict::Complete, Ord::max)
+    }
+
+    /// The executor for a revised graph.
+    pub fn executor(&self, graph: Graph, limits: Limits) -> (Executor, Verdict) {
+        let mut verdict = Verdict::Complete;
+        let Selection { graph, omitted } = self.select(graph, |_, _, it| verdict = verdict.max(it));
+        let mut executor = Executor::new(graph, limits);
+        executor.withhold(|action| omitted.contains(&action.id));
+        (executor, verdict)
+    }
+
+    /// Applies the last two stages. `observe` is called after each rule that may omit actions.
+    pub fn select(
+        &self,
+        graph: Graph,
+        mut observe: impl FnMut(&'static Rule, &Selection, Verdict),
+    ) -> Selection {
+        let mut selection = Selection { graph, omitted: BTreeSet::new() };
+        for rule in self.rules() {
+            match rule.stage {
+                Stage::State(_) | Stage::Input(_) | Stage::Revise(_) => {}
+                Stage::Order(code) => code.apply(self, &mut selection.graph),
+                Stage::Omit(code) => {
+                    let verdict = code.apply(self, &mut selection);
+                    observe(rule, &selection, verdict);
+                }
+            }
+        }
+        selection
+    }
+}

@@ -44,13 +44,16 @@ pub mod backup;
 mod changeset;
 mod client;
 mod clock;
+pub mod cluster_conf;
 mod commit;
 mod conflict;
 mod copies;
 pub mod deletion;
 pub mod describe;
+pub mod dialog;
 mod error;
 mod execute;
+pub mod failure;
 pub mod fence_test;
 pub mod files;
 mod guard;
@@ -78,6 +81,7 @@ pub mod revisions;
 pub mod service;
 pub mod summary;
 pub mod sys;
+pub mod systemd;
 #[cfg(test)]
 mod tests;
 

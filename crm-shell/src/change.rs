@@ -1,10 +1,10 @@
 //! Changes that are in force at once, without `commit`.
 
 use crm_client::Error;
+use crm_client::failure::{Failure, Outcome};
 
 use crate::command::Call;
 use crate::editor;
-use crate::failure::{Failure, Outcome};
 use crate::request::with_client;
 use crate::session::Session;
 

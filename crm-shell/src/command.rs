@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_language::message::{Message, Place, Source};
 use crm_language::{Kind, Word};
 
-use crate::failure::{Failure, Outcome};
 use crate::level::Level;
 use crate::session::Session;
 

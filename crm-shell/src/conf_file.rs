@@ -5,31 +5,13 @@ pub mod on_corosync;
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{FileCopy, FileQuery};
+pub use crm_client::cluster_conf::{read_config, read_nodes};
 use crm_client::paths;
 use crm_language::message::Message;
 use crm_messaging::config::without;
 use crm_messaging::config::{ClusterConf, NodeConf, list_record, syntax, with_nodes};
 
 use crate::session::{Failure, Outcome, Session};
-
-/// The text of cluster.conf.
-///
-/// # Errors
-/// It cannot be read.
-pub fn read_config() -> Result<String, Failure> {
-    let path = paths::cluster_conf();
-    if paths::is_remote_node() && !path.exists() {
-        return Err("a remote node has no cluster.conf: run this command on a member".into());
-    }
-    crm_client::files::read_cluster_conf(&path)
-        .map_err(|e| format!("could not open {}: {e}", path.display()).into())
-}
-
-/// The node list of cluster.conf and its text.
-pub fn read_nodes() -> Result<ClusterConf, Failure> {
-    let name = paths::cluster_conf().display().to_string();
-    ClusterConf::parse(&name, &read_config()?).map_err(|wrong| wrong.to_string().into())
-}
 
 /// A cluster.conf without the number of its node list. Nodes that have the number and not the state that belongs to it
 /// wait for somebody who has: in a new cluster that is nobody.

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use crm_api::proto::StateReply;
 use crm_client::access::{Access, AccessError, socket_path};
+use crm_client::systemd;
 use crm_client::{Client, Error, WAIT};
 use crm_language::message::Message;
 use crm_lrm::neighbors;
@@ -14,7 +15,6 @@ use nix::fcntl::{Flock, FlockArg};
 use crate::printer::Printer;
 use crate::progress::Progress;
 use crate::session::{Failure, Outcome, Session};
-use crate::systemd;
 
 /// How long a supervisor may take to restart a daemon that has crashed.
 const SUCCESSOR_WITHIN: Duration = Duration::from_secs(10);

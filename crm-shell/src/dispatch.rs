@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_language::message::{Message, Place, Source};
 use crm_language::{Content, Line, Word, lines, without_secrets};
 
 use crate::command::{Action, Call, Command};
-use crate::failure::{Failure, Outcome};
 use crate::level::Level;
 use crate::rules::ShellOption;
 use crate::session::{JSON, Session};

@@ -5,6 +5,7 @@ mod steps;
 
 use std::rc::Rc;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::predict::{Outlook, Predictor};
 use crm_core::cib::Element;
 use crm_core::model::properties::name::VERSION;
@@ -14,7 +15,6 @@ use crm_language::draft::{self, Editing, Verdict};
 use crm_language::message::Source;
 use crm_language::{Reference, SchemaVersion, Statement, Word, World as _, legacy};
 
-use crate::failure::{Failure, Outcome};
 use crate::request::{advise, with_client};
 use crate::session::Session;
 

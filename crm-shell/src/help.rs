@@ -5,10 +5,10 @@ mod examples;
 use std::path::Path;
 use std::process::ExitCode;
 
+use crm_client::failure::Outcome;
 use crm_language::message::Message;
 
 use crate::command::{Action, Call, Command};
-use crate::failure::Outcome;
 use crate::level::Level;
 use crate::printer::{Printer, wrap};
 use crate::session::Session;

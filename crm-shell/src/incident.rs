@@ -1,11 +1,11 @@
 //! `incident`: lists incidents, explains one, or sums up the availability of the services.
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::history::{self, History};
 use crm_client::incident::{self, Analysis, Incident};
 use crm_language::message::Message;
 
 use crate::command::Call;
-use crate::failure::{Failure, Outcome};
 use crate::history::session::past;
 use crate::session::Session;
 

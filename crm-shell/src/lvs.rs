@@ -1,10 +1,10 @@
 //! `lvs` at the prompt, in batches and after options of the shell.
 
+use crm_client::failure::Outcome;
 use crm_language::message::Message;
 use crm_lvs::command::{Command, confirm_drain, look};
 
 use crate::command::Call;
-use crate::failure::Outcome;
 use crate::session::Session;
 use crate::{daemon, editor};
 

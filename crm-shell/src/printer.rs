@@ -2,10 +2,9 @@
 
 use std::io::{IsTerminal as _, Write as _};
 
+use crm_client::failure::Outcome;
 use crm_language::message::{Message, Severity};
 use crm_language::visible::visible;
-
-use crate::failure::Outcome;
 
 /// Where output and messages go.
 #[derive(Default)]

@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::history::{self, collect, report};
 use crm_language::message::Message;
 
 use crate::command::Call;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// `report [<name>]`

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use crm_client::access::{Access, Note};
+use crm_client::failure::Failure;
 use crm_client::{Action, Applied, Client, Error, Observer, Question, Settings, Terms};
 use crm_language::message::Message;
 
 use crate::command::Call;
-use crate::failure::Failure;
 use crate::level::Level;
 use crate::printer::Printer;
 use crate::progress::Progress;

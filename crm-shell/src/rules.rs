@@ -1,12 +1,12 @@
 //! The rules that the dispatcher applies to every command: which options it takes, and whether it may run after an error.
 
+use crm_client::failure::Failure;
 use crm_language::Word;
 use crm_language::message::Message;
 use crm_language::vocabulary::nearest;
 
 use crate::arguments;
 use crate::command::{Argument, Call, Command};
-use crate::failure::Failure;
 use crate::level::Level;
 
 const DRY_RUN: &str = "--dry-run";

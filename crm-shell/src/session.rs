@@ -4,6 +4,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::os::fd::AsFd as _;
 
 use crm_client::access::Access;
+pub use crm_client::failure::{Failure, Outcome};
 use crm_client::history::History;
 use crm_client::predict::Snapshot;
 use crm_client::predict::Trial;
@@ -18,7 +19,6 @@ use crate::level::Level;
 use crate::printer::Printer;
 
 pub use crate::command::Call;
-pub use crate::failure::{Failure, Outcome};
 pub use crate::settings::Options;
 
 /// What came from the terminal.

@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal as _, Write};
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::overview::{Overview, take};
 use crm_client::predict::now;
 use crm_client::problems;
@@ -9,7 +10,6 @@ use crm_core::cib::{Element, parse};
 use crm_tools::compat::console::Collected;
 use crm_tools::compat::{mon, simulate};
 
-use crate::failure::{Failure, Outcome};
 use crate::overview::{self, Look};
 use crate::session::Session;
 

@@ -5,7 +5,7 @@ use crm_language::vocabulary::nearest;
 use crate::help;
 use crate::levels::{
     assist, cib, cibstatus, cluster, configure, corosync, history, maintenance, navigate, node,
-    options, ra, resource, root, sbd, script, site, template,
+    options, ra, repair, resource, root, sbd, script, site, template,
 };
 
 pub use crate::command::{Action, Argument, Command};
@@ -32,7 +32,7 @@ impl Level {
             Level::CibStatus => cibstatus::COMMANDS,
             Level::Assist => assist::COMMANDS,
             Level::Sbd => sbd::COMMANDS,
-            Level::Repair => crate::repair::COMMANDS,
+            Level::Repair => repair::COMMANDS,
         }
     }
 }

@@ -10,8 +10,8 @@ use crm_language::message::Message;
 use crate::command::Call;
 use crate::conf_file::on_corosync;
 use crate::editor::{self, open};
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::predict::{self, Fault, Outlook, Place, Predictor, Question, Snapshot};
 
 /// `why`

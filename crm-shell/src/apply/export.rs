@@ -1,12 +1,12 @@
 //! `apply --export`: the configuration as a file for `apply`, without holds, records and secrets.
 
+use crm_client::failure::Outcome;
 use crm_core::model::ownership::{self, Kind as Owned};
 use crm_core::scalar::secret::RULE;
 use crm_language::Kind;
 use crm_language::export::Export;
 
 use crate::editor::open;
-use crate::failure::Outcome;
 use crate::session::Session;
 
 pub(super) fn print(session: &mut Session) -> Outcome {

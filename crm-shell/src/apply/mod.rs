@@ -4,6 +4,7 @@ mod export;
 
 use std::time::Duration;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::files::read_text;
 use crm_client::predict::Outlook;
 use crm_client::{Commit, Guards, WAIT, Watch, Watched, revisions};
@@ -15,7 +16,6 @@ use serde_json::json;
 use crate::assess::commit as failover;
 use crate::command::Call;
 use crate::editor::{self, open};
-use crate::failure::{Failure, Outcome};
 use crate::levels::configure::revisions::with_reason;
 use crate::request::{terms, with_client};
 use crate::session::Session;

@@ -34,12 +34,6 @@ unclean. With resources, only their services count.
 /// A shorter assessment shows no progress bar.
 const QUIET: Duration = Duration::from_secs(1);
 
-impl From<crm_assess::Error> for Failure {
-    fn from(error: crm_assess::Error) -> Failure {
-        format!("assess: {error}").into()
-    }
-}
-
 #[derive(Default)]
 struct Options {
     scope: Scope,

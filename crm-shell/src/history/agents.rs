@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use crm_client::failure::Outcome;
 use crm_client::history::report::log_with;
 use crm_client::history::units;
 use crm_language::configuration::Configuration;
 use crm_language::vocabulary::OPERATIONS;
 
 use crate::command::Call;
-use crate::failure::Outcome;
 use crate::session::Session;
 
 /// `history agents`.

@@ -1,10 +1,10 @@
 //! The past as a session sees it: of its cluster, and without its secrets.
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::history::{History, Source};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// Asks the history of the session.

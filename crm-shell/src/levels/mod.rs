@@ -12,6 +12,7 @@ pub mod navigate;
 pub mod node;
 pub mod options;
 pub mod ra;
+pub mod repair;
 pub mod resource;
 pub mod root;
 pub mod sbd;

@@ -1,9 +1,9 @@
 //! Commands that every level has.
 
+use crm_client::failure::Outcome;
 use crm_language::message::Message;
 
 use crate::command::Call;
-use crate::failure::Outcome;
 use crate::level::Level;
 use crate::session::Session;
 

@@ -5,14 +5,15 @@ use crm_api::legacy::topic::KEY_PATH;
 use crm_api::proto::FileCopy;
 use crm_api::topic::Topic;
 use crm_client::access::AccessError;
+use crm_client::failure::advise;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::sys::Hangups;
 use crm_language::message::Message;
 use crm_messaging::config::AuthKey;
 use crm_messaging::link::rotation::{Envelope, Request, Status, Step};
 
-use super::{absent, advise, quorate_state};
+use super::{absent, quorate_state};
 use crate::command::Call;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::init;
 

@@ -8,19 +8,18 @@ pub mod rename;
 pub mod roll;
 pub mod targets;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crm_api::proto::{CommandRequest, FileCopy, StateReply};
 use crm_api::topic::Topic;
 use crm_client::access::AccessError;
+use crm_client::dialog::wait_for;
+use crm_client::failure::{Failure, Outcome};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 
-use crate::failure::{Failure, Outcome};
-use crate::progress::Progress;
 use crate::session::Session;
 
-const POLL: Duration = Duration::from_millis(200);
 /// For the short commands that these operations run on nodes.
 const COMMAND_TIMEOUT_MS: u64 = 60_000;
 
@@ -48,31 +47,6 @@ fn state_if_up(session: &mut Session) -> Result<Option<StateReply>, Failure> {
         Ok(state) => Ok(Some(state)),
         Err(AccessError::Denied(why)) => Err(why.to_string().into()),
         Err(_) => Ok(None),
-    }
-}
-
-/// Waits until `check` has a result. `what` completes "waiting for".
-pub(crate) fn wait_for<T>(
-    session: &mut Session,
-    what: &str,
-    timeout: Duration,
-    mut check: impl FnMut(&mut Session) -> Result<Option<T>, Failure>,
-) -> Result<T, Failure> {
-    let _line = Progress::begin(&session.printer, format!("waiting for {what}"));
-    let begin = Instant::now();
-    loop {
-        if let Some(result) = check(session)? {
-            return Ok(result);
-        }
-        if crm_client::sys::interrupted() {
-            return Err(format!("interrupted while waiting for {what}").into());
-        }
-        if begin.elapsed() >= timeout {
-            return Err(
-                format!("timed out after {} s waiting for {what}", timeout.as_secs()).into()
-            );
-        }
-        std::thread::sleep(POLL);
     }
 }
 
@@ -119,12 +93,4 @@ fn text_of(
 pub(crate) fn commit(session: &mut Session, change: impl FnMut(&mut Element)) -> Outcome {
     session.editor = None;
     Ok(crm_client::resources::edit(session.access.as_mut(), &session.line, change)?)
-}
-
-/// Adds advice to a failure that has none.
-pub(crate) fn advise(failure: Failure, help: impl Into<String>) -> Failure {
-    match failure {
-        Failure::Message(message) if message.help.is_none() => message.help(help).into(),
-        other => other,
-    }
 }

@@ -16,11 +16,13 @@ use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, find_local, local_addresses};
 use crm_messaging::engine::Nodes;
 
-use super::{advise, wait_for, wait_until_idle};
-use crate::failure::{Failure, Outcome};
+use super::wait_until_idle;
 use crate::progress::Progress;
 use crate::session::Session;
 use crate::{conf_file, daemon};
+use crm_client::dialog::wait_for;
+use crm_client::failure::advise;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::predict::as_it_is;
 
 /// How long resources may take to stop.

@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use crm_api::proto::{AttributeUpdate, StateReply};
 use crm_api::topic::Topic;
+use crm_client::dialog::wait_for;
+use crm_client::failure::advise;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::sys::Hangups;
 use crm_core::cib::Element;
 use crm_core::model::properties::name::{CLUSTER_NAME, MAINTENANCE};
@@ -15,10 +18,9 @@ use crm_core::model::status::{self, NodeState};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 
-use super::{absent, advise, ask_node, commit, quorate_state, record, wait_for, wait_until_idle};
+use super::{absent, ask_node, commit, quorate_state, record, wait_until_idle};
 use crate::command::Call;
 use crate::conf_file;
-use crate::failure::{Failure, Outcome};
 use crate::levels::cluster::remote;
 use crate::session::Session;
 

@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use crm_api::proto::StateReply;
 use crm_client::describe::node_list;
+use crm_client::dialog::wait_for;
+use crm_client::failure::advise;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::predict::{Cost, Outage, as_it_is};
 use crm_client::replicas::Hindrance;
 use crm_client::service::Serving;
@@ -17,10 +20,9 @@ use crm_core::model::properties::written;
 use crm_language::message::Message;
 
 use self::job::{Job, quote};
-use super::{absent, advise, commit, quorate_state, record, run_on, wait_for, wait_until_idle};
+use super::{absent, commit, quorate_state, record, run_on, wait_until_idle};
 use crate::command::Call;
 use crate::conf_file;
-use crate::failure::{Failure, Outcome};
 use crate::request::with_client;
 use crate::session::Session;
 use crate::setup::init;

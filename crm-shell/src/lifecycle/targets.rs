@@ -1,13 +1,13 @@
 //! The nodes that `cluster start`, `restart`, `enable` and `disable` act on. Others are reached through ssh, as by
 //! crmsh, because their daemons need not run.
 
+use crm_client::failure::{Failure, Outcome};
 use crm_language::message::Message;
 use crm_messaging::config::NodeConf;
 
 use super::power::{listening, local_node, ssh, ssh_failure};
 use crate::command::Call;
 use crate::conf_file;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// The nodes that a command names.

@@ -7,9 +7,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_messaging::accept_queue::AcceptQueue;
 
-use crate::failure::{Failure, Outcome};
 use crate::metrics::{self, availability::Cache};
 use crate::session::Session;
 

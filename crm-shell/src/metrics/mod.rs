@@ -10,6 +10,7 @@ mod services;
 use std::collections::BTreeMap;
 
 use crm_api::proto::{LinkState, PeerState, RingState, StateReply};
+use crm_client::failure::{Failure, Outcome};
 use crm_client::overview::Overview;
 use crm_client::problems::{Problem, Severity};
 use crm_core::cib::Element;
@@ -17,7 +18,6 @@ use crm_core::model::status::node_states;
 use prometheus::Page;
 
 use crate::command::Call;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::status;
 

@@ -6,6 +6,7 @@ mod helper;
 
 use std::path::PathBuf;
 
+use crm_client::failure::Failure;
 use crm_client::sys::Interrupts;
 use crm_core::scalar::secret;
 use crm_language::message::{Message, Source};
@@ -14,7 +15,6 @@ use rustyline::history::FileHistory;
 use rustyline::{Config, Editor as LineEditor};
 
 use crate::editor::Editor;
-use crate::failure::Failure;
 use crate::level::Level;
 use crate::session::Session;
 

@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
+use crm_client::failure::Outcome;
 use crm_language::configuration::Configuration;
 
 use crate::editor;
-use crate::failure::Outcome;
 use crate::levels::configure::load;
 use crate::session::Session;
 use crate::setup::membership::Membership;

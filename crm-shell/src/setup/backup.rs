@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use crm_api::proto::StateReply;
 use crm_client::backup::{Backup, WITNESS_FILE};
 use crm_client::describe::ctime;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::import::{may_commit, meet, primitives};
 use crm_client::predict::Outlook;
 use crm_client::{files, paths};
@@ -19,7 +20,6 @@ use serde_json::json;
 
 use crate::command::Call;
 use crate::conf_file::{self, of_new_cluster};
-use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::request::with_client;
 use crate::session::Session;

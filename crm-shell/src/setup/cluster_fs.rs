@@ -5,12 +5,12 @@
 
 use std::os::unix::fs::FileTypeExt as _;
 
+use crm_client::failure::Outcome;
 use crm_core::cib::Element;
 use crm_language::message::Message;
 use crm_language::wizard;
 
 use crate::editor;
-use crate::failure::Outcome;
 use crate::levels::configure::load;
 use crate::levels::script;
 use crate::session::Session;

@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 
 use crm_api::proto::StateReply;
 use crm_client::access::{LiveAccess, socket_path};
+use crm_client::failure::Outcome;
 use crm_client::paths;
 use crm_core::cib::Element;
 use crm_language::agents::Installed;
 use crm_messaging::config::NodeConf;
 
-use crate::failure::Outcome;
 use crate::session::{Options, Session};
 use crate::{conf_file, daemon};
 

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::paths;
 use crm_core::rules::Moment;
 use crm_language::message::Message;
@@ -14,7 +15,6 @@ use crm_messaging::config::keys;
 use crate::command::Call;
 use crate::daemon;
 use crate::editor;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::setup::cluster_fs::{self, ClusterFs};
 use crate::setup::membership::{self, Membership};

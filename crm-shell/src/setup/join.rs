@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::paths;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, DEFAULT_PORT, NodeConf};
@@ -14,7 +15,6 @@ use crm_remoted::enrollment;
 
 use crate::command::Call;
 use crate::conf_file::on_corosync::{self, RingOnly};
-use crate::failure::{Failure, Outcome};
 use crate::levels::cluster::health;
 use crate::levels::node;
 use crate::progress::Progress;

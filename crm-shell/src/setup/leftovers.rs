@@ -15,7 +15,7 @@ const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 /// # Errors
 /// A unit that would keep it from starting cannot be disabled.
 pub(crate) fn clear(session: &mut Session) -> Outcome {
-    if !crate::systemd::manages_machine() {
+    if !crm_client::systemd::manages_machine() {
         return Ok(());
     }
     units::disable_replaced(session)?;

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::IpAddr;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::paths;
 use crm_language::message::Message;
 use crm_messaging::config::{AuthKey, ClusterConf, NodeConf, local_addresses, recall_local};
 use serde_json::json;
 
 use crate::conf_file;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// How a machine becomes free for another cluster.

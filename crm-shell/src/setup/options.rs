@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
+use crm_client::failure::Failure;
 use crm_language::message::Message;
 
 use crate::command::Call;
-use crate::failure::Failure;
 
 /// Nothing is asked, notes go to standard error, neither ssh keys nor csync2 are set up, and unicast is the default.
 pub(super) const IMPLIED: &[&str] = &[

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use crm_api::proto::{CleanupRequest, SecretUpdate};
 use crm_client::access::socket_path;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::problems::{self, Code};
 use crm_client::{files, paths};
 use crm_core::cib::Element;
@@ -25,7 +26,6 @@ use nix::sys::signal::{Signal, kill};
 use prost::Message as _;
 
 use crate::change::{change, set_checked};
-use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::session::Session;
 use crate::{daemon, editor};

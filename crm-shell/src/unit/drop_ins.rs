@@ -4,11 +4,11 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use crm_client::files;
+use crm_client::systemd::{has_systemd, systemctl};
 use crm_language::message::Message;
 
 use super::settings::{Effect, Setting, Settings, UNIT};
 use crate::session::{Outcome, Session};
-use crate::systemd::{has_systemd, systemctl};
 
 const RUNTIME_DIRECTORY: &str = "/run/systemd/system/crm.service.d";
 /// systemd applies drop-ins in the order of their names.

@@ -1,12 +1,12 @@
 //! Help with larger changes of the configuration.
 
+use crm_client::failure::{Failure, Outcome};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 use crm_language::{Kind, agent, quote_word};
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::open;
-use crate::failure::{Failure, Outcome};
 use crate::levels::configure::load;
 use crate::session::Session;
 

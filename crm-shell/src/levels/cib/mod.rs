@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use crm_client::Client;
 use crm_client::access::shadow::revision_of;
 use crm_client::access::{FileAccess, origin, shadow};
+use crm_client::failure::{Failure, Outcome};
 use crm_core::cib::{self, Element};
 use crm_core::model::status;
 use crm_language::configuration::Configuration;
@@ -12,7 +13,6 @@ use crm_language::message::Message;
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor;
-use crate::failure::{Failure, Outcome};
 use crate::level::Level;
 use crate::levels::configure::print_changes;
 use crate::request::{terms, with_client};

@@ -1,5 +1,6 @@
 //! A status to try the configuration with: what nodes, operations and tickets would be like.
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::predict::{self, Trial};
 use crm_client::resources::places::Places;
 use crm_core::cib::{Element, parse};
@@ -11,7 +12,6 @@ use crm_language::vocabulary::boolean;
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::open;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 const VIEW: &[Argument] = &[Argument::OneOf(&["nograph", "scores", "utilization", "actions"])];

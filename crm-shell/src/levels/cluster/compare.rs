@@ -2,13 +2,13 @@
 //! `corosync reload`. The daemons show each other what is asked for; there is no remote shell.
 
 use crm_api::proto::{FileCopy, FileQuery, NodeReload, ReloadRequest};
+use crm_client::failure::{Failure, Outcome};
 use crm_core::redact::{MASK, is_hidden};
 use crm_language::message::Message;
 use serde_json::{Value, json};
 
 use crate::command::Call;
 use crate::conf_file::on_corosync;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// `cluster diff <file> [--checksum] [<node> ...]`.

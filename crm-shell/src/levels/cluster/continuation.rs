@@ -2,13 +2,13 @@
 
 use crm_api::proto::FenceRequest;
 use crm_api::proto::StateReply;
+use crm_client::failure::Outcome;
 use crm_client::problems::runs_only_corosync;
 use crm_client::quorum::continue_without_absent;
 use crm_language::message::Message;
 use crm_messaging::config::ClusterConf;
 
 use crate::command::Call;
-use crate::failure::Outcome;
 use crate::request::with_client;
 use crate::session::Session;
 

@@ -72,7 +72,7 @@ pub fn export(session: &mut Session, call: &Call<'_>) -> Outcome {
              export again, to keep them running",
         );
     }
-    if crate::systemd::manages_machine() {
+    if crm_client::systemd::manages_machine() {
         restore_surroundings(session, user, group)?;
     }
     let written = if keeps_corosync {

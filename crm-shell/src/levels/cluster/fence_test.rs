@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use crm_api::proto::{AttributeUpdate, FenceRequest};
+use crm_client::failure::{Failure, Outcome};
 use crm_client::fence_test::{FenceTest, Verdict};
 use crm_client::problems::NOT_RESET;
 use crm_core::model::status;
 use crm_language::message::Message;
 
 use crate::command::Call;
-use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::session::Session;
 

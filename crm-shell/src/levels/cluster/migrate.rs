@@ -166,7 +166,7 @@ fn stop(session: &mut Session, daemons: &[findings::Daemon]) -> Outcome {
     let before = running();
     for daemon in daemons {
         // A unit that is not installed has nothing to disable. What counts is whether the daemon still runs.
-        let _ = crate::systemd::systemctl(&["disable", "--now", daemon.unit]);
+        let _ = crm_client::systemd::systemctl(&["disable", "--now", daemon.unit]);
     }
     let left = running();
     if !left.is_empty() {

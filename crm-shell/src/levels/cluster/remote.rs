@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use crm_api::proto::{CommandRequest, FileCopy, FileGift};
+use crm_client::failure::{Failure, Outcome};
 use crm_client::paths;
 use crm_language::message::Message;
 use crm_messaging::config::{ClusterConf, NodeConf, with_name};
@@ -12,7 +13,6 @@ use serde_json::json;
 
 use crate::command::Call;
 use crate::conf_file::on_corosync::{self, RingOnly};
-use crate::failure::{Failure, Outcome};
 use crate::progress::Progress;
 use crate::session::Session;
 use crate::{conf_file, daemon};

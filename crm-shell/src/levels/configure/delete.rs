@@ -1,6 +1,7 @@
 //! `configure delete` and `erase`
 
 use crm_client::deletion::{Deletion, InUse};
+use crm_client::failure::{Failure, Outcome};
 use crm_language::Kind;
 use crm_language::configuration::Configuration;
 use crm_language::draft::erased;
@@ -8,7 +9,6 @@ use crm_language::message::Message;
 
 use crate::command::Call;
 use crate::editor::{open, say_consequences};
-use crate::failure::{Failure, Outcome};
 use crate::request::with_client;
 use crate::session::Session;
 

@@ -3,6 +3,7 @@
 use std::io::Write as _;
 use std::process::{Command as Process, Stdio};
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::files::read_text;
 use crm_core::cib::{Child, Element};
 use crm_core::edit::empty_configuration;
@@ -14,7 +15,6 @@ use crm_language::{Kind, Reference, Statement, Style, is_reference, written, xml
 
 use crate::command::Call;
 use crate::editor::{self, open};
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// `load [xml] {replace|update|push} <file>`

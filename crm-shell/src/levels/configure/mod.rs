@@ -6,6 +6,7 @@ pub mod load;
 pub mod revisions;
 pub mod rsctest;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_core::cib::Element;
 use crm_core::cib::schema::Schema;
 use crm_core::rules::Moment;
@@ -15,7 +16,6 @@ use crm_language::{Kind, Style, World};
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, commit, define, open, say_consequences};
-use crate::failure::{Failure, Outcome};
 use crate::level::Level;
 use crate::session::Session;
 

@@ -3,6 +3,7 @@
 use crm_api::proto::{Revision, Version};
 use crm_client::access::Note;
 use crm_client::describe::offset_time;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::revisions::{Step, number, to_json, version};
 use crm_client::{Action, Client, Reversion, Terms};
 use crm_core::cib::Element;
@@ -10,7 +11,6 @@ use crm_language::message::Message;
 
 use crate::command::Call;
 use crate::editor::{self, Editor, open};
-use crate::failure::{Failure, Outcome};
 use crate::request::with_client;
 use crate::session::Session;
 use crate::what_if::preview;

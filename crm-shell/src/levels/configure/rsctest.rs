@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_client::describe::{configured_role, result_text};
+use crm_client::failure::{Failure, Outcome};
 use crm_client::predict;
 use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx, View as _};
 use crm_language::message::Message;
@@ -14,7 +15,6 @@ use crm_lrm::operation::{AgentName, ExecutionStatus, Operation};
 
 use crate::command::Call;
 use crate::editor::open;
-use crate::failure::{Failure, Outcome};
 use crate::levels::ra;
 use crate::session::Session;
 

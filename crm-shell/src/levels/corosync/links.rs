@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crm_client::failure::{Failure, Outcome};
 use crm_language::message::Message;
 use crm_messaging::config::{Editor, Entry, entries};
 use serde_json::json;
@@ -10,7 +11,6 @@ use super::after_edit;
 use crate::command::Call;
 use crate::conf_file::on_corosync::{self, RingOnly};
 use crate::conf_file::{read_config, write};
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// What can be done with a link.

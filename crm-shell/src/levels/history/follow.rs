@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use crm_api::proto::Event;
 use crm_client::access::AccessError;
+use crm_client::failure::{Failure, Outcome};
 use crm_language::message::Message;
 use serde_json::{Value, json};
 
 use crate::command::Call;
-use crate::failure::{Failure, Outcome};
 use crate::history;
 use crate::session::Session;
 

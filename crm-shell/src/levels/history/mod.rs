@@ -5,6 +5,7 @@ mod follow;
 use std::path::{Path, PathBuf};
 
 use crm_api::proto::Event;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::history::{self, History, Source, Transition, report};
 use crm_core::cib::Element;
 use crm_language::configuration::Configuration;
@@ -13,7 +14,6 @@ use regex::Regex;
 use serde_json::json;
 
 use crate::command::{Action, Argument, Call, Command};
-use crate::failure::{Failure, Outcome};
 use crate::history::session::past;
 use crate::session::Session;
 

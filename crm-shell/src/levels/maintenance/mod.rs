@@ -1,12 +1,12 @@
 //! Maintenance mode.
 
 use crm_client::describe::result_text;
+use crm_client::failure::Outcome;
 use crm_language::message::Message;
 use crm_lrm::operation::ExecutionStatus;
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::open;
-use crate::failure::Outcome;
 use crate::levels::configure::rsctest;
 use crate::levels::ra;
 use crate::session::Session;

@@ -1,10 +1,10 @@
 //! `node clearstate`: an administrator confirms that a node is off.
 
+use crm_client::failure::Outcome;
 use crm_client::{Action, Error};
 
 use super::explain;
 use crate::command::Call;
-use crate::failure::Outcome;
 use crate::request;
 use crate::session::Session;
 

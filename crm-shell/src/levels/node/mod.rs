@@ -3,6 +3,7 @@
 mod clearstate;
 
 use crm_api::proto::CleanupRequest;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::overview::NodeRow;
 use crm_client::resources::names::require_node;
 use crm_client::{Action as Request, Error};
@@ -17,7 +18,6 @@ use serde_json::{Map, Value, json};
 use crate::change::change;
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, open};
-use crate::failure::{Failure, Outcome};
 use crate::request;
 use crate::session::Session;
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crm_client::failure::Outcome;
 use crm_language::draft::Checks;
 use crm_language::message::Message;
 
 use crate::command::{Action, Argument, Call, Command};
-use crate::failure::Outcome;
 use crate::session::Session;
 use crate::settings::{COLOURS, Form, SETTINGS, SKILLS};
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_core::cib::Element;
 use crm_language::agents::{self, Metadata};
 use crm_language::catalog;
@@ -13,7 +14,6 @@ use crm_lrm::schedule::RunEnd;
 use serde_json::{Value, json};
 
 use crate::command::{Action, Argument, Call, Command};
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// Its commands.

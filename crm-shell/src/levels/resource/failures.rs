@@ -1,6 +1,7 @@
 //! `resource cleanup`, `refresh` and `failcount`
 
 use crm_api::proto::{AttributeUpdate, CleanupRequest};
+use crm_client::failure::{Failure, Outcome};
 use crm_client::resources::names::{named, primitives};
 use crm_client::{Action, Scope, resources};
 use crm_core::cib::Element;
@@ -13,7 +14,6 @@ use super::targets;
 use crate::change::not_found;
 use crate::command::Call;
 use crate::editor::{self, open};
-use crate::failure::{Failure, Outcome};
 use crate::request;
 use crate::session::Session;
 

@@ -5,6 +5,7 @@ mod moves;
 pub mod secret;
 mod trace;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::resources::names::{self, named};
 use crm_client::resources::operations::recorded;
 use crm_client::resources::places::Places;
@@ -20,7 +21,6 @@ use self::moves::{ban, clear, do_move};
 use crate::change::not_found;
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, open};
-use crate::failure::{Failure, Outcome};
 use crate::request;
 use crate::session::Session;
 

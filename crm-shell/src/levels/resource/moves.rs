@@ -1,5 +1,6 @@
 //! `resource move`, `ban` and `clear`
 
+use crm_client::failure::{Failure, Outcome};
 use crm_client::resources::moves::Lifetime;
 use crm_client::resources::names::require_node;
 use crm_client::{Action, Error};
@@ -8,7 +9,6 @@ use crm_language::message::Message;
 use super::{act, require};
 use crate::command::Call;
 use crate::editor::{self, open};
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// The arguments after the resource, which may come in any order.

@@ -7,6 +7,7 @@ use std::io::{BufRead as _, IsTerminal as _, Read as _, Write as _};
 
 use crm_api::proto::SecretUpdate;
 use crm_api::trouble::Trouble;
+use crm_client::failure::{Failure, Outcome};
 use crm_client::paths;
 use crm_client::problems::Daemon;
 use crm_client::resources::places::Places;
@@ -18,7 +19,6 @@ use nix::sys::termios::{LocalFlags, SetArg, tcgetattr, tcsetattr};
 use crate::change::{change, check_value, not_found};
 use crate::command::Call;
 use crate::editor::open;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// What can be done with a secret.

@@ -1,5 +1,6 @@
 //! Traces that agents write of what they do.
 
+use crm_client::failure::{Failure, Outcome};
 use crm_core::cib::Element;
 use crm_core::scalar::milliseconds;
 use crm_language::configuration::{Configuration, Object};
@@ -9,7 +10,6 @@ use crm_language::{Kind, vocabulary::boolean};
 use crate::change::{change, not_found};
 use crate::command::Call;
 use crate::editor::open;
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 
 /// What is traced of a resource: an operation, one interval of it, and where to.

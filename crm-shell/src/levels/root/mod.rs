@@ -1,7 +1,8 @@
 //! The outermost level.
 
+use crm_client::failure::Outcome;
+
 use crate::command::{Action, Argument, Call, Command};
-use crate::failure::Outcome;
 use crate::level::Level;
 use crate::report;
 use crate::session::Session;

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_core::cib::Element;
 use crm_core::model::properties::{Properties, name, names_of, written};
 use crm_language::message::Message;
@@ -16,7 +17,6 @@ use crm_text::environment::with_variable;
 use serde_json::json;
 
 use crate::command::{Action, Argument, Call, Command};
-use crate::failure::{Failure, Outcome};
 use crate::levels::cluster::remote;
 use crate::session::Session;
 

@@ -5,17 +5,18 @@ mod shared_device;
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, Write as _};
 
+use crm_client::failure::{Failure, Outcome};
 use crm_language::catalog::{find_wizard, wizard_json, wizard_summary};
 use crm_language::message::Message;
 use crm_language::wizard::{self, Expanded, Wizard};
+use crm_stacks::setup::{Setup, Stack, warn_of_missing_drbd};
+use crm_stacks::{switchover, wait};
 use serde_json::{Value, json};
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, open};
-use crate::failure::{Failure, Outcome};
 use crate::levels::configure::load;
 use crate::session::Session;
-use crate::stack::{self, Setup, Stack};
 
 type Values = BTreeMap<String, String>;
 
@@ -243,12 +244,12 @@ fn carry_out(
         require_no_changes(session)?;
         let setup = stack
             .examine(session, values)
-            .map_err(|failure| crate::lifecycle::advise(failure, "nothing was changed"))?;
+            .map_err(|failure| crm_client::failure::advise(failure, "nothing was changed"))?;
         return Ok((build(session, &wizard.name, setup, runs)?, true));
     }
     let made = expand(wizard, &values)?;
     shared_device::check(session, &wizard.name, &values)?;
-    stack::warn_of_missing_drbd(session, &wizard.name, &values);
+    warn_of_missing_drbd(session, &wizard.name, &values);
     let is_accepted = if runs {
         put_in_force(session, &wizard.name, &made).map(|()| true)
     } else {
@@ -287,15 +288,10 @@ fn build(
     if runs {
         // A stack that the cluster had already may be in use.
         let [_, promotable] = &resources;
-        stack::wait::for_protection(
-            session,
-            &resources,
-            doubt.as_deref(),
-            |session| match is_new {
-                true => stack::switchover::test(session, &resources, promotable),
-                false => Ok(()),
-            },
-        )?;
+        wait::for_protection(session, &resources, doubt.as_deref(), |session| match is_new {
+            true => switchover::test(session, &resources, promotable),
+            false => Ok(()),
+        })?;
     }
     Ok(made)
 }

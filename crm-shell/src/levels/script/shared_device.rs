@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use crm_client::failure::Outcome;
 use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_language::message::Message;
 
 use crate::editor::open;
-use crate::failure::Outcome;
 use crate::session::Session;
 
 /// Refuses a logical volume that nothing would activate before the mount, and warns of a device that is missing or in use.

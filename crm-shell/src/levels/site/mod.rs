@@ -1,6 +1,7 @@
 //! Tickets.
 
 use crm_client::describe::ctime;
+use crm_client::failure::Outcome;
 use crm_client::{Error, TicketChange};
 use crm_core::cib::Element;
 use crm_core::model::status::tickets::{self, Ticket};
@@ -9,7 +10,6 @@ use serde_json::json;
 
 use crate::command::{Action, Argument, Call, Command};
 use crate::editor::{self, open};
-use crate::failure::Outcome;
 use crate::session::Session;
 
 /// Its commands.

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_language::message::Message;
 use crm_language::wizard::{self, Wizard};
 
 use crate::command::{Action, Argument, Call, Command};
-use crate::failure::{Failure, Outcome};
 use crate::levels::configure::load;
 use crate::levels::script;
 use crate::session::Session;

@@ -5,8 +5,10 @@
 
 use std::time::Duration;
 
-use super::super::{run_on, state_if_up, wait_for};
-use crate::failure::{Failure, Outcome};
+use crm_client::dialog::wait_for;
+use crm_client::failure::{Failure, Outcome};
+
+use super::super::{run_on, state_if_up};
 use crate::session::Session;
 
 const PLACES: &str = r#"state="${CRM_STATE_DIR:-/var/lib/crm}" run="${CRM_RUN_DIR:-/run/crm}""#;

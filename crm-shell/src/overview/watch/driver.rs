@@ -3,12 +3,12 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use crm_client::failure::{Failure, Outcome};
 use crm_language::message::Source;
 use crm_language::{quote_word, words};
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 
 use super::{Key, Model, Request, draw};
-use crate::failure::{Failure, Outcome};
 use crate::session::Session;
 use crate::status::look_at;
 

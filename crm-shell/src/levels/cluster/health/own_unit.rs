@@ -2,8 +2,8 @@
 
 use crm_client::access::Access;
 use crm_client::problems::{Code, Examination, Problem};
+use crm_client::systemd::property;
 
-use crate::systemd::property;
 use crate::unit::drop_ins;
 use crate::unit::settings::{Effect, UNIT};
 

@@ -156,7 +156,7 @@ impl Facts {
             conflicts,
             running: PROCESSES.into_iter().filter(|name| neighbors::find(name).is_some()).collect(),
             agents,
-            machine: crate::systemd::manages_machine().then(Machine::gather),
+            machine: crm_client::systemd::manages_machine().then(Machine::gather),
         })
     }
 

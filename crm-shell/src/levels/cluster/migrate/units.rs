@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crm_client::paths;
+use crm_client::systemd::{has_systemd, property, systemctl};
 use crm_language::message::Message;
 use crm_lrm::neighbors;
 
@@ -14,7 +15,6 @@ use super::findings::{DAEMONS, Level, Plan, Step, list};
 use super::pacemaker::{failed, write};
 use crate::daemon::has_unit;
 use crate::session::{Failure, Outcome, Session};
-use crate::systemd::{has_systemd, property, systemctl};
 
 /// The administrator's units, and the links that enable units.
 const LOCAL: &str = "/etc/systemd/system";

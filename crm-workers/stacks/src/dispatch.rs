@@ -1,0 +1,59 @@
+//! Has members carry out a [`Task`].
+
+use crm_api::task::Task;
+use crm_api::topic::Topic;
+use crm_client::dialog::Dialog;
+use crm_client::failure::Failure;
+use serde::de::DeserializeOwned;
+
+/// Runs a task on these nodes at the same time, and returns their results in the same order. A change is announced first.
+///
+/// # Errors
+/// Why it has failed, with a line for each node.
+pub fn on_all<T: DeserializeOwned>(
+    dialog: &mut dyn Dialog,
+    nodes: &[String],
+    task: Task,
+) -> Result<Vec<T>, Failure> {
+    // To the daemon, an empty list means all nodes.
+    if nodes.is_empty() {
+        return Ok(Vec::new());
+    }
+    if crm_client::sys::interrupted() {
+        return Err(crm_client::Error::Interrupted.into());
+    }
+    let names = nodes.join(", ");
+    if let Some(change) = task.change() {
+        dialog.note(format!("{names}: {change}"));
+    }
+    let _line = dialog.progress(format!("waiting for {names}"));
+    let replies = dialog.access().query_nodes(&Topic::Task(Box::new(task)), nodes)?;
+    let (mut results, mut errors) = (Vec::new(), Vec::new());
+    for node in nodes {
+        let result = match replies.iter().find(|reply| reply.node.eq_ignore_ascii_case(node)) {
+            None => Err("it has not answered".into()),
+            Some(reply) if !reply.trouble.is_empty() => Err(reply.trouble.clone()),
+            Some(reply) => serde_json::from_slice(&reply.content)
+                .unwrap_or_else(|error| Err(format!("its answer cannot be read: {error}"))),
+        };
+        match result {
+            Ok(result) => results.push(result),
+            Err(why) => errors.push(format!("{node}: {why}")),
+        }
+    }
+    if errors.is_empty() { Ok(results) } else { Err(errors.join("\n").into()) }
+}
+
+/// The same on one node.
+///
+/// # Errors
+/// Why it has failed.
+pub fn on<T: DeserializeOwned>(
+    dialog: &mut dyn Dialog,
+    node: &str,
+    task: Task,
+) -> Result<T, Failure> {
+    on_all(dialog, &[node.into()], task)?
+        .pop()
+        .ok_or_else(|| format!("{node} has not answered").into())
+}

@@ -1,0 +1,246 @@
+//! Decides which database the stack will serve, and what happens to the others.
+
+use crm_api::task::database::{DATA, FileSystem, StoredDatabase, VolumeCopy};
+
+use super::store::{Store, Stores};
+use crate::plan::size;
+use crate::request::Request;
+
+/// The database that the stack will serve.
+#[derive(Clone, Copy)]
+pub enum Origin<'a> {
+    /// The one on the volume.
+    Volume,
+    /// A copy of this node's own.
+    Node(&'a str, &'a Store),
+    /// A new one.
+    Empty,
+}
+
+/// What the disks that are not erased contain together.
+pub struct Volume<'a> {
+    /// The nodes with a consistent copy.
+    pub holders: Vec<&'a str>,
+    pub file_system: Option<&'a FileSystem>,
+}
+
+impl<'a> Volume<'a> {
+    pub fn of(resource: &str, kept: &Stores<'a>) -> Result<Volume<'a>, String> {
+        let restart = format!(
+            "To destroy the data and begin again, run 'drbdadm down {resource}' and delete /etc/drbd.d/{resource}.res on all nodes, and add erase=true"
+        );
+        let mut volume = Volume { holders: Vec::new(), file_system: None };
+        let mut partial = None;
+
+        for &(node, store) in kept {
+            match &store.copy {
+                None | Some(VolumeCopy::New) => {}
+                Some(VolumeCopy::Inconsistent) => partial = Some(node),
+                Some(VolumeCopy::Blank) => volume.holders.push(node),
+                Some(VolumeCopy::Formatted(found)) => {
+                    volume.holders.push(node);
+                    // An outdated copy may be from before the database was created.
+                    if volume.database().is_none() {
+                        volume.file_system = Some(found);
+                    }
+                }
+                Some(VolumeCopy::Unreadable(reason)) => {
+                    let path = &store.path;
+                    return Err(format!(
+                        "{node}: cannot tell what {path} contains: {reason}. {restart}"
+                    ));
+                }
+            }
+        }
+
+        match partial {
+            Some(node) if volume.holders.is_empty() => Err(format!(
+                "the copy of {resource} on {node} is Inconsistent, and no node has a complete one; attach the disk that has it. {restart}"
+            )),
+            _ => Ok(volume),
+        }
+    }
+
+    pub fn database(&self) -> Option<&'a StoredDatabase> {
+        self.file_system?.database.as_ref()
+    }
+}
+
+pub fn origin<'a>(
+    request: &Request,
+    volume: &Volume<'_>,
+    stores: &Stores<'a>,
+) -> Result<Origin<'a>, String> {
+    let named = match request.get("from") {
+        None | Some("none") => None,
+        Some(from) => {
+            let found = stores.iter().copied().find(|(node, _)| *node == from);
+            Some(found.ok_or_else(|| format!("from: {from} is none of the nodes with a disk"))?)
+        }
+    };
+    let other_file = volume.file_system.and_then(|found| found.other_file.as_ref());
+
+    match (request.get("data"), volume.database(), other_file) {
+        (Some("replace"), ..) | (None, None, None) => {}
+        (_, Some(database), _) => {
+            return check_kept(request, database, stores).map(|()| Origin::Volume);
+        }
+        (_, None, Some(name)) => {
+            return Err(format!(
+                "the volume has files ({name}), but no database in its directory '{DATA}'; move the database there, or add data=replace to put a new one beside these files"
+            ));
+        }
+        (Some(_), None, None) => return Err("data=keep: no disk has a database".into()),
+    }
+
+    if let Some((node, store)) = named {
+        check_source(request, node, store)?;
+        check_space(store, volume, stores)?;
+        return Ok(Origin::Node(node, store));
+    }
+    if request.get("from").is_none() {
+        stores.iter().try_for_each(|(node, store)| require_no_database(request, node, store))?;
+    }
+    Ok(Origin::Empty)
+}
+
+fn check_kept(
+    request: &Request,
+    database: &StoredDatabase,
+    stores: &Stores<'_>,
+) -> Result<(), String> {
+    let is_decided = request.get("data").is_some() || request.get("from") == Some("none");
+
+    for (node, store) in stores {
+        let (user, _) = store.database.owner;
+        let owner = database.owner;
+        if user != owner {
+            return Err(format!(
+                "the database on the volume belongs to the user ID {owner}, but mysql has {user} on {node}. On all nodes, stop the \
+                 server, run 'usermod -u {owner} mysql', and correct the owner of its local files"
+            ));
+        }
+
+        // After an interrupted setup, clients may have returned to the original.
+        let local = &store.database.local_schemas;
+        let may_be_newer = store.server.is_running || database.schemas.is_empty();
+        if !is_decided && !local.is_empty() && may_be_newer {
+            return Err(format!(
+                "the volume has a database ({}), and {node} has another in {} ({}) that may be in use; add data=keep to serve the \
+                 first, or data=replace from={node} to serve the second",
+                listed(&database.schemas),
+                store.server.directory,
+                listed(local)
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn require_known_directory(request: &Request, node: &str, store: &Store) -> Result<(), String> {
+    match &store.server.other_directory {
+        Some(other) if request.get("source").is_none() => Err(format!(
+            "a server on {node} uses {other}, but the data directory according to {} is {}; name the right one with source=PATH, or add from=none to move no database in",
+            request.text("config"),
+            store.server.directory
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn require_no_database(request: &Request, node: &str, store: &Store) -> Result<(), String> {
+    require_known_directory(request, node, store)?;
+    if store.database.local_schemas.is_empty() {
+        return Ok(());
+    }
+
+    Err(format!(
+        "{node} has a database in {} ({}); add from={node} to move it in, or from=none to stop it and begin with an empty one",
+        store.server.directory,
+        listed(&store.database.local_schemas)
+    ))
+}
+
+fn check_source(request: &Request, node: &str, store: &Store) -> Result<(), String> {
+    require_known_directory(request, node, store)?;
+    if store.database.local_bytes.is_none() {
+        return Err(format!(
+            "{node} has no database in {}; name its data directory with source=PATH",
+            store.server.directory
+        ));
+    }
+
+    store.server.external_table.as_ref().map_or(Ok(()), |link| {
+        Err(format!(
+            "{node}: {link} refers to a table outside the data directory, which would not be replicated; recreate the table without DATA DIRECTORY"
+        ))
+    })
+}
+
+fn check_space(source: &Store, volume: &Volume<'_>, stores: &Stores<'_>) -> Result<(), String> {
+    let occupied = volume.file_system.filter(|found| found.database.is_some());
+
+    for (node, store) in stores {
+        // The file system needs some space for itself.
+        let free = occupied.map_or(store.disk.bytes / 10 * 9, |found| found.free_bytes);
+        if let Some(bytes) = source.database.local_bytes.filter(|bytes| *bytes > free) {
+            return Err(format!(
+                "the database has {}, which does not fit on {} of {node} ({} free)",
+                size(bytes),
+                store.path,
+                size(free)
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// What happens to each copy and each database.
+pub fn remarks(origin: Origin<'_>, volume: &Volume<'_>, stores: &Stores<'_>) -> Vec<String> {
+    let mut remarks = Vec::new();
+
+    if let Some(database) = volume.database() {
+        let fate = match origin {
+            Origin::Volume => "is kept, and the cluster serves it",
+            _ => "is REPLACED: its files are set aside, and clients no longer see its rows",
+        };
+        remarks.push(format!("The database on the volume ({}) {fate}.", listed(&database.schemas)));
+    }
+
+    for (node, store) in stores {
+        if volume.database().is_some() && !volume.holders.contains(node) {
+            remarks.push(format!(
+                "{} of {node} is overwritten with the copy of {}. Writes that never reached that copy are lost.",
+                store.path,
+                volume.holders.join(" or ")
+            ));
+        }
+
+        if matches!(origin, Origin::Node(source, _) if source == *node) {
+            remarks.push(format!(
+                "The database of {node} is down from the stop of its unit until the cluster has started it."
+            ));
+        } else if !store.database.local_schemas.is_empty() {
+            remarks.push(format!(
+                "The database in {} of {node} ({}) is NOT copied or served. Its files stay as they are.",
+                store.server.directory,
+                listed(&store.database.local_schemas)
+            ));
+        }
+    }
+    remarks
+}
+
+/// What is left to do for a new database. MariaDB's root can log in only as the system's root.
+pub fn reminder(origin: Origin<'_>, stores: &Stores<'_>) -> Option<&'static str> {
+    let is_mysql = stores.iter().any(|(_, store)| !store.database.is_mariadb);
+
+    (matches!(origin, Origin::Empty) && is_mysql).then_some(
+        "MySQL's account root@localhost has NO PASSWORD, so every local user can log in as root. Set one on the active node: \
+         mysql -e \"ALTER USER root@localhost IDENTIFIED BY '...'\"",
+    )
+}
+
+pub fn listed(schemas: &[String]) -> String {
+    if schemas.is_empty() { "no schemas".into() } else { schemas.join(", ") }
+}

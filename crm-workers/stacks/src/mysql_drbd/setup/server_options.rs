@@ -1,0 +1,172 @@
+//! Chooses the server's options so that everything that a crash recovery needs is on the volume.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use crm_api::task::database::DATA;
+use resource_agents::mysql::options::Options;
+use resource_agents::mysql::places::{self, Content, Place};
+
+use super::data::Origin;
+use super::store::{Store, Stores};
+use crate::request::Request;
+
+/// Completes the values `options` and `socket`, and returns remarks for the plan.
+pub fn choose(
+    request: &mut Request,
+    origin: Origin<'_>,
+    stores: &Stores<'_>,
+) -> Result<Vec<String>, String> {
+    // Existing accounts may have host names.
+    let names = if matches!(origin, Origin::Empty) { " --skip-name-resolve" } else { "" };
+    let any = if request.parsed::<IpAddr>("ip")?.is_ipv6() { "::" } else { "0.0.0.0" };
+    request.fill("options", format!("--bind-address={any}{names}"));
+
+    let (first, model) = match origin {
+        Origin::Node(node, store) => check_original(node, store).map(|()| (node, store))?,
+        Origin::Volume | Origin::Empty => stores[0],
+    };
+    let mut remarks = relocate_binary_log(request, model);
+    if matches!(origin, Origin::Volume) && !remarks.is_empty() {
+        remarks.push(format!(
+            "No binary log is copied. If the database on the volume has written its log elsewhere, first copy that from the last active \
+             node into the volume's directory '{DATA}': a crash recovery and any replicas need it."
+        ));
+    }
+
+    let chosen = effective(request, model);
+    let expected = places::summary(&chosen);
+    for (node, store) in stores {
+        let options = effective(request, store);
+        check_places(request, origin, node, &options)?;
+
+        let found = places::summary(&options);
+        if found != expected {
+            return Err(format!(
+                "the server has {found} on {node}, but {expected} on {first}, so it could not recover after a failover; make their configurations equal"
+            ));
+        }
+    }
+
+    // A crash recovery rolls back what the binary log lacks, and MariaDB does not flush that log by default.
+    if has_binary_log(&chosen, model) && chosen.value("sync-binlog").is_none() {
+        request.append("options", "--sync-binlog=1");
+    }
+    for (node, store) in stores {
+        remarks.extend(durability(node, &effective(request, store), store));
+    }
+
+    // Local clients read the socket from the same configuration.
+    if let Some(socket) = chosen.path("socket").filter(|path| path.starts_with('/')) {
+        request.fill("socket", socket);
+    }
+    Ok(remarks)
+}
+
+/// The options with which the cluster would start the server on a node.
+fn effective(request: &Request, store: &Store) -> Options {
+    let data = format!("--datadir={}/{DATA}", request.text("directory"));
+    Options(store.server.configured.clone()).then(&data).then(request.text("options"))
+}
+
+fn relocate_binary_log(request: &mut Request, model: &Store) -> Vec<String> {
+    let options = effective(request, model);
+    let mut remarks = Vec::new();
+
+    for place in places::all(&options) {
+        if place.content == Content::BinaryLog
+            && !place.directory.starts_with(request.text("directory"))
+            && let Some((_, name)) = place.value.rsplit_once('/')
+            && !name.is_empty()
+            && !name.contains(' ')
+        {
+            request.append("options", &format!("--{}={name}", place.option));
+            remarks.push(format!(
+                "{place} is overridden, because a crash recovery needs the binary log: it is kept in {}/{DATA}.",
+                request.text("directory")
+            ));
+        }
+    }
+
+    // MySQL would name the log after the host.
+    if options.value("log-bin") == Some("") && !model.database.is_mariadb {
+        request.append("options", "--log-bin=binlog");
+    }
+    remarks
+}
+
+/// The copy of a database consists of its data directory and its binary log.
+fn check_original(node: &str, store: &Store) -> Result<(), String> {
+    let options = Options(store.server.in_use.clone());
+    let is_left_behind = |place: &Place<'_>| {
+        place.content != Content::BinaryLog && !place.directory.starts_with(&store.server.directory)
+    };
+
+    let found = places::all(&options).into_iter().find(is_left_behind);
+    found.map_or(Ok(()), |place| Err(refusal(node, &place, "names files that would not be copied")))
+}
+
+fn check_places(
+    request: &Request,
+    origin: Origin<'_>,
+    node: &str,
+    options: &Options,
+) -> Result<(), String> {
+    let volume = Path::new(request.text("directory"));
+    let data = volume.join(DATA);
+    if places::data_directory(options) != data {
+        return Err(format!("options: remove --datadir; the data directory is {}", data.display()));
+    }
+
+    for place in places::all(options) {
+        let is_outside = !place.directory.starts_with(volume);
+        // A new data directory has no subdirectories, and gets its name only when it is complete.
+        let is_absolute = place.content == Content::Engine
+            && place.option != "datadir"
+            && place.value.starts_with('/');
+        let reason = match origin {
+            Origin::Volume if is_outside => {
+                return Err(format!(
+                    "{node}: the server's option {place} is outside the volume. If the database on the volume has run with it, copy those files \
+                     from the last active node into the volume's directory '{DATA}'. Then remove the option on all nodes"
+                ));
+            }
+            _ if is_outside => {
+                "is outside the volume, so the database would not survive a failover"
+            }
+            Origin::Node(..) if !place.directory.starts_with(&data) => {
+                "is outside the new data directory"
+            }
+            Origin::Empty if place.directory != data || is_absolute => {
+                "names a directory that does not exist yet"
+            }
+            _ => continue,
+        };
+        return Err(refusal(node, &place, reason));
+    }
+    Ok(())
+}
+
+fn refusal(node: &str, place: &Place<'_>, reason: &str) -> String {
+    format!(
+        "{node}: the server's option {place} {reason}. Remove it on all nodes; if its files are not in the data directory, first stop the server and move them there"
+    )
+}
+
+fn has_binary_log(options: &Options, store: &Store) -> bool {
+    let is_on_by_default = !store.database.is_mariadb;
+    !options.is_negated("log-bin") && (is_on_by_default || options.value("log-bin").is_some())
+}
+
+/// A warning if the administrator has chosen not to flush every commit.
+fn durability(node: &str, options: &Options, store: &Store) -> Option<String> {
+    let setting =
+        match (options.value("innodb-flush-log-at-trx-commit"), options.value("sync-binlog")) {
+            (Some(value @ ("0" | "2")), _) => format!("innodb_flush_log_at_trx_commit={value}"),
+            (_, Some(value)) if value != "1" && has_binary_log(options, store) => {
+                format!("sync_binlog={value}")
+            }
+            _ => return None,
+        };
+    Some(format!("With {setting}, a power loss of {node} can LOSE acknowledged rows; set it to 1."))
+}

@@ -1,0 +1,171 @@
+//! Examines this node's database server, and creates or copies a database for the cluster.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use crm_api::task::database::{DatabaseFacts, DatabaseTask, LocalServer, Storage};
+use nix::unistd::User;
+use resource_agents::mysql::options::Options;
+use resource_agents::mysql::places;
+use serde_json::{Value, json};
+
+use super::{data_directory, volume};
+use crate::machine::Result;
+use crate::machine::program::{about, find, run};
+
+const SERVERS: [&str; 2] = ["mariadbd", "mysqld"];
+const INSTALLERS: [&str; 2] = ["mariadb-install-db", "mysql_install_db"];
+/// The options that a plan depends on, besides those that name a place for data.
+const FURTHER_OPTIONS: [&str; 3] = ["socket", "sync-binlog", "innodb-flush-log-at-trx-commit"];
+
+pub fn perform(task: DatabaseTask) -> Result<Value> {
+    match task {
+        DatabaseTask::Inspect(storage) => return Ok(json!(inspect(&storage)?)),
+        DatabaseTask::InspectCopy(path) => return Ok(json!(volume::inspect(&path)?)),
+        DatabaseTask::Format(storage) => volume::format(&storage)?,
+        DatabaseTask::Initialize(storage) => volume::mounted(&storage, initialize)?,
+        DatabaseTask::MoveIn(storage) => volume::mounted(&storage, move_in)?,
+    }
+    Ok(Value::Null)
+}
+
+fn installed(names: [&'static str; 2]) -> Result<&'static str> {
+    names.into_iter().find(|name| find(name).is_some()).ok_or_else(|| {
+        format!("{} is missing; install the package mariadb-server or mysql-server", names[0])
+    })
+}
+
+/// Without the local data.
+fn server() -> Result<DatabaseFacts> {
+    let banner = run(installed(SERVERS)?, &["--no-defaults", "--version"])?;
+    let version =
+        banner.split_whitespace().skip_while(|word| *word != "Ver").nth(1).unwrap_or_default();
+    let user = User::from_name("mysql").ok().flatten().ok_or("there is no user mysql")?;
+    Ok(DatabaseFacts {
+        is_mariadb: banner.contains("MariaDB"),
+        series: Vec::from_iter(version.split('.').take(2)).join("."),
+        owner: (user.uid.as_raw(), user.gid.as_raw()),
+        ..DatabaseFacts::default()
+    })
+}
+
+fn inspect(Storage { fstype, directory, config, local, .. }: &Storage) -> Result<DatabaseFacts> {
+    let mut facts = server()?;
+    find(&format!("mkfs.{fstype}")).ok_or_else(|| format!("mkfs.{fstype} is not installed"))?;
+    fs::metadata(config).map_err(about(config))?;
+    if !data_directory::names(Path::new(directory))?.is_empty() {
+        return Err(format!(
+            "{directory} is not empty, and the mount would hide its files; choose another one with directory=PATH"
+        ));
+    }
+
+    let mut server = local_server(config, local)?;
+    let data = Path::new(&server.directory);
+    facts.local_schemas = data_directory::schemas(data)?;
+    if data.join("mysql").is_dir() {
+        let files = data_directory::files(data, &Options(server.in_use.clone()))?;
+        let link = files.iter().find(|file| file.extension().is_some_and(|end| end == "isl"));
+        server.external_table = link.map(|file| file.display().to_string());
+        facts.local_bytes =
+            Some(files.iter().filter_map(|file| Some(file.metadata().ok()?.len())).sum());
+    }
+    Ok(DatabaseFacts { server: Some(server), ..facts })
+}
+
+/// `local` is the data directory that the administrator has named, or empty.
+fn local_server(config: &str, local: &str) -> Result<LocalServer> {
+    let program = SERVERS.into_iter().find_map(find).ok_or("the server is not installed")?;
+    let configured = Options::read(&program, config)?;
+    let data =
+        if local.is_empty() { places::data_directory(&configured) } else { Path::new(local) };
+
+    let running = RunningServer::all()?;
+    let own = running.iter().find(|server| is_same(&server.data, data));
+    let other = running.first().filter(|_| own.is_none());
+
+    let arguments = Options(own.map(|server| server.arguments.clone()).unwrap_or_default());
+    let in_use = Options::read(&program, arguments.path("defaults-file").unwrap_or(config))?
+        .then(&arguments.0)
+        .then(&format!("--datadir={}", data.display()));
+
+    let relevant =
+        |options: &Options| options.only(places::option_names().chain(FURTHER_OPTIONS)).0;
+    Ok(LocalServer {
+        configured: relevant(&configured),
+        in_use: relevant(&in_use),
+        directory: data.display().to_string(),
+        is_running: own.is_some(),
+        other_directory: other.map(|server| server.data.display().to_string()),
+        external_table: None,
+    })
+}
+
+struct RunningServer {
+    pid: u32,
+    /// A server's working directory is its data directory.
+    data: PathBuf,
+    arguments: String,
+}
+
+impl RunningServer {
+    fn all() -> Result<Vec<RunningServer>> {
+        let names = data_directory::names(Path::new("/proc"))?;
+        Ok(names.iter().filter_map(|name| RunningServer::read(name.parse().ok()?)).collect())
+    }
+
+    /// None for another program, and for a server in a container, whose paths mean something else here.
+    fn read(pid: u32) -> Option<RunningServer> {
+        let process = PathBuf::from(format!("/proc/{pid}"));
+        fs::read_to_string(process.join("comm"))
+            .ok()
+            .filter(|name| SERVERS.contains(&name.trim()))?;
+
+        let link = process.join("cwd");
+        let data = fs::read_link(&link).ok().filter(|data| is_same(data, &link))?;
+        let line = fs::read(process.join("cmdline")).ok()?;
+        let arguments =
+            Vec::from_iter(line.split(|byte| *byte == 0).skip(1).map(String::from_utf8_lossy));
+        Some(RunningServer { pid, data, arguments: arguments.join(" ") })
+    }
+}
+
+fn is_same(one: &Path, other: &Path) -> bool {
+    let inode = |path: &Path| path.metadata().ok().map(|found| (found.dev(), found.ino()));
+    inode(one).is_some_and(|found| Some(found) == inode(other))
+}
+
+fn initialize(storage: &Storage) -> Result {
+    let DatabaseFacts { is_mariadb, owner: (user, group), .. } = server()?;
+    let (programs, mode): (_, &[&str]) = match is_mariadb {
+        true => (INSTALLERS, &["--skip-test-db", "--skip-name-resolve"]),
+        false => (SERVERS, &["--initialize-insecure"]),
+    };
+    let paths = Options(storage.options.clone()).only(places::option_names());
+
+    data_directory::build(storage, |new| {
+        std::os::unix::fs::chown(new, Some(user), Some(group)).map_err(about(new))?;
+
+        let config = format!("--defaults-file={}", storage.config);
+        let datadir = format!("--datadir={}", new.display());
+        let mut arguments = vec![config.as_str()];
+        arguments.extend(paths.0.split_whitespace());
+        arguments.extend([&datadir, "--user=mysql", "--skip-log-bin"]);
+        arguments.extend(mode);
+        run(installed(programs)?, &arguments).map(drop)
+    })
+}
+
+fn move_in(storage: &Storage) -> Result {
+    let source = Path::new(&storage.local);
+    if let Some(server) = RunningServer::all()?.iter().find(|server| is_same(&server.data, source))
+    {
+        return Err(format!(
+            "a server still uses {} (process {}); stop it",
+            storage.local, server.pid
+        ));
+    }
+
+    let options = Options(storage.options.clone());
+    data_directory::build(storage, |new| data_directory::copy(source, &options, new))
+}

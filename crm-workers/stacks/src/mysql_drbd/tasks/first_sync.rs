@@ -1,0 +1,39 @@
+//! Gives a new DRBD resource its first up-to-date copy.
+
+use crm_drbd::{Disk, Status};
+
+use super::drbd::{adm, demote, status, wait_until};
+use crate::machine::Result;
+
+/// Declares the copies equal.
+pub(super) fn skip(name: &str) -> Result {
+    // The wizard of release 0.4 also sends this task for a resource that has data.
+    if is_new(&status(name)?) {
+        adm(&["new-current-uuid", "--clear-bitmap"], &format!("{name}/0"))?;
+    }
+    await_good_data(name)
+}
+
+/// Makes this node's copy the source of a full synchronization, which continues in the background.
+pub(super) fn start(name: &str) -> Result {
+    if !is_new(&status(name)?) {
+        return Err(format!(
+            "a copy of {name} has data or is disconnected, so none was overwritten; see 'drbdadm status {name}'"
+        ));
+    }
+
+    adm(&["primary", "--force"], name)?;
+    demote(name)?;
+    await_good_data(name)
+}
+
+fn is_new(status: &Status) -> bool {
+    status.disk() == Disk::Inconsistent
+        && status.storage_peers().all(|peer| peer.disk() == Disk::Inconsistent)
+}
+
+fn await_good_data(name: &str) -> Result {
+    wait_until(name, Status::has_good_data)?
+        .then_some(())
+        .ok_or_else(|| format!("no copy of {name} is up to date; see 'drbdadm status {name}'"))
+}

@@ -1,0 +1,114 @@
+//! Examines, creates and mounts the file system on a DRBD device that the cluster does not manage.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+use crm_api::task::database::{DATA, FileSystem, Storage, StoredDatabase, VolumeCopy};
+use nix::mount::{MsFlags, mount, umount};
+use nix::sched::{CloneFlags, unshare};
+use nix::sys::statvfs::statvfs;
+
+use super::data_directory::{self, INCOMPLETE};
+use super::drbd::{adm, demote};
+use crate::machine::program::{about, run};
+use crate::machine::{Result, disk};
+
+/// The supported file systems, with the options that keep a mount from replaying the journal.
+const READ_ONLY: [(&str, &str); 2] = [("ext4", "noload"), ("xfs", "norecovery,nouuid")];
+
+/// Reads a backing device without writing to it. DRBD need not be configured or running.
+pub(super) fn inspect(path: &str) -> Result<VolumeCopy> {
+    let signatures = disk::signatures(path)?;
+    let is_consistent = disk::is_consistent_copy(path)?;
+    let known =
+        READ_ONLY.into_iter().find(|(name, _)| signatures.iter().any(|found| found == name));
+
+    Ok(match (disk::begins_blank(path)?, is_consistent, known) {
+        (true, false, _) => VolumeCopy::New,
+        (false, false, _) => VolumeCopy::Inconsistent,
+        (true, true, _) => VolumeCopy::Blank,
+        (false, true, None) => VolumeCopy::Unreadable("it has neither ext4 nor XFS".into()),
+        (false, true, Some((fstype, options))) => look_into(path, fstype, options)
+            .map_or_else(VolumeCopy::Unreadable, VolumeCopy::Formatted),
+    })
+}
+
+/// A read-only loop device rules out writes, and also works while DRBD has claimed the disk.
+fn look_into(path: &str, fstype: &str, options: &str) -> Result<FileSystem> {
+    let temporary = tempfile::tempdir().map_err(about(std::env::temp_dir()))?;
+    let root = temporary.path();
+    let options = format!("loop,ro,nosuid,nodev,noexec,{options}");
+
+    make_mounts_private()?;
+    run("mount", &["-n", "-t", fstype, "-o", &options, path, &root.to_string_lossy()])?;
+    let found = describe(root, fstype);
+    umount(root).map_err(|errno| about(root)(errno.into()))?;
+    found
+}
+
+fn describe(root: &Path, fstype: &str) -> Result<FileSystem> {
+    let names = data_directory::names(root)?;
+    let data = root.join(DATA);
+
+    let mut database = None;
+    if names.iter().any(|name| name == DATA) {
+        let system = fs::metadata(data.join("mysql")).map_err(about(format!("{DATA}/mysql")))?;
+        let schemas = data_directory::schemas(&data)?;
+        database = Some(StoredDatabase { schemas, owner: system.uid() });
+    }
+
+    let space = statvfs(root).map_err(|errno| about(root)(errno.into()))?;
+    let is_other = |name: &String| ![DATA, INCOMPLETE, "lost+found"].contains(&name.as_str());
+    Ok(FileSystem {
+        fstype: fstype.into(),
+        free_bytes: space.blocks_available().saturating_mul(space.fragment_size()),
+        database,
+        other_file: names.into_iter().find(is_other),
+    })
+}
+
+pub(super) fn format(Storage { fstype, resource, .. }: &Storage) -> Result {
+    as_primary(resource, |device| {
+        let found = disk::signatures(device)?;
+        // The wizard of release 0.4 also sends this task for a volume that is formatted.
+        if found.contains(fstype) {
+            return Ok(());
+        }
+        if !found.is_empty() || !disk::begins_blank(device)? {
+            return Err(format!("{device} has data, and was not formatted"));
+        }
+
+        // DRBD may turn the discarding of all blocks into writing them.
+        let keep_blocks = if fstype == "xfs" { "-K" } else { "-Enodiscard" };
+        run(&format!("mkfs.{fstype}"), &["-q", keep_blocks, device]).map(drop)
+    })
+}
+
+/// Mounts the volume at its directory for the duration of `work`.
+pub(super) fn mounted(storage: &Storage, work: fn(&Storage) -> Result) -> Result {
+    let directory = Path::new(&storage.directory);
+    let failed = |errno: nix::Error| about(directory)(errno.into());
+    run("install", &["-d", "-m755", "--", &storage.directory])?;
+
+    as_primary(&storage.resource, |device| {
+        make_mounts_private()?;
+        mount(Some(device), directory, Some(&*storage.fstype), MsFlags::empty(), None::<&str>)
+            .map_err(failed)?;
+        work(storage).and(umount(directory).map_err(failed))
+    })
+}
+
+/// Later mounts end with this process.
+fn make_mounts_private() -> Result {
+    let none = None::<&str>;
+    unshare(CloneFlags::CLONE_NEWNS)
+        .and_then(|()| mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none))
+        .map_err(|errno| format!("cannot create a mount namespace: {errno}"))
+}
+
+fn as_primary(resource: &str, work: impl FnOnce(&str) -> Result) -> Result {
+    let device = adm(&["sh-dev"], resource)?;
+    adm(&["primary"], resource)?;
+    work(&device).and(demote(resource))
+}

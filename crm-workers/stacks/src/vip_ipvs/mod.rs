@@ -1,0 +1,251 @@
+//! Plans a virtual address with LVS directors.
+
+mod nat;
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
+
+use crm_api::task::Task;
+use crm_api::task::host::{HostFacts, HostTask};
+use crm_client::dialog::Dialog;
+use crm_client::failure::Failure;
+use crm_language::wizard::Expanded;
+use crm_lvs::config::from_parameters;
+use crm_lvs::config::names::Names;
+
+use crate::dispatch;
+use crate::plan::Plan;
+use crate::request::{Request, require_available};
+use crate::{address, wait};
+
+/// It only loads the kernel's table at boot. The others are daemons that keep changing it.
+const TABLE_UNIT: &str = "ipvsadm.service";
+const UNITS: [&str; 3] = ["keepalived.service", "ldirectord.service", TABLE_UNIT];
+
+pub fn plan(dialog: &mut dyn Dialog, mut request: Request) -> Result<(Plan, Expanded), Failure> {
+    let nodes = request.nodes("directors")?;
+    let service =
+        SocketAddr::new(request.parsed("ip")?, request.parsed::<NonZeroU16>("port")?.get());
+    require_available(&wait::assess(dialog)?, &nodes)?;
+    let facts: Vec<HostFacts> = dispatch::on_all(
+        dialog,
+        &nodes,
+        Task::Host(HostTask::Inspect(UNITS.map(Into::into).into())),
+    )?;
+    let hosts = Vec::from_iter(nodes.iter().map(String::as_str).zip(&facts));
+
+    let mut warnings = Vec::new();
+    let plan = decide(&mut request, &hosts, service, &mut warnings)?;
+    address::require_unused(dialog, &request, hosts[0], service.port())?;
+    nat::require_unused_gateway(dialog, &request, hosts[0].0, service.port())?;
+    warnings.into_iter().for_each(|warning| dialog.warn(warning));
+
+    let mut made = request.expand()?;
+    // An IPv6 address needs brackets before its port.
+    let plain = format!("virtual={}:{}", request.text("ip"), request.text("port"));
+    made.configuration = made.configuration.replace(&plain, &format!("virtual=\"{service}\""));
+
+    let mut parts = vec!["carriers", "directors", "ip"];
+    if request.get("gateway").is_some() {
+        parts.extend(["gateway", "gateway-carriers"]);
+    }
+    for part in parts {
+        made.configuration +=
+            &request.confinement(&format!("{}-{part}", request.text("id")), &nodes);
+    }
+    Ok((plan, made))
+}
+
+fn decide(
+    request: &mut Request,
+    hosts: &[(&str, &HostFacts)],
+    service: SocketAddr,
+    warnings: &mut Vec<String>,
+) -> Result<Plan, String> {
+    let (mut plan, mut interfaces) = (Plan::default(), BTreeSet::new());
+    let (servers, forward) = (real_servers(request)?, request.text("forward").to_owned());
+    if service.is_ipv6() && forward != "gate" {
+        return Err("for IPv6 the wizard sets up only direct routing (forward=gate)".into());
+    }
+    for (node, host) in hosts {
+        interfaces.insert(address::interface(request, node, host)?.to_owned());
+        if !host.has_ipvs {
+            return Err(format!(
+                "the kernel of {node} has no module ip_vs; install the kernel's extra modules"
+            ));
+        }
+        if let Some(unit) = host.active_units.iter().find(|unit| *unit != TABLE_UNIT) {
+            return Err(format!(
+                "{unit} runs on {node}; stop it, or take over its configuration with 'crm import'"
+            ));
+        }
+        if let Some(far) = servers
+            .iter()
+            .find(|ip| forward == "gate" && !host.addresses.iter().any(|it| it.is_near(**ip)))
+        {
+            return Err(format!(
+                "{far} is in no network of {node}, as direct routing requires; correct it, or use forward=ipip"
+            ));
+        }
+        if let Some(sync) = request
+            .get("sync")
+            .filter(|name| !host.addresses.iter().any(|it| it.interface == *name))
+        {
+            return Err(format!("{node} has no interface {sync} with an address"));
+        }
+        if !host.enabled_units.is_empty() {
+            plan.add(node, Task::Host(HostTask::DisableUnits(host.enabled_units.clone())));
+        }
+    }
+    hosts
+        .iter()
+        .filter(|_| forward == "masq")
+        .for_each(|(node, _)| plan.add(node, Task::Host(HostTask::EnableForwarding)));
+    let [nic] = &Vec::from_iter(interfaces)[..] else {
+        return Err(format!(
+            "the interfaces for {} have different names on the directors; give them one name",
+            service.ip()
+        ));
+    };
+    request.fill("nic", nic);
+    request.fill("sync", nic);
+    if let Some(interface) = nat::gateway_interface(request, hosts, &servers)? {
+        request.fill("gateway_nic", interface);
+    }
+    for name in unused_parameters(request, service)? {
+        warnings.push(format!(
+            "the health check ignores '{name}'; choose another one with 'service' and 'checktype'"
+        ));
+    }
+
+    let nodes = Vec::from_iter(hosts.iter().map(|(node, _)| *node)).join(" or ");
+    plan.remarks.push(format!(
+        "The cluster distributes {service} to {}, on {nodes}, wherever {nic} has a carrier.",
+        request.text("real")
+    ));
+
+    let commands = if forward == "masq" {
+        nat::routes(request, hosts, &servers, &mut plan.doubt)?
+    } else {
+        preparation(service.ip(), &forward)
+    };
+    warnings.extend(plan.doubt.clone());
+    plan.remarks.push("Each real server needs the following, also after a reboot:".into());
+    plan.remarks.extend(commands.into_iter().map(|line| format!("    {line}")));
+    Ok(plan)
+}
+
+/// Reads the parameters of the health check as the director will, and returns those that it would ignore.
+fn unused_parameters(request: &Request, service: SocketAddr) -> Result<Vec<String>, String> {
+    let service = service.to_string();
+    let value = |name| match name {
+        "virtual" => Some(service.as_str()),
+        "real" | "forward" | "request" | "service" | "checktype" => request.get(name),
+        _ => None,
+    };
+
+    let (config, _) =
+        from_parameters(value, &Names::of_this_host()).map_err(|note| note.to_string())?;
+    Ok(config.unused_parameters)
+}
+
+fn real_servers(request: &Request) -> Result<Vec<IpAddr>, String> {
+    let read = |word: &str| {
+        let (address, weight) = word.split_once('*').unwrap_or((word, "1"));
+        let ip = address.parse().or_else(|_| address.parse().map(|it: SocketAddr| it.ip())).ok();
+        ip.filter(|_| weight.parse::<u16>().is_ok()).ok_or_else(|| {
+            format!("real: expected ADDRESS[:PORT][*WEIGHT], separated by blanks, not '{word}'")
+        })
+    };
+    request.text("real").split_whitespace().map(read).collect()
+}
+
+/// The commands for a real server that replies to the clients directly.
+fn preparation(ip: IpAddr, forward: &str) -> Vec<String> {
+    let silence =
+        "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2".into();
+    match forward {
+        _ if ip.is_ipv6() => vec![format!("ip addr add {ip}/128 dev lo")],
+        "ipip" => vec![
+            silence,
+            format!("modprobe ipip; ip link set tunl0 up; ip addr add {ip}/32 dev tunl0"),
+            "sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.tunl0.rp_filter=0".into(),
+        ],
+        _ => vec![silence, format!("ip addr add {ip}/32 dev lo")],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_api::task::host::Address;
+
+    use super::*;
+
+    /// The plan, the warnings and the statements, for two directors in 192.0.2.0/24 and 10.1.0.0/24.
+    fn planned(values: &str) -> Result<String, String> {
+        let wizard =
+            crm_language::wizard::read("vip-ipvs", include_str!("vip-ipvs.wizard")).unwrap();
+        let values = format!("directors=all ip=192.0.2.100 port=8080 {values}");
+        let pairs = values.split(' ').map(|pair| pair.split_once('=').unwrap());
+        let values = pairs.map(|(name, value)| (name.into(), value.into())).collect();
+        let mut request = Request::new(wizard, values).unwrap();
+
+        let facts = [11, 12].map(|host| HostFacts {
+            addresses: vec![
+                Address { interface: "eth0".into(), ip: [192, 0, 2, host].into(), prefix: 24 },
+                Address { interface: "eth1".into(), ip: [10, 1, 0, host].into(), prefix: 24 },
+            ],
+            has_ipvs: true,
+            ..HostFacts::default()
+        });
+        let hosts = [("n1", &facts[0]), ("n2", &facts[1])];
+
+        let mut warnings = Vec::new();
+        let plan =
+            decide(&mut request, &hosts, "192.0.2.100:8080".parse().unwrap(), &mut warnings)?;
+        Ok(format!("{plan}warnings: {warnings:?}\n{}", request.expand().unwrap().configuration))
+    }
+
+    #[test]
+    fn nat_prints_only_routes_that_a_real_server_can_use() {
+        let near = planned("forward=masq real=192.0.2.21").unwrap();
+        assert!(near.contains("default via 192.0.2.100\nwarnings: []"), "{near}");
+
+        let far = planned("forward=masq real=10.1.0.21").unwrap();
+        assert!(!far.contains("default via") && far.contains("gateway=ADDRESS"), "{far}");
+
+        let routed = planned("forward=masq real=10.1.0.21 gateway=10.1.0.1").unwrap();
+        assert!(routed.contains("default via 10.1.0.1\nwarnings: []"), "{routed}");
+        assert!(routed.contains("ip=10.1.0.1 nic=eth1 restore=true"), "{routed}");
+    }
+
+    #[test]
+    fn a_wrong_gateway_or_check_is_refused() {
+        for (values, expected) in [
+            ("gateway=10.1.0.1", "needs forward=masq"),
+            ("forward=masq gateway_nic=eth1", "needs gateway="),
+            ("forward=masq gateway=10.1.0.12", "is in use"),
+            ("forward=masq gateway=10.1.0.21", "is in use"),
+            ("forward=masq gateway=192.0.2.100", "is in use"),
+            ("forward=masq gateway=10.2.0.1", "n1 has no matching interface"),
+            ("service=htp", "\"htp\" is none of"),
+        ] {
+            let refusal = planned(&format!("real=10.1.0.21 {values}")).unwrap_err();
+            assert!(refusal.contains(expected), "{values}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn a_page_that_the_check_ignores_gets_a_warning() {
+        assert!(planned("real=192.0.2.21 request=/health").unwrap().contains("warnings: []"));
+
+        let ignored = planned("real=192.0.2.21 request=/health checktype=connect").unwrap();
+        assert!(ignored.contains("ignores 'request'"), "{ignored}");
+    }
+
+    #[test]
+    fn the_address_is_restored() {
+        assert!(planned("real=192.0.2.21").unwrap().contains("lvs_support=true restore=true"));
+    }
+}

@@ -1,0 +1,105 @@
+//! With NAT, the real servers' replies must pass the active director. Their router is the VIP, or a gateway address
+//! in their own network that moves with it.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use crm_api::task::Task;
+use crm_api::task::host::{HostFacts, HostTask};
+use crm_client::dialog::Dialog;
+use crm_client::failure::Outcome;
+
+use crate::dispatch;
+use crate::request::Request;
+
+fn gateway(request: &Request) -> Result<Option<IpAddr>, String> {
+    request.get("gateway").map(|_| request.parsed("gateway")).transpose()
+}
+
+/// Checks the gateway, if there is one, and returns its interface.
+pub fn gateway_interface(
+    request: &Request,
+    hosts: &[(&str, &HostFacts)],
+    servers: &[IpAddr],
+) -> Result<Option<String>, String> {
+    let named = request.get("gateway_nic");
+    let Some(gateway) = gateway(request)? else {
+        return named.map_or(Ok(None), |_| Err("gateway_nic needs gateway=ADDRESS".into()));
+    };
+    if request.text("forward") != "masq" {
+        return Err(
+            "gateway needs forward=masq: without NAT, replies do not pass the director".into()
+        );
+    }
+
+    let vip: IpAddr = request.parsed("ip")?;
+    let mut addresses = hosts.iter().flat_map(|(_, host)| &host.addresses);
+    if gateway == vip || servers.contains(&gateway) || addresses.any(|own| own.ip == gateway) {
+        return Err(format!(
+            "{gateway} is in use; the gateway needs a free address in the real servers' network"
+        ));
+    }
+
+    let mut interfaces = BTreeSet::new();
+    for (node, host) in hosts {
+        let mut near = host.addresses.iter().filter(|own| own.is_near(gateway));
+        let Some(own) = near.find(|own| named.is_none_or(|name| name == own.interface)) else {
+            return Err(format!(
+                "{node} has no matching interface in the network of {gateway}; correct the gateway, or give the node an address there"
+            ));
+        };
+        interfaces.insert(own.interface.clone());
+    }
+    if interfaces.len() > 1 {
+        return Err(format!(
+            "the interfaces for {gateway} have different names on the directors; give them one name"
+        ));
+    }
+    Ok(interfaces.pop_first())
+}
+
+/// Refuses a gateway that another host has, such as the real servers' present router.
+pub fn require_unused_gateway(
+    dialog: &mut dyn Dialog,
+    request: &Request,
+    node: &str,
+    port: u16,
+) -> Outcome {
+    let Some(gateway) = gateway(request)? else { return Ok(()) };
+    let task = Task::Host(HostTask::IsAnswered((gateway, port).into()));
+    if !dialog.is_forced() && dispatch::on(dialog, node, task)? {
+        return Err(format!("another host answers at {gateway}; the gateway needs a free address (-F continues anyway)").into());
+    }
+    Ok(())
+}
+
+/// The commands for the real servers. One that is not in the network of its router is a `doubt` instead.
+pub fn routes(
+    request: &Request,
+    hosts: &[(&str, &HostFacts)],
+    servers: &[IpAddr],
+    doubt: &mut Option<String>,
+) -> Result<Vec<String>, String> {
+    let router = gateway(request)?.unwrap_or(request.parsed("ip")?);
+    let is_far = |server: &&IpAddr| {
+        let mut networks = hosts.iter().flat_map(|(_, host)| &host.addresses);
+        !networks.any(|network| network.is_near(router) && network.is_near(**server))
+    };
+    let far: Vec<String> = servers.iter().filter(is_far).map(ToString::to_string).collect();
+
+    let mut commands = Vec::new();
+    if far.len() < servers.len() {
+        commands.push(format!("ip route replace default via {router}"));
+    }
+    if !far.is_empty() {
+        let far = far.join(", ");
+        commands.push(format!(
+            "# On {far}: a route to the clients through an address that moves with the director."
+        ));
+        *doubt = Some(format!(
+            "{far} cannot use {router} as a router, because it is in another network. Clients get no replies unless \
+             these pass the active director: set gateway=ADDRESS to a free address in the real servers' network"
+        ));
+    }
+    Ok(commands)
+}

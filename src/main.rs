@@ -24,12 +24,14 @@ const PROGRAMS: &[Program] = &[
     ("crm_report", crm_shell::pacemaker_report::main),
     ("crm_simulate", crm_tools::compat::simulate::main),
     ("crmd", crmd),
-    ("demo", |arguments| crm_lab_tool::demo::run(arguments, &mut crm_web::lab_console(built_in()))),
+    ("demo", |arguments| {
+        crm_lab_tool::demo::run(arguments, &mut crm_web::Console::new(built_in()))
+    }),
     (DEVICE, crm_lrm::carried::main),
     (DLM_STONITH, crm_tools::dlm_stonith::main),
     ("drbd-ban-peer", crm_stacks::mysql_drbd::fence_peer::main),
     ("host-task", crm_stacks::host_task::main),
-    ("lab", |arguments| crm_lab_tool::main(arguments, &mut crm_web::lab_console(built_in()))),
+    ("lab", |arguments| crm_lab_tool::main(arguments, &mut crm_web::Console::new(built_in()))),
     ("lab-stage", crm_lab_tool::demo::stage),
     ("links", links),
     ("lvs", crm_lvs::command::main),

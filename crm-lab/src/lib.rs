@@ -10,7 +10,6 @@
 
 mod client;
 pub mod cluster;
-pub mod console;
 mod host;
 mod isolate;
 mod netlink;

@@ -7,8 +7,8 @@ use std::process::{ExitCode, Stdio};
 
 use clap::Parser;
 use crm_lab::LabError;
-use crm_lab::console::Console;
 use crm_shell::assess::input;
+use crm_web::Console;
 
 use crate::arguments::{
     Arguments, CANNOT_RUN, ChaosArguments, Command, Creation, Loading, NodeList, check_nodes,
@@ -26,7 +26,7 @@ const EXAMPLE: &str = include_str!("../../../docs/examples/mysql-drbd.crm");
 const INTERRUPTED: u8 = 130;
 
 /// Runs `crm lab`.
-pub fn main(arguments: &[String], console: &mut dyn Console) -> ExitCode {
+pub fn main(arguments: &[String], console: &mut Console) -> ExitCode {
     let words = std::iter::once("crm lab").chain(arguments.iter().map(String::as_str));
     let arguments = match Arguments::try_parse_from(words) {
         Ok(arguments) => arguments,

@@ -9,6 +9,7 @@ pub mod chaos;
 mod cluster;
 mod commands;
 mod connection;
+mod controls;
 pub mod demo;
 mod failures;
 mod node;

@@ -9,13 +9,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 
 use crm_lab::Isolation;
-use crm_lab::console::{Console, Controls};
+use crm_web::Console;
 use nix::sys::socket::{MsgFlags, recv};
 use serde_json::{Value, json};
 
 use crate::chaos::{self, faults};
 use crate::cluster::{Cluster, Progress};
 use crate::connection::{self, KEEP};
+use crate::controls::LabControls;
 use crate::protocol::{self, Fencing, Reply, Request, Setup};
 use crate::{Result, failures, node};
 
@@ -36,7 +37,7 @@ struct Server {
 }
 
 /// Runs a lab until it is taken down, or until standard input ends without the line [`KEEP`].
-pub fn serve(socket: &Path, setup: Setup, console: &mut dyn Console) -> Result<ExitCode> {
+pub fn serve(socket: &Path, setup: Setup, console: &mut Console) -> Result<ExitCode> {
     // Leave the terminal. It fails harmlessly in a process that already leads a session.
     let _ = nix::unistd::setsid();
     let port = setup.port;
@@ -66,7 +67,7 @@ pub fn serve(socket: &Path, setup: Setup, console: &mut dyn Console) -> Result<E
     });
     let mut url = None;
     while let Ok(Task::Console(reply)) = queue.recv() {
-        let url = url.get_or_insert_with(|| console.serve(Controls::new(lab.clone(), None)));
+        let url = url.get_or_insert_with(|| console.serve(LabControls::new(lab.clone(), None)));
         let _ = reply.send(url.clone());
     }
     Ok(ExitCode::SUCCESS)

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use crm_client::access::{Access, FileAccess, LiveAccess};
 use crm_client::history::report;
-use crm_lab::console::Controls;
 use crm_language::agents::{Agents, Installed};
 use crm_lrm::{AgentPaths, BuiltIn};
 use tempfile::TempDir;
 
 use crate::auth::users;
+use crate::machines::Controls;
 
 /// The source of all data.
 #[derive(Clone)]
@@ -24,7 +24,7 @@ pub enum Cluster {
         /// Where an archive was unpacked.
         unpacked: Option<Arc<TempDir>>,
     },
-    Demo(Arc<Controls>),
+    Demo(Arc<dyn Controls>),
 }
 
 impl Cluster {
@@ -95,6 +95,6 @@ impl Cluster {
 }
 
 /// A path on a running node of the demo. While all nodes are off it must not lead to this machine's own files.
-fn on_node(demo: &Controls, path: &str) -> PathBuf {
+fn on_node(demo: &Arc<dyn Controls>, path: &str) -> PathBuf {
     demo.root().unwrap_or_else(|| "/proc/all-nodes-are-off".into()).join(path)
 }

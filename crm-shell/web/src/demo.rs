@@ -3,30 +3,44 @@
 use std::net::TcpListener;
 use std::sync::Arc;
 
-use crm_lab::console::{Console, Controls};
 use crm_lrm::BuiltIn;
 
 use crate::app::App;
 use crate::auth::Authority;
 use crate::broker::{Broker, Link};
 use crate::cluster::Cluster;
+use crate::machines::Controls;
 use crate::{http, log, sys};
 
-struct DemoConsole {
+/// The console for a cluster in namespaces.
+pub struct Console {
     built_in: Vec<BuiltIn>,
     listener: Option<TcpListener>,
 }
 
-impl Console for DemoConsole {
-    fn listen(&mut self, port: u16) -> std::io::Result<()> {
+impl Console {
+    /// `built_in` are the agents in this executable.
+    pub fn new(built_in: Vec<BuiltIn>) -> Console {
+        Console { built_in, listener: None }
+    }
+
+    /// Opens a loopback port. It is called before the demo enters its own network namespace, and again inside.
+    ///
+    /// # Errors
+    /// The port cannot be opened.
+    pub fn listen(&mut self, port: u16) -> std::io::Result<()> {
         self.listener = Some(sys::inheritable_listener(port)?);
         Ok(())
     }
 
-    fn serve(&mut self, controls: Controls) -> Result<String, String> {
+    /// Serves in the background, and returns a URL that logs in.
+    ///
+    /// # Errors
+    /// The server cannot be started.
+    pub fn serve(&mut self, controls: impl Controls + 'static) -> Result<String, String> {
         let listener = self.listener.take().ok_or("the console has no port")?;
         let address = listener.local_addr().map_err(|error| error.to_string())?;
-        let (cluster, authority) = (Cluster::Demo(controls.into()), Authority::default());
+        let (cluster, authority) = (Cluster::Demo(Arc::new(controls)), Authority::default());
         let secret = authority.permanent_link().map_err(|refusal| refusal.to_string())?;
         let broker = Link::Local(Broker { cluster: cluster.clone(), authority: authority.into() });
         let app = App::new(cluster, broker, self.built_in.clone(), address.port());
@@ -38,9 +52,4 @@ impl Console for DemoConsole {
         std::thread::Builder::new().name("web".into()).spawn(serve).map_err(|e| e.to_string())?;
         Ok(format!("http://{address}/#login={secret}"))
     }
-}
-
-/// The console for a cluster in namespaces; `built_in` are the agents in this executable.
-pub fn lab_console(built_in: Vec<BuiltIn>) -> impl Console {
-    DemoConsole { built_in, listener: None }
 }

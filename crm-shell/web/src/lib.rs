@@ -16,6 +16,7 @@ mod drbd;
 mod error;
 mod health;
 mod http;
+pub mod machines;
 mod schema;
 mod sys;
 #[cfg(test)]
@@ -24,7 +25,7 @@ pub mod typed;
 mod watch;
 
 pub use cli::main;
-pub use demo::lab_console;
+pub use demo::Console;
 
 /// Locks a mutex. A request that panicked must not take the other requests with it.
 fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {

@@ -13,8 +13,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser;
-use crm_lab::console::{Console, Controls};
 use crm_lab::{Isolation, LabError};
+use crm_web::Console;
+
+use crate::controls::LabControls;
 use narrator::Narrator;
 use scenes::SCENES;
 use stage::Stage;
@@ -52,7 +54,7 @@ pub fn stage(arguments: &[String]) -> ExitCode {
 }
 
 /// Runs the demo.
-pub fn run(arguments: &[String], console: &mut dyn Console) -> ExitCode {
+pub fn run(arguments: &[String], console: &mut Console) -> ExitCode {
     let words = std::iter::once("crm demo").chain(arguments.iter().map(String::as_str));
     let arguments = match Arguments::try_parse_from(words) {
         Ok(arguments) => arguments,
@@ -81,12 +83,12 @@ fn complain(error: &LabError) -> ExitCode {
     }
 }
 
-fn inside(arguments: &Arguments, console: &mut dyn Console) -> Result<ExitCode, LabError> {
+fn inside(arguments: &Arguments, console: &mut Console) -> Result<ExitCode, LabError> {
     let mut tell = Narrator::new(!arguments.batch && !arguments.console);
     let stage = Stage::set_up()?;
     let serve = || {
         console
-            .serve(Controls::new(stage.lab.clone(), Some(stage.client.clone())))
+            .serve(LabControls::new(stage.lab.clone(), Some(stage.client.clone())))
             .map_err(LabError::Host)
     };
     let url = (!arguments.batch).then(serve).transpose()?;

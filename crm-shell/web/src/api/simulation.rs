@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use crm_client::predict::{Fault, Outlook, Predictor, Question, Snapshot};
-use crm_lab::console::{self, Controls};
 use crm_language::configuration::Configuration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::Call;
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
+use crate::machines::{self, Controls, DemoMachine, DemoSpan};
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -29,22 +28,6 @@ pub struct SimulationRequest {
     quorum_loss: bool,
 }
 
-#[derive(Deserialize, Serialize, JsonSchema)]
-struct DemoMachine {
-    name: String,
-    powered: bool,
-    connected: bool,
-}
-
-/// A period in which the demo's client got the same answer to every request.
-#[derive(Deserialize, Serialize, JsonSchema)]
-struct DemoSpan {
-    age_ms: u64,
-    duration_ms: u64,
-    /// Null if the requests failed.
-    page: Option<String>,
-}
-
 /// The demo's machines, and what its client saw in the last minute.
 #[derive(Serialize, JsonSchema)]
 pub struct Demo {
@@ -57,7 +40,7 @@ pub struct Demo {
 pub struct FaultRequest {
     node: String,
     #[schemars(with = "String", extend("enum" = ["pull-cable", "plug-cable", "crash", "power-on"]))]
-    fault: console::Fault,
+    fault: machines::Fault,
 }
 
 pub fn simulate(call: &Call, request: SimulationRequest) -> Result<Outlook> {
@@ -88,19 +71,16 @@ pub fn simulate(call: &Call, request: SimulationRequest) -> Result<Outlook> {
     Ok(predictor.events(&Question { nodes_up, faults, ..Question::default() })?)
 }
 
-fn controls(call: &Call) -> Result<&Controls> {
+fn controls(call: &Call) -> Result<&dyn Controls> {
     match &call.app.cluster {
-        Cluster::Demo(controls) => Ok(controls),
+        Cluster::Demo(controls) => Ok(controls.as_ref()),
         _ => Err(Error::not_found("this is available only in 'crm demo'")),
     }
 }
 
 pub fn demo(call: &Call) -> Result<Demo> {
     let controls = controls(call)?;
-    Ok(Demo {
-        machines: serde_json::from_value(json!(controls.machines()))?,
-        client: serde_json::from_value(json!(controls.client(Duration::from_secs(60))))?,
-    })
+    Ok(Demo { machines: controls.machines(), client: controls.client(Duration::from_secs(60)) })
 }
 
 pub fn fault(call: &Call, request: FaultRequest) -> Result<Demo> {

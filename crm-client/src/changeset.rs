@@ -1,4 +1,7 @@
-//! Edits in the configuration language, on top of a revision.
+//! Applies edits in the configuration language to a revision, checks the result, and commits it.
+//!
+//! A [`Changeset`] holds the edits until the commit. Its draft has two configurations: `start` is the one without the
+//! edits, and `now` is the one with them.
 
 use crm_core::cib::{Element, parse};
 use crm_core::model::ownership::{keep_holds_and_records, keep_records};
@@ -26,14 +29,16 @@ pub enum Edit {
         /// Statements.
         text: String,
     },
-    /// The same for a statement from a form. The object keeps its comments and empty sets, which a form does not show.
+    /// Like `Replace`, for a statement from a form. The object keeps its comments and empty sets, which a form does not
+    /// show.
     Fields {
         /// The objects that are replaced.
         ids: Vec<String>,
         /// The statement.
         text: String,
     },
-    /// Adds an object, or changes the one of its name to this. Of its members only the IDs count.
+    /// Adds an object, or replaces the one that has its ID. Only the IDs of its members are used, not their
+    /// definitions.
     Put(Kind, Element),
     /// Deletes the object with this ID, and what cannot exist without it.
     Delete(Kind, String),
@@ -62,7 +67,7 @@ impl Changeset {
         Changeset { draft: Draft::new(Configuration::new(&cib)), cib }
     }
 
-    /// Its commit, which is merged with concurrent ones.
+    /// The commit of these changes. It is merged with concurrent commits.
     pub fn as_commit(&self) -> Commit<'_> {
         Commit {
             base: &self.cib,
@@ -87,39 +92,67 @@ impl Client<'_> {
     /// [`Error::Rejected`] if an edit is invalid, [`Error::Conflict`] if later commits have changed the same objects,
     /// and [`Error::Outdated`] if the revision is no longer in the history or the user may not read it.
     pub fn changeset(&mut self, cib: Element, revision: &str, edits: &[Edit]) -> Result<Changeset> {
-        let current = self.revision(&cib)?;
-        let is_current = current == revision;
+        let current_revision = self.revision(&cib)?;
+        let is_current = current_revision == revision;
         let mut changeset = Changeset::new(cib);
-        let theirs = changeset.draft.start.clone();
-        let outdated = || Error::Outdated { expected: revision.into(), current };
+        let current = changeset.draft.start.clone();
+
+        // The edits were written against the configuration of `revision`.
         let base = if is_current {
-            theirs.clone()
+            current.clone()
         } else {
-            self.earlier(revision).ok_or_else(outdated)?
+            self.earlier(revision).ok_or_else(|| Error::Outdated {
+                expected: revision.into(),
+                current: current_revision,
+            })?
         };
-        let Changeset { cib, draft } = &mut changeset;
-        draft.now = base.clone();
+        changeset.draft.now = base.clone();
         for edit in edits {
-            if let Edit::Rename { old, .. } = edit {
-                self.check_rename(cib, old).inspect_err(|error| self.report(error.to_message()))?;
-            }
-            // A masked value stands for the value so far, which an earlier edit may have set.
-            draft.start = draft.now.clone();
-            self.editing(draft, |editing| apply(editing, edit))?;
+            self.apply_edit(&mut changeset, edit)?;
         }
+
         if !is_current {
-            let merged = merge(base.root(), theirs.root(), draft.now.root()).map_err(|both| {
-                let sides = conflict::sides(&base, &theirs, &draft.now, &self.settings.hidden);
-                let both = both.join(", ");
-                let text = format!("{both} was also changed after revision {revision}:\n{sides}");
-                Error::Conflict(Reason::new(text))
-            })?;
-            let mut document = cib.clone();
+            let edited = &changeset.draft.now;
+            let merged = self.merge_with_later_commits(revision, &base, &current, edited)?;
+
+            let mut document = changeset.cib.clone();
             *document.child_or_insert("configuration") = merged;
-            draft.now = Configuration::new(&document).with_renames(draft.now.renames());
+            changeset.draft.now = Configuration::new(&document).with_renames(edited.renames());
         }
-        draft.start = theirs;
+
+        changeset.draft.start = current;
         Ok(changeset)
+    }
+
+    /// Applies one edit. Moves the draft's `start` forward, so the caller has to restore it.
+    fn apply_edit(&mut self, changeset: &mut Changeset, edit: &Edit) -> Result<()> {
+        if let Edit::Rename { old, .. } = edit
+            && let Err(error) = self.check_rename(&changeset.cib, old)
+        {
+            self.report(error.to_message());
+            return Err(error);
+        }
+
+        // A masked value in an edit stands for the value in `start`, which has to include the earlier edits.
+        let draft = &mut changeset.draft;
+        draft.start = draft.now.clone();
+        self.editing(draft, |editing| apply(editing, edit))
+    }
+
+    /// Merges the `edited` and the `current` configuration, which both derive from `base`, that of `revision`.
+    fn merge_with_later_commits(
+        &self,
+        revision: &str,
+        base: &Configuration,
+        current: &Configuration,
+        edited: &Configuration,
+    ) -> Result<Element> {
+        merge(base.root(), current.root(), edited.root()).map_err(|conflicting| {
+            let sides = conflict::sides(base, current, edited, &self.settings.hidden);
+            let objects = conflicting.join(", ");
+            let text = format!("{objects} was also changed after revision {revision}:\n{sides}");
+            Error::Conflict(Reason::new(text))
+        })
     }
 
     /// Makes a changeset match a declaration, as `crm apply` does.
@@ -134,35 +167,48 @@ impl Client<'_> {
         self.editing(&mut changeset.draft, |editing| editing.declare(declaration))
     }
 
-    /// Gives a changeset back the records that its edits have changed, and with `holds` also the holds. Returns the
-    /// holds that it would have ended.
-    pub fn keep_owned(&mut self, changeset: &mut Changeset, holds: bool) -> Vec<String> {
-        let Draft { start, now, .. } = &mut changeset.draft;
-        if start.root() == now.root() {
+    /// Restores the records that the edits of a changeset have changed, and with `keeps_holds` also the holds. Returns
+    /// the restored holds, which the changeset would have ended.
+    ///
+    /// A *record* is state that an agent or the cluster stores in the configuration. A *hold* is an operator's
+    /// temporary instruction, such as standby. See [`crm_core::model::ownership`].
+    pub fn keep_owned(&mut self, changeset: &mut Changeset, keeps_holds: bool) -> Vec<String> {
+        let Draft { start, now: edited, .. } = &mut changeset.draft;
+        if start.root() == edited.root() {
             return Vec::new();
         }
-        let current = now.renames().applied_to(start.root());
-        let records = keep_records(&current, &mut now.root().clone());
-        draft::kept_records(&records).into_iter().for_each(|note| self.report(note));
-        if holds {
-            return now.edit(|now| keep_holds_and_records(&current, now));
+        let current = edited.renames().applied_to(start.root());
+
+        // This runs on a copy, only to learn which records to report.
+        let changed_records = keep_records(&current, &mut edited.root().clone());
+        if let Some(note) = draft::kept_records(&changed_records) {
+            self.report(note);
         }
-        now.edit(|now| keep_records(&current, now));
+
+        if keeps_holds {
+            return edited.edit(|root| keep_holds_and_records(&current, root));
+        }
+        edited.edit(|root| keep_records(&current, root));
         Vec::new()
     }
 
     /// The configuration of a revision, if the history has it.
     pub fn earlier(&mut self, revision: &str) -> Option<Configuration> {
-        let reply = self.access.revisions(Some(revisions::version(revision)?)).ok()?;
-        parse(&reply.after).ok().map(|cib| Configuration::new(&cib))
+        let version = revisions::version(revision)?;
+        let reply = self.access.revisions(Some(version)).ok()?;
+        let cib = parse(&reply.after).ok()?;
+        Some(Configuration::new(&cib))
     }
 
     /// Checks the changed objects and the configuration as a whole. The findings are among the messages.
     pub fn verify(&mut self, changeset: &mut Changeset) -> Verdict {
         let moment = Moment::now();
         changeset.draft.is_partial = self.access.sight().is_ok_and(|sight| sight.is_partial());
-        self.editing(&mut changeset.draft, |editing| Ok(editing.verify(false, moment)))
-            .unwrap_or_default()
+
+        let verdict =
+            self.editing(&mut changeset.draft, |editing| Ok(editing.verify(false, moment)));
+        // The closure never fails, so the default is never used.
+        verdict.unwrap_or_default()
     }
 
     /// Checks a changeset and commits it.
@@ -173,6 +219,7 @@ impl Client<'_> {
         if !changeset.is_changed() {
             return Ok(());
         }
+
         let verdict = self.verify(changeset);
         if let Some(refusal) = verdict.refusal(self.settings.force) {
             return Err(Reason { help: refusal.help, ..Reason::new(refusal.text) }.into());
@@ -180,6 +227,7 @@ impl Client<'_> {
         if verdict.other > 0 {
             self.note("commit forced");
         }
+
         self.commit(changeset.as_commit(), terms)
     }
 
@@ -192,6 +240,7 @@ impl Client<'_> {
         draft: &mut Draft,
         work: impl FnOnce(&mut Editing<'_>) -> draft::Result<T>,
     ) -> Result<T> {
+        // Without agents, the checks of their metadata are disabled, and an empty set stands in for them.
         let mut installed;
         let (agents, checks): (&mut dyn Agents, _) = match &mut self.agents {
             Some(agents) => (&mut **agents, self.settings.checks),
@@ -209,21 +258,31 @@ impl Client<'_> {
             is_live: self.access.is_live(),
             messages: Vec::new(),
         };
+
         let outcome = work(&mut editing);
         let mut messages = editing.messages;
-        let outcome = outcome.map_err(|rejected| match rejected {
-            Rejected::Because(fault, message) => {
-                let text = message.text.clone();
-                messages.push(*message);
-                Error::Rejected(fault, text)
-            }
-            Rejected::Reported => {
-                let first = messages.iter().find(|message| message.severity == Severity::Error);
-                Error::Rejected(Fault::Invalid, first.map(|it| it.text.clone()).unwrap_or_default())
-            }
-        });
-        messages.into_iter().for_each(|message| self.report(message));
+        let outcome = outcome.map_err(|rejected| rejection_error(rejected, &mut messages));
+
+        for message in messages {
+            self.report(message);
+        }
         outcome
+    }
+}
+
+/// The error for a rejected edit. Adds the reason to `messages`, unless it is among them already.
+fn rejection_error(rejected: Rejected, messages: &mut Vec<Message>) -> Error {
+    match rejected {
+        Rejected::Because(fault, message) => {
+            let text = message.text.clone();
+            messages.push(*message);
+            Error::Rejected(fault, text)
+        }
+        Rejected::Reported => {
+            let first_error = messages.iter().find(|message| message.severity == Severity::Error);
+            let text = first_error.map(|message| message.text.clone()).unwrap_or_default();
+            Error::Rejected(Fault::Invalid, text)
+        }
     }
 }
 
@@ -233,15 +292,23 @@ fn apply(editing: &mut Editing<'_>, edit: &Edit) -> draft::Result<()> {
         Edit::Merge(text) => editing.add_text("edited text", text.clone()),
         Edit::Put(kind, element) => editing.put_element(*kind, element),
         Edit::Delete(kind, id) => editing.delete_object(*kind, id),
-        Edit::Replace { ids, text } | Edit::Fields { ids, text } => {
-            let now = &editing.draft.now;
-            if let Some(id) = ids.iter().find(|id| now.find(id).or(now.find_node(id)).is_none()) {
-                return Err(Fault::Missing.because(Message::error(format!("{id} does not exist"))));
-            }
-            match edit {
-                Edit::Fields { .. } => editing.replace_fields(ids, text.clone()),
-                _ => editing.replace(ids, text.clone(), false),
-            }
+        Edit::Replace { ids, text } => {
+            require_existing(&editing.draft.now, ids)?;
+            editing.replace(ids, text.clone(), false)
+        }
+        Edit::Fields { ids, text } => {
+            require_existing(&editing.draft.now, ids)?;
+            editing.replace_fields(ids, text.clone())
         }
     }
+}
+
+/// Fails unless each ID names an object or a node.
+fn require_existing(configuration: &Configuration, ids: &[String]) -> draft::Result<()> {
+    for id in ids {
+        if configuration.find(id).is_none() && configuration.find_node(id).is_none() {
+            return Err(Fault::Missing.because(Message::error(format!("{id} does not exist"))));
+        }
+    }
+    Ok(())
 }

@@ -36,7 +36,7 @@ impl Default for Settings {
     }
 }
 
-/// An interactive front end. Without one, a client collects its messages, and takes a request as its own confirmation.
+/// An interactive front end. Without one, a client collects its messages, and answers every question with yes.
 pub trait Observer {
     /// Receives a note, a warning, or a finding of the checks.
     fn report(&mut self, message: Message);
@@ -94,7 +94,8 @@ impl<'a> Client<'a> {
         self.access.cib().map_err(Error::Unreadable)
     }
 
-    /// The CIB for a change, with a message if the change cannot be validated.
+    /// Reads the CIB in order to change it. Reports an error message, but succeeds, if the CIB has no schema to
+    /// validate the change against.
     ///
     /// # Errors
     /// [`Error::Unreadable`].
@@ -125,18 +126,24 @@ impl<'a> Client<'a> {
         overview::take(self.access, &cib)
     }
 
-    /// Waits until the cluster is idle. A file always is.
+    /// Waits until the cluster is idle. Returns at once for a CIB file.
     ///
     /// # Errors
     /// [`Error::Access`] with a timeout, or if the daemon does not answer.
     pub fn wait(&mut self, timeout: Duration) -> Result<()> {
-        match &mut self.observer {
-            _ if !self.access.is_live() => Ok(()),
-            Some(observer) => observer.wait(self.access, timeout),
-            None => Ok(self.access.state(Some(timeout)).map(drop)?),
+        if !self.access.is_live() {
+            return Ok(());
         }
+        if let Some(observer) = &mut self.observer {
+            return observer.wait(self.access, timeout);
+        }
+
+        // With a timeout, the daemon replies only when the cluster is idle.
+        self.access.state(Some(timeout))?;
+        Ok(())
     }
 
+    /// Passes a message to the observer, or keeps it for [`take_messages`](Self::take_messages).
     pub(crate) fn report(&mut self, message: Message) {
         match &mut self.observer {
             Some(observer) => observer.report(message),
@@ -152,10 +159,12 @@ impl<'a> Client<'a> {
         self.report(Message::warning(text));
     }
 
+    /// Whether the user confirms. Without an observer, the answer is yes.
     pub(crate) fn ask(&mut self, question: &Question) -> bool {
         self.observer.as_mut().is_none_or(|observer| observer.confirm(question))
     }
 
+    /// Asks a question, and fails with [`Error::Declined`] if the answer is no.
     pub(crate) fn require(&mut self, question: Question) -> Result<()> {
         if self.ask(&question) { Ok(()) } else { Err(Error::Declined(question)) }
     }

@@ -1,9 +1,17 @@
-//! Commits: the check of the expected revision, and merging with concurrent commits.
+//! Sends a changed configuration to the cluster, and warns of its consequences.
+//!
+//! Commits are optimistic. Each names the CIB that it is based on, and is refused as *stale* if another commit came
+//! first. The client then reads the CIB again, merges the two changes, and retries, unless [`Terms::expected`] forbids
+//! that.
+
+use std::time::Duration;
 
 use crm_core::cib::Element;
 use crm_core::model::change::{self, Renames};
 use crm_core::model::properties::name;
+use crm_core::rules::Moment;
 use crm_language::configuration::{Configuration, merge};
+use crm_language::message::Message;
 use crm_language::{Kind, diff};
 
 use crate::access::{AccessError, Note, shadow};
@@ -17,13 +25,11 @@ use crate::predict::handling::Handling;
 use crate::problems::{Daemon, failover_advice, manages_nothing, newly_unfenceable};
 use crate::question::Question;
 use crate::resources::places::Places;
-use crm_core::rules::Moment;
-use crm_language::message::Message;
 
-/// How often a commit is merged with concurrent ones.
-const MERGES: usize = 5;
-/// How often a change is computed again because another commit came first.
-const RETRIES: usize = 20;
+/// How often a commit is sent, with a merge after each stale attempt.
+const MAX_ATTEMPTS: usize = 5;
+/// How often [`Client::change_repeatedly`] computes its change again because another commit came first.
+const MAX_RETRIES: usize = 20;
 
 /// The conditions of a request that changes the cluster.
 #[derive(Clone, Debug, Default)]
@@ -31,7 +37,7 @@ pub struct Terms {
     /// Fail with [`Error::Outdated`] unless the configuration is at this revision. Without one, the change is merged
     /// with concurrent commits.
     pub expected: Option<String>,
-    /// What the revision history records. The default command is the equivalent one of the shell.
+    /// What the revision history records. By default, its command is the equivalent shell command.
     pub note: Note,
 }
 
@@ -48,8 +54,8 @@ pub struct Commit<'a> {
     pub replaces: bool,
 }
 
-fn differ(one: &Configuration, other: &Configuration) -> bool {
-    one.root() != other.root() || one.schema_name() != other.schema_name()
+fn differ(left: &Configuration, right: &Configuration) -> bool {
+    left.root() != right.root() || left.schema_name() != right.schema_name()
 }
 
 impl Client<'_> {
@@ -59,83 +65,107 @@ impl Client<'_> {
     /// [`Error::Conflict`] if others have changed the same objects; [`Error::Outdated`], [`Error::Commit`],
     /// [`Error::Declined`] and [`Error::Undecided`].
     pub fn commit(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
-        let Commit { start, wanted, .. } = commit;
-        if differ(start, wanted) {
-            self.confirm_node_addresses(start, wanted)?;
-            let renames = wanted.renames().between(start.root(), wanted.root());
-            let state = self.removes(start, wanted).then(|| self.access.state(None).ok()).flatten();
-            let handling = Handling::of(state.as_ref(), start.root(), wanted.root(), &renames);
-
-            if terms.note.reverts_since_ms.is_none() {
-                self.refuse_reused_id(commit, &renames)?;
-            }
-
-            let mut terms = terms.clone();
-            terms.note.renames = renames;
-            terms.note.is_plain |= handling == Handling::Orphans;
-            self.write(commit, &terms)?;
-            if handling == Handling::Orphans {
-                self.warn_of_orphans(commit);
-            }
-            for warning in handling.lost_secrets(start.root(), wanted.root(), &terms.note.renames) {
-                self.report(warning);
-            }
-            self.advise_on_fencing(start, wanted);
-            self.warn_of_alerts(start, wanted);
+        if differ(commit.start, commit.wanted) {
+            self.commit_differences(commit, terms)?;
         }
-        if let Some(trial) = terms.note.trial {
-            let left = duration(i64::try_from(trial.as_millis()).unwrap_or(i64::MAX));
-            match terms.note.awaited.is_empty() {
-                true => self.warn(format!(
-                    "this commit is rolled back in {left} unless you run 'crm configure confirm' on any node"
-                )),
-                false => self.note(format!("this commit is rolled back unless its resources are up within {left}")),
-            }
+        if let Some(timeout) = terms.note.trial {
+            self.announce_rollback(timeout, &terms.note);
         }
         Ok(())
     }
 
-    /// Refuses to give the ID of a running resource to another one in the commit that renames it. The old instance would
-    /// be stopped in the order of the new resource.
+    /// Writes a commit that changes something, with the questions before it and the warnings after it.
+    fn commit_differences(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
+        let Commit { start, wanted, .. } = commit;
+        self.confirm_node_addresses(start, wanted)?;
+
+        // How the cluster handles removed and renamed resources depends on the releases of its members.
+        let renames = wanted.renames().between(start.root(), wanted.root());
+        let state = if self.removes_live_primitive(start, wanted) {
+            self.access.state(None).ok()
+        } else {
+            None
+        };
+        let handling = Handling::of(state.as_ref(), start.root(), wanted.root(), &renames);
+        let leaves_orphans = handling == Handling::Orphans;
+
+        let is_revert = terms.note.reverts_since_ms.is_some();
+        if !is_revert {
+            self.refuse_reused_id(commit, &renames)?;
+        }
+
+        let mut terms = terms.clone();
+        terms.note.renames = renames;
+        terms.note.is_plain |= leaves_orphans;
+        self.write_merging(commit, &terms)?;
+
+        if leaves_orphans {
+            self.warn_of_orphans(commit);
+        }
+        for warning in handling.lost_secrets(start.root(), wanted.root(), &terms.note.renames) {
+            self.report(warning);
+        }
+        self.advise_on_fencing(start, wanted);
+        self.warn_of_alerts(start, wanted);
+        Ok(())
+    }
+
+    /// Reports that a commit awaits confirmation, and is rolled back after `timeout` without it.
+    fn announce_rollback(&mut self, timeout: Duration, note: &Note) {
+        let time_left = duration(i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX));
+
+        if note.awaited.is_empty() {
+            self.warn(format!(
+                "this commit is rolled back in {time_left} unless you run 'crm configure confirm' on any node"
+            ));
+        } else {
+            self.note(format!(
+                "this commit is rolled back unless its resources are up within {time_left}"
+            ));
+        }
+    }
+
+    /// Refuses to give the ID of a running resource to another one in the commit that renames it. The old instance
+    /// would be stopped in the order of the new resource.
     fn refuse_reused_id(&self, commit: Commit<'_>, renames: &Renames) -> Result<()> {
-        let is_reused =
-            |id: &str| commit.wanted.find(id).is_some_and(|new| new.kind == Kind::Primitive);
-        let reused = Vec::from_iter(renames.iter().filter(|(id, _)| is_reused(id)));
+        let reused: Vec<_> =
+            renames.iter().filter(|(old_id, _)| is_primitive(commit.wanted, old_id)).collect();
         if reused.is_empty() || self.settings.force || !self.access.is_live() {
             return Ok(());
         }
 
         let places = Places::of(commit.base);
-        let Some((id, heir)) = reused.into_iter().find(|(id, _)| places.is_running(id)) else {
+        let Some((id, new_id)) = reused.into_iter().find(|(id, _)| places.is_running(id)) else {
             return Ok(());
         };
+
         let text = format!(
             "not committed: {id} is running, so its ID cannot pass to another resource in the commit that renames it"
         );
-        Err(Reason::new(text)
-            .help(format!("run 'crm -w configure rename {id} {heir}' first"))
-            .into())
+        let help = format!("run 'crm -w configure rename {id} {new_id}' first");
+        Err(Reason::new(text).help(help).into())
     }
 
-    /// Whether a change removes or renames a primitive of a cluster.
-    fn removes(&self, start: &Configuration, wanted: &Configuration) -> bool {
-        let kept = change::resources(wanted.root());
-        self.access.is_live() && change::primitives(start.root()).any(|id| !kept.contains_key(id))
+    /// Whether a change removes or renames a primitive of a running cluster.
+    fn removes_live_primitive(&self, start: &Configuration, wanted: &Configuration) -> bool {
+        self.access.is_live() && !removed_primitives(start, wanted).is_empty()
     }
 
-    fn warn_of_orphans(&mut self, Commit { base, start, wanted, .. }: Commit<'_>) {
-        let kept = change::resources(wanted.root());
-        let mut removed =
-            Vec::from_iter(change::primitives(start.root()).filter(|id| !kept.contains_key(id)));
-        let places = Places::of(base);
-        removed.retain(|id| places.is_running(id));
-        if !removed.is_empty() {
-            let text = format!(
-                "a node has an older release, so these stop in no order, with the default timeout: {}",
-                removed.join(", ")
-            );
-            self.report(Message::warning(text).help("until all nodes are upgraded, run 'crm -w resource stop' before you remove or rename a resource"));
+    /// Warns that the running resources that a commit removes are stopped as orphans.
+    fn warn_of_orphans(&mut self, commit: Commit<'_>) {
+        let places = Places::of(commit.base);
+        let mut orphans = removed_primitives(commit.start, commit.wanted);
+        orphans.retain(|id| places.is_running(id));
+        if orphans.is_empty() {
+            return;
         }
+
+        let text = format!(
+            "a node has an older release, so these stop in no order, with the default timeout: {}",
+            orphans.join(", ")
+        );
+        let help = "until all nodes are upgraded, run 'crm -w resource stop' before you remove or rename a resource";
+        self.report(Message::warning(text).help(help));
     }
 
     /// Refuses the rename of a running resource that the cluster could not follow, and warns if it needs a restart.
@@ -146,22 +176,23 @@ impl Client<'_> {
         if !Places::of(cib).is_running(id) {
             return Ok(());
         }
+
         let state = self.access.state(None).ok();
-        let is_copy = shadow::revision_of(cib).is_some();
-        if !is_copy && !state.as_ref().is_some_and(|state| state.orderly_changes) {
-            return Err(Error::invalid(format!(
-                "cannot rename {id}: it is running; stop it first"
-            )));
+        let is_shadow_copy = shadow::revision_of(cib).is_some();
+        let can_follow_rename =
+            is_shadow_copy || state.as_ref().is_some_and(|state| state.orderly_changes);
+        if !can_follow_rename {
+            let text = format!("cannot rename {id}: it is running; stop it first");
+            return Err(Error::invalid(text));
         }
 
         let configuration = Configuration::new(cib);
-        let is_primitive =
-            configuration.find(id).is_some_and(|object| object.kind == Kind::Primitive);
-        let is_stated = is_copy || state.is_some_and(|state| state.stated_renames);
-        if is_primitive
-            && is_stated
-            && !change::ignoring_their_ids(configuration.root()).contains(id)
-        {
+        let follows_stated_renames =
+            is_shadow_copy || state.is_some_and(|state| state.stated_renames);
+        let needs_restart = is_primitive(&configuration, id)
+            && follows_stated_renames
+            && !change::ignoring_their_ids(configuration.root()).contains(id);
+        if needs_restart {
             self.warn(format!(
                 "renaming {id} restarts it, and what depends on it, because its agent may keep its state under the ID"
             ));
@@ -169,86 +200,119 @@ impl Client<'_> {
         Ok(())
     }
 
+    /// Asks for confirmation if a change makes a resource manage the address of a node.
     fn confirm_node_addresses(
         &mut self,
         before: &Configuration,
         after: &Configuration,
     ) -> Result<()> {
         let is_live = self.access.is_live();
-        let conf = || is_live.then(|| local_conf(&after.document())).flatten();
-        let warnings = node_addresses::newly_managed(before.root(), after.root(), conf);
+        let read_cluster_conf = || if is_live { local_conf(&after.document()) } else { None };
+        let warnings =
+            node_addresses::newly_managed(before.root(), after.root(), read_cluster_conf);
         if warnings.is_empty() {
             return Ok(());
         }
-        warnings.into_iter().for_each(|warning| self.report(warning));
+
+        for warning in warnings {
+            self.report(warning);
+        }
         self.require(Question::ManageNodeAddress)
     }
 
-    fn write(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
-        let Commit { base, start, wanted, replaces } = commit;
-        let (mut base, mut merged) = (base.clone(), wanted.root().clone());
+    /// Sends a commit. Each time that another commit has come first, merges with it or replaces it, and tries again.
+    fn write_merging(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<()> {
+        let Commit { start, wanted, .. } = commit;
+        let mut base = commit.base.clone();
+        let mut configuration = wanted.root().clone();
         self.check_revision(&base, terms)?;
-        for _ in 0..MERGES {
+
+        for _ in 0..MAX_ATTEMPTS {
             if wanted.schema_name() != start.schema_name() {
                 base.set_attr("validate-with", wanted.schema_name());
             }
-            match self.access.commit_noted(&base, &merged, &terms.note) {
+            match self.access.commit_noted(&base, &configuration, &terms.note) {
                 Ok(()) => return Ok(()),
                 Err(AccessError::Stale(_)) => {}
-                Err(
-                    error @ (AccessError::Lost(_)
-                    | AccessError::TimedOut(_)
-                    | AccessError::Undecided(_)),
-                ) => return Err(Error::Undecided(error)),
-                Err(error) => return Err(Error::Commit(error)),
+                Err(error) => return Err(commit_error(error)),
             }
-            let fresh = self.access.cib()?;
-            self.check_revision(&fresh, terms)?;
-            let theirs = Configuration::new(&fresh);
+
+            // Another commit came first. It may have been an earlier attempt at this same change.
+            let current_cib = self.access.cib()?;
+            self.check_revision(&current_cib, terms)?;
+            let theirs = Configuration::new(&current_cib);
             if !differ(&theirs, wanted) {
-                self.note(
-                    "the earlier commit of these changes has succeeded, although it was not answered",
-                );
+                let text = "the earlier commit of these changes has succeeded, although it was not answered";
+                self.note(text);
                 return Ok(());
             }
-            let who = conflict::others(self.access, &base);
-            let changes = diff::configurations(start, &theirs, &self.settings.hidden);
-            let changes = changes.trim_end();
-            if !replaces {
-                merged = self.merge(commit, &theirs, &who)?;
+
+            let authors = conflict::others(self.access, &base);
+            if !commit.replaces {
+                configuration = self.merge_with_theirs(commit, &theirs, &authors)?;
             }
-            if replaces && !changes.is_empty() {
-                self.warn(format!("what {who} committed meanwhile is replaced:\n{changes}"));
-            } else if !changes.is_empty() {
-                self.note(format!("{who} committed meanwhile:\n{changes}"));
-                self.require(Question::Rebase)?;
-            }
-            base = fresh;
+            self.report_concurrent_changes(commit, &theirs, &authors)?;
+            base = current_cib;
         }
+
         let text = "not committed: other commits keep getting in between; try again";
         Err(Error::Conflict(Reason::new(text)))
     }
 
-    fn merge(&self, commit: Commit<'_>, theirs: &Configuration, who: &str) -> Result<Element> {
+    /// Merges a commit with `theirs`, the configuration that `authors` have committed meanwhile.
+    fn merge_with_theirs(
+        &self,
+        commit: Commit<'_>,
+        theirs: &Configuration,
+        authors: &str,
+    ) -> Result<Element> {
         let Commit { start, wanted, .. } = commit;
-        merge(start.root(), theirs.root(), wanted.root()).map_err(|both| {
-            let objects = both.join(", ");
-            let sides = conflict::sides(start, theirs, wanted, &self.settings.hidden);
-            let text = format!("not committed: {who} changed {objects} meanwhile, too:\n{sides}");
-            Error::Conflict(Reason::new(text.trim_end()).help(
-                "nothing is lost: your changes are still here. 'commit replace' puts them in place of the \
-                 conflicting ones, 'refresh' discards them and loads the current configuration",
-            ))
-        })
+
+        let conflicting = match merge(start.root(), theirs.root(), wanted.root()) {
+            Ok(merged) => return Ok(merged),
+            Err(conflicting) => conflicting,
+        };
+
+        let objects = conflicting.join(", ");
+        let sides = conflict::sides(start, theirs, wanted, &self.settings.hidden);
+        let text = format!("not committed: {authors} changed {objects} meanwhile, too:\n{sides}");
+        let help = "nothing is lost: your changes are still here. 'commit replace' puts them in place of the \
+                    conflicting ones, 'refresh' discards them and loads the current configuration";
+        Err(Error::Conflict(Reason::new(text.trim_end()).help(help)))
     }
 
+    /// Shows what `authors` have committed meanwhile. Unless the commit replaces that, asks whether to continue.
+    fn report_concurrent_changes(
+        &mut self,
+        commit: Commit<'_>,
+        theirs: &Configuration,
+        authors: &str,
+    ) -> Result<()> {
+        let changes = diff::configurations(commit.start, theirs, &self.settings.hidden);
+        let changes = changes.trim_end();
+        if changes.is_empty() {
+            return Ok(());
+        }
+
+        if commit.replaces {
+            self.warn(format!("what {authors} committed meanwhile is replaced:\n{changes}"));
+            return Ok(());
+        }
+        self.note(format!("{authors} committed meanwhile:\n{changes}"));
+        self.require(Question::Rebase)
+    }
+
+    /// Reports what a committed change means for fencing and failover.
     fn advise_on_fencing(&mut self, before: &Configuration, after: &Configuration) {
         if !after.properties().is_fencing_enabled() {
             self.warn_if_unmanaged();
         }
         self.warn_if_unfenceable(before, after);
-        let is_changed = |name: &str| before.properties().get(name) != after.properties().get(name);
-        if (is_changed(name::FENCING) || is_changed(name::QUORUM_POLICY))
+
+        let affects_failover = [name::FENCING, name::QUORUM_POLICY]
+            .into_iter()
+            .any(|property| before.properties().get(property) != after.properties().get(property));
+        if affects_failover
             && let Some(daemon) = Daemon::ask(self.access)
             && let Ok(cib) = self.access.cib()
             && let Some(advice) = failover_advice(&cib, &daemon)
@@ -257,19 +321,24 @@ impl Client<'_> {
         }
     }
 
-    /// Most commits do not concern a fence device, and must not pay for two more readings of the configuration.
+    /// Warns of the nodes that cannot be fenced because of a change.
     fn warn_if_unfenceable(&mut self, before: &Configuration, after: &Configuration) {
-        if self.access.is_live() && fencing_parts(before) != fencing_parts(after) {
-            let now = Moment::now();
-            for problem in newly_unfenceable(&before.document(), &after.document(), now) {
-                self.report(Message::warning(problem.text).help(problem.help));
-            }
+        // The check reads both configurations once more, so it is skipped unless the change concerns a fence device.
+        if !self.access.is_live() || fencing_parts(before) == fencing_parts(after) {
+            return;
+        }
+
+        let now = Moment::now();
+        for problem in newly_unfenceable(&before.document(), &after.document(), now) {
+            self.report(Message::warning(problem.text).help(problem.help));
         }
     }
 
     /// Warns after a change that the cluster does not act on, because fencing is disabled on the Corosync engine.
     pub(crate) fn warn_if_unmanaged(&mut self) {
-        if self.access.is_live() && self.access.state(None).is_ok_and(|s| manages_nothing(&s)) {
+        let is_unmanaged = self.access.is_live()
+            && self.access.state(None).is_ok_and(|state| manages_nothing(&state));
+        if is_unmanaged {
             self.warn(
                 "the change is stored, but no resource is started, stopped or moved: on the Corosync engine resources \
                  are not managed until stonith-enabled is true",
@@ -277,14 +346,17 @@ impl Client<'_> {
         }
     }
 
+    /// Fails with [`Error::Outdated`] if the terms expect a revision, and `cib` has another one.
     pub(crate) fn check_revision(&mut self, cib: &Element, terms: &Terms) -> Result<()> {
         let Some(expected) = terms.expected.clone() else { return Ok(()) };
         let current = self.revision(cib)?;
         if current == expected { Ok(()) } else { Err(Error::Outdated { expected, current }) }
     }
 
-    /// Edits the current configuration and commits it. The expected revision applies only to the first commit of a
-    /// request, so this clears it.
+    /// Edits the current configuration and commits it. `edit` receives the client, the CIB and the configuration to
+    /// change.
+    ///
+    /// The expected revision applies only to the first commit of a request, so a commit clears it in `terms`.
     pub(crate) fn change<T>(
         &mut self,
         terms: &mut Terms,
@@ -293,6 +365,7 @@ impl Client<'_> {
         let base = self.cib_for_change()?;
         let start = Configuration::new(&base);
         let mut wanted = start.clone();
+
         let result = edit(self, &base, &mut wanted)?;
         if differ(&start, &wanted) {
             let commit = Commit { base: &base, start: &start, wanted: &wanted, replaces: false };
@@ -312,14 +385,16 @@ impl Client<'_> {
         loop {
             let base = self.access.cib()?;
             self.check_revision(&base, terms)?;
+
             let mut changed = base.clone();
             edit(&mut changed);
             let configuration = changed.child_or_insert("configuration");
             if base.child("configuration") == Some(configuration) {
                 return Ok(());
             }
+
             match self.access.commit_noted(&base, configuration, &terms.note) {
-                Err(AccessError::Stale(_)) if retries < RETRIES => retries += 1,
+                Err(AccessError::Stale(_)) if retries < MAX_RETRIES => retries += 1,
                 outcome => {
                     terms.expected = None;
                     return Ok(outcome?);
@@ -329,20 +404,48 @@ impl Client<'_> {
     }
 }
 
+/// Distinguishes a commit that has failed from one whose outcome is unknown.
+fn commit_error(error: AccessError) -> Error {
+    match error {
+        AccessError::Lost(_) | AccessError::TimedOut(_) | AccessError::Undecided(_) => {
+            Error::Undecided(error)
+        }
+        _ => Error::Commit(error),
+    }
+}
+
+fn is_primitive(configuration: &Configuration, id: &str) -> bool {
+    configuration.find(id).is_some_and(|object| object.kind == Kind::Primitive)
+}
+
+/// The primitives of `start` whose IDs `wanted` does not have, because they are removed or renamed.
+fn removed_primitives<'a>(start: &'a Configuration, wanted: &Configuration) -> Vec<&'a str> {
+    let kept = change::resources(wanted.root());
+    change::primitives(start.root()).filter(|id| !kept.contains_key(id)).collect()
+}
+
 /// The top-level resources that have a fence device, and the location constraints of those and their parts.
 fn fencing_parts(configuration: &Configuration) -> Vec<&Element> {
     let section = |name| configuration.root().child(name).into_iter().flat_map(Element::children);
-    let is_device = |part: &Element| part.attr("class") == Some("stonith");
-    let mut parts: Vec<&Element> = section("resources")
-        .filter(|top| is_device(top) || top.descendants().any(is_device))
-        .collect();
+
+    let mut parts: Vec<&Element> =
+        section("resources").filter(|resource| has_fence_device(resource)).collect();
     let ids: Vec<&str> = parts
         .iter()
-        .flat_map(|top| top.descendants().chain([*top]))
+        .flat_map(|resource| resource.descendants().chain([*resource]))
         .filter_map(Element::id)
         .collect();
-    parts.extend(
-        section("constraints").filter(|it| it.attr("rsc").is_some_and(|id| ids.contains(&id))),
-    );
+
+    for constraint in section("constraints") {
+        if constraint.attr("rsc").is_some_and(|id| ids.contains(&id)) {
+            parts.push(constraint);
+        }
+    }
     parts
+}
+
+/// Whether a resource is a fence device or contains one.
+fn has_fence_device(resource: &Element) -> bool {
+    let mut parts = [resource].into_iter().chain(resource.descendants());
+    parts.any(|part| part.attr("class") == Some("stonith"))
 }

@@ -3,29 +3,34 @@
 use crm_api::proto::Revision;
 use crm_core::cib::{Element, Version};
 use crm_language::configuration::Configuration;
-use crm_language::diff::changes;
+use crm_language::diff::{Change, changes};
 
 use crate::access::Access;
 
-/// Who has committed since `base` was read, as far as the cluster remembers.
+/// Names the users who have committed since `base` was read, as far as the revision history has them.
 pub fn others(access: &mut dyn Access, base: &Element) -> String {
-    let base = Version::of(base);
-    let is_newer = |r: &Revision| {
-        r.version.is_some_and(|v| (v.admin_epoch, v.epoch) > (base.admin_epoch, base.epoch))
-    };
-    // A file has no history, and an older daemon does not tell: then nobody is named.
-    let all = access.revisions(None).map(|reply| reply.revisions).unwrap_or_default();
-    let mut names: Vec<String> = Vec::new();
-    for revision in all.iter().filter(|r| is_newer(r)) {
-        let name = format!("{} on {}", revision.author, revision.node);
-        if !names.contains(&name) {
-            names.push(name);
+    let base_version = Version::of(base);
+    // A file has no history, and an older daemon does not report one. Nobody is named then.
+    let revisions = access.revisions(None).map(|reply| reply.revisions).unwrap_or_default();
+
+    let mut authors: Vec<String> = Vec::new();
+    for revision in revisions.iter().filter(|revision| is_newer(revision, &base_version)) {
+        let author = format!("{} on {}", revision.author, revision.node);
+        if !authors.contains(&author) {
+            authors.push(author);
         }
     }
-    if names.is_empty() { "somebody else".into() } else { names.join(" and ") }
+
+    if authors.is_empty() { "somebody else".into() } else { authors.join(" and ") }
 }
 
-/// The objects that both sides changed, with what each of them did to it since `start`.
+fn is_newer(revision: &Revision, base: &Version) -> bool {
+    let Some(version) = revision.version else { return false };
+    (version.admin_epoch, version.epoch) > (base.admin_epoch, base.epoch)
+}
+
+/// Lists the objects that both sides have changed since `start`, with each side's change. The values of parameters that
+/// match `hidden` are masked.
 pub fn sides(
     start: &Configuration,
     theirs: &Configuration,
@@ -41,17 +46,27 @@ pub fn labelled(
     [(their_label, theirs), (our_label, ours)]: [(&str, &Configuration); 2],
     hidden: &[String],
 ) -> String {
-    let (theirs, ours) = (changes(start, theirs, hidden), changes(start, ours, hidden));
-    let mut out = String::new();
-    for mine in &ours {
-        let Some(other) = theirs.iter().find(|c| c.kind == mine.kind && c.id == mine.id) else {
-            continue;
-        };
-        out.push_str(&format!("{} {}\n", mine.kind, mine.id));
-        for (side, change) in [(their_label, other), (our_label, mine)] {
-            out.push_str(&format!("  {side}:\n"));
-            change.lines().lines().for_each(|line| out.push_str(&format!("    {line}\n")));
-        }
+    let their_changes = changes(start, theirs, hidden);
+    let our_changes = changes(start, ours, hidden);
+
+    let mut text = String::new();
+    for our_change in &our_changes {
+        let Change { kind, id, .. } = our_change;
+        let same_object =
+            their_changes.iter().find(|change| change.kind == *kind && change.id == *id);
+        let Some(their_change) = same_object else { continue };
+
+        text.push_str(&format!("{kind} {id}\n"));
+        push_side(&mut text, their_label, their_change);
+        push_side(&mut text, our_label, our_change);
     }
-    out
+    text
+}
+
+/// Appends one side's change of an object, indented under its label.
+fn push_side(text: &mut String, label: &str, change: &Change) {
+    text.push_str(&format!("  {label}:\n"));
+    for line in change.lines().lines() {
+        text.push_str(&format!("    {line}\n"));
+    }
 }

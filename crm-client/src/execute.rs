@@ -1,10 +1,14 @@
-//! The client's part of a change: its guards, the wait for its outcome, and its rollback. The cluster itself carries out
-//! removals and renames; see [`crm_core::model::change`].
+//! The client's part of a change: its guards, the wait for its outcome, and its rollback. The cluster itself carries
+//! out removals and renames; see [`crm_core::model::change`].
 //!
-//! Statements are committed with [`Client::submit`] and awaited with [`Client::await_change`]. A declaration has a preview
-//! and guards, and [`Client::execute`] does both for it. All have the same wait. A declaration is a complete result, so it
-//! also fails if one of its own resources has no node to run on; after a statement that is a warning, since the next
-//! one may allow a node.
+//! A change comes in one of two forms, and both end in the same wait:
+//!
+//! - *Statements* are committed with [`Client::submit`] and awaited with [`Client::await_change`]. A resource that has
+//!   no node to run on causes only a warning, since the next statement may allow a node.
+//! - A *declaration*, as in `crm apply`, has a preview and [`Guards`]. [`Client::execute`] commits it and waits. It
+//!   describes a complete result, so it fails if one of its own resources has no node to run on.
+//!
+//! A *trial* is a commit that awaits confirmation. The daemon reverts it if the confirmation does not arrive in time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -28,17 +32,17 @@ use crate::predict::{Effect, Outlook};
 use crate::preview::Preview;
 use crate::revisions::number;
 
-/// The part of the time for a rollback that is left for the confirmation.
-const CONFIRMATION: Duration = Duration::from_secs(15);
+/// How much longer than the client's wait a trial lasts, so that the client has time to confirm it.
+const CONFIRMATION_MARGIN: Duration = Duration::from_secs(15);
 
-/// What follows a commit.
+/// What the client does after a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Watch {
-    /// Nothing.
+    /// It returns at once.
     No,
-    /// Waiting until the cluster is idle and the expected resources are up.
+    /// It waits until the cluster is idle and the expected resources are up.
     Wait,
-    /// The same for at most this time; the commit is reverted if that fails.
+    /// It waits likewise for at most this time, and reverts the commit if that fails.
     RollBack(Duration),
 }
 
@@ -58,23 +62,30 @@ fn expected_to_run(
     outlook: &Outlook,
 ) -> BTreeSet<String> {
     let placed = outlook.placement.iter().filter(|placement| !placement.after.is_empty());
+    let mut expected: BTreeSet<String> =
+        placed.map(|placement| placement.resource.clone()).collect();
 
-    let promoted = outlook.after.iter().filter(|place| place.is_promoted);
-    let promoted: BTreeSet<&str> = promoted.map(|place| place.primitive.as_str()).collect();
-    let is_promoted = |id: &&String| {
-        let parts = wanted.find_resource(id).map(|found| change::primitives(found.element));
-        parts.into_iter().flatten().any(|part| promoted.contains(part))
-    };
-    let clones = resources(changes, Fate::Added).filter(is_promoted);
-
-    placed.map(|placement| &placement.resource).chain(clones).cloned().collect()
+    let promoted_places = outlook.after.iter().filter(|place| place.is_promoted);
+    let promoted: BTreeSet<&str> = promoted_places.map(|place| place.primitive.as_str()).collect();
+    for id in resources_with_fate(changes, Fate::Added) {
+        let Some(resource) = wanted.find_resource(id) else { continue };
+        if change::primitives(resource.element).any(|primitive| promoted.contains(primitive)) {
+            expected.insert(id.clone());
+        }
+    }
+    expected
 }
 
-fn resources(changes: &[Change], fate: Fate) -> impl Iterator<Item = &String> {
-    let kinds = [Kind::Primitive, Kind::Clone, Kind::Master];
-    let is_meant =
-        move |it: &&Change| it.change == fate && kinds.iter().any(|kind| kind.keyword() == it.kind);
-    changes.iter().filter(is_meant).map(|it| &it.id)
+/// The IDs of the primitives and clones that are added, changed or removed, according to `fate`.
+fn resources_with_fate(changes: &[Change], fate: Fate) -> impl Iterator<Item = &String> {
+    changes
+        .iter()
+        .filter(move |object| object.change == fate && is_primitive_or_clone(object))
+        .map(|object| &object.id)
+}
+
+fn is_primitive_or_clone(object: &Change) -> bool {
+    [Kind::Primitive, Kind::Clone, Kind::Master].iter().any(|kind| kind.keyword() == object.kind)
 }
 
 /// What a change must not do, and what it has to achieve.
@@ -89,40 +100,45 @@ pub struct Guards {
 }
 
 impl Guards {
-    /// Why a change with this outlook must not be committed, if so.
+    /// The reason why a change with this outlook must not be committed, or `None` if it may be.
     pub fn refusal(&self, outlook: &Outlook) -> Option<Message> {
-        let list = |is_meant: fn(&Effect) -> bool| {
-            let all = outlook.effects.iter().filter(|it| is_meant(it));
-            Vec::from_iter(all.map(|it| format!("{} {}", it.action, it.subject))).join(", ")
-        };
-        let (disruptive, deferred) = (list(|it| it.disturbs), list(|it| it.deferred));
         let rolls_back = matches!(self.watch, Watch::RollBack(_));
-        let (why, help) = match () {
-            () if (self.no_disruption || rolls_back) && !outlook.reliable => (
-                "its effects cannot be predicted".to_string(),
-                "apply it as a user who may read the whole CIB, or without the guard",
-            ),
-            () if self.no_disruption && !disruptive.is_empty() => {
-                let when = if deferred.is_empty() {
-                    ""
-                } else {
-                    ", at the latest when the maintenance ends"
-                };
-                (
-                    format!("it would {disruptive}{when}"),
-                    "apply it without --no-disruption when an interruption is acceptable",
-                )
-            }
-            () if rolls_back && !deferred.is_empty() => (
-                format!(
-                    "it would {deferred} only when the maintenance ends, so a failure could not be rolled back"
-                ),
-                "end the maintenance first, or apply it without --rollback-on-failure",
-            ),
-            () => return None,
-        };
-        Some(Message::error(format!("not applied: {why}")).help(help))
+        let needs_prediction = self.no_disruption || rolls_back;
+        if needs_prediction && !outlook.reliable {
+            let help = "apply it as a user who may read the whole CIB, or without the guard";
+            return Some(not_applied("its effects cannot be predicted", help));
+        }
+
+        let disruptive = list_effects(outlook.effects.iter().filter(|effect| effect.disturbs));
+        let deferred = list_effects(outlook.effects.iter().filter(|effect| effect.deferred));
+
+        if self.no_disruption && !disruptive.is_empty() {
+            let when =
+                if deferred.is_empty() { "" } else { ", at the latest when the maintenance ends" };
+            let help = "apply it without --no-disruption when an interruption is acceptable";
+            return Some(not_applied(&format!("it would {disruptive}{when}"), help));
+        }
+
+        if rolls_back && !deferred.is_empty() {
+            let why = format!(
+                "it would {deferred} only when the maintenance ends, so a failure could not be rolled back"
+            );
+            let help = "end the maintenance first, or apply it without --rollback-on-failure";
+            return Some(not_applied(&why, help));
+        }
+        None
     }
+}
+
+/// Effects as text, such as "stop web, restart db".
+fn list_effects<'a>(effects: impl Iterator<Item = &'a Effect>) -> String {
+    let texts: Vec<String> =
+        effects.map(|effect| format!("{} {}", effect.action, effect.subject)).collect();
+    texts.join(", ")
+}
+
+fn not_applied(why: &str, help: &str) -> Message {
+    Message::error(format!("not applied: {why}")).help(help)
 }
 
 impl Client<'_> {
@@ -132,28 +148,28 @@ impl Client<'_> {
     /// # Errors
     /// Those of [`commit`](Self::commit).
     pub fn submit(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<Element> {
-        // A draft may have been open for hours, and what has failed meanwhile is not its result.
-        let before = match self.settings.wait && self.access.is_live() {
-            true => self.cib()?,
-            false => commit.base.clone(),
-        };
+        // A wait needs the current CIB: a draft may have been open for hours, and did not cause the failures of that
+        // time.
+        let will_wait = self.settings.wait && self.access.is_live();
+        let before = if will_wait { self.cib()? } else { commit.base.clone() };
 
         self.commit(commit, terms)?;
         Ok(before)
     }
 
-    /// If the settings ask for it, [`await_services`](Self::await_services). An error names the way back.
+    /// Calls [`await_services`](Self::await_services) if the settings ask for a wait. If something was committed, a
+    /// failure includes the command that reverts it.
     ///
     /// # Errors
-    /// The same.
+    /// Those of [`await_services`](Self::await_services).
     pub fn await_change(&mut self, before: &Element) -> Result<()> {
         if !self.settings.wait || !self.access.is_live() {
             return Ok(());
         }
 
         let has_committed = self.cib()?.child("configuration") != before.child("configuration");
-        self.await_services(before)
-            .map_err(|error| with_way_back(error, has_committed.then(|| UNDO.into())))
+        let way_back = has_committed.then(|| UNDO.into());
+        self.await_services(before).map_err(|error| with_way_back(error, way_back))
     }
 
     /// Waits until the cluster has carried out what was committed since the CIB `before`.
@@ -163,7 +179,7 @@ impl Client<'_> {
     /// one that was predicted to run does not.
     pub fn await_services(&mut self, before: &Element) -> Result<()> {
         let expected = self.expected_since(before)?;
-        in_force(self.miss(before, &expected, WAIT)?)
+        in_force(self.await_failure(before, &expected, WAIT)?)
     }
 
     /// What should run after the commits since the CIB `before`, including those of others.
@@ -176,9 +192,9 @@ impl Client<'_> {
                 Ok(expected_to_run(&changeset.draft.now, &changes, &outlook))
             }
             Err(error) => {
-                self.warn(format!(
-                    "the outcome cannot be predicted, so only failures count: {error}"
-                ));
+                let text =
+                    format!("the outcome cannot be predicted, so only failures count: {error}");
+                self.warn(text);
                 Ok(BTreeSet::new())
             }
         }
@@ -201,121 +217,174 @@ impl Client<'_> {
             guards.subjects.clone()
         } else {
             let mut expected = expected_to_run(commit.wanted, changes, outlook);
-            expected.extend(resources(changes, Fate::Added).cloned());
+            expected.extend(resources_with_fate(changes, Fate::Added).cloned());
             expected
         };
-        // Unchanged files can still declare a value as a secret. That can wait, whatever prevents the commit: scripts apply
-        // unchanged files during a failover, without write access, and to read-only CIB files.
-        let is_optional =
+
+        // Unchanged files can still declare a value as a secret, which needs a commit. That commit may fail for any
+        // reason: scripts apply unchanged files during a failover, without write access, and to read-only CIB files.
+        let is_commit_optional =
             changes.is_empty() && !guards.subjects.is_empty() && terms.expected.is_none();
-        let store = |this: &mut Self, terms: &Terms| match this.commit(commit, terms) {
-            Err(error) if is_optional => {
-                let why = error.to_message().text;
-                this.report(Message::warning(format!(
-                    "the references to secrets are not recorded yet: {why}"
-                )));
-                Ok(())
-            }
-            result => result,
-        };
+
         match guards.watch {
-            Watch::No => return store(self, &terms).map(|()| Watched::InForce),
-            Watch::RollBack(time) if !changes.is_empty() => {
-                if self.try_out(commit, terms, time, &expected, outlook)? == Watched::RolledBack {
+            Watch::No => {
+                self.commit_declaration(commit, &terms, is_commit_optional)?;
+                return Ok(Watched::InForce);
+            }
+            Watch::RollBack(timeout) if !changes.is_empty() => {
+                let outcome = self.commit_as_trial(commit, terms, timeout, &expected, outlook)?;
+                if outcome == Watched::RolledBack {
                     return Ok(Watched::RolledBack);
                 }
             }
             Watch::Wait | Watch::RollBack(_) => {
-                store(self, &terms)?;
-                let way_back = (!changes.is_empty()).then(|| UNDO.into());
-                in_force(self.miss(commit.base, &expected, WAIT)?)
-                    .map_err(|error| with_way_back(error, way_back))?;
+                self.commit_declaration(commit, &terms, is_commit_optional)?;
+
+                let failure = self.await_failure(commit.base, &expected, WAIT)?;
+                let way_back = if changes.is_empty() { None } else { Some(UNDO.into()) };
+                in_force(failure).map_err(|error| with_way_back(error, way_back))?;
             }
         }
-        // What was down before is no reason for a rollback, but the request has not succeeded.
+
+        // A resource that was already down is no reason for a rollback, but the request has not succeeded.
         in_force(self.failed_among(&guards.subjects)?)?;
-        let edited = resources(changes, Fate::Changed).filter(|id| !expected.contains(*id));
-        let edited = BTreeSet::from_iter(edited.cloned());
+
+        // Likewise, an edited resource has to be up even if it was not predicted to run.
+        let edited: BTreeSet<String> = resources_with_fate(changes, Fate::Changed)
+            .filter(|id| !expected.contains(*id))
+            .cloned()
+            .collect();
         if !edited.is_empty() {
             in_force(self.await_shortfall(commit.base, &edited, WAIT)?)?;
         }
         Ok(Watched::InForce)
     }
 
-    fn miss(
+    /// Commits a declaration. An optional commit only records references to secrets, so its failure is a warning.
+    fn commit_declaration(
+        &mut self,
+        commit: Commit<'_>,
+        terms: &Terms,
+        is_optional: bool,
+    ) -> Result<()> {
+        match self.commit(commit, terms) {
+            Err(error) if is_optional => {
+                let why = error.to_message().text;
+                self.warn(format!("the references to secrets are not recorded yet: {why}"));
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    /// Waits for the outcome of a change. Returns why it has failed: a resource is down, a stop has failed, or a member
+    /// was fenced. `None` means success.
+    fn await_failure(
         &mut self,
         before: &Element,
         expected: &BTreeSet<String>,
-        time: Duration,
+        timeout: Duration,
     ) -> Result<Option<Reason>> {
-        self.await_shortfall(before, expected, time)?
-            .map_or_else(|| self.grave_setback(before), |it| Ok(Some(it)))
+        if let Some(shortfall) = self.await_shortfall(before, expected, timeout)? {
+            return Ok(Some(shortfall));
+        }
+        self.grave_setback(before)
     }
 
-    fn try_out(
+    /// Commits a change as a trial. Confirms it if the `expected` resources are up within `timeout`, and otherwise
+    /// rolls it back.
+    fn commit_as_trial(
         &mut self,
         commit: Commit<'_>,
         mut terms: Terms,
-        time: Duration,
+        timeout: Duration,
         expected: &BTreeSet<String>,
         outlook: &Outlook,
     ) -> Result<Watched> {
         self.require_no_trial()?;
-        let settling = Terms { expected: None, note: terms.note.clone() };
-        terms.note.trial = Some(time.saturating_add(CONFIRMATION));
+
+        // The confirmation or the revert is not a trial itself, and comes after the expected revision.
+        let closing_terms = Terms { expected: None, note: terms.note.clone() };
+        terms.note.trial = Some(timeout.saturating_add(CONFIRMATION_MARGIN));
         terms.note.awaited = expected.iter().cloned().collect();
         self.commit(commit, &terms)?;
-        let why = match self.miss(commit.base, expected, time) {
-            Ok(None) => return self.apply(&Action::Confirm, settling).map(|_| Watched::InForce),
+
+        let why = match self.await_failure(commit.base, expected, timeout) {
+            Ok(None) => {
+                self.apply(&Action::Confirm, closing_terms)?;
+                return Ok(Watched::InForce);
+            }
             Ok(Some(reason)) => reason.text,
             Err(error) => error.to_message().text,
         };
+
         self.report(Message::error(format!("the change is being rolled back: {why}")));
-        // If this fails too, the daemon reverts the commit when its time is up.
-        let trial = self.access.state(None)?.trials.first().and_then(|trial| trial.version);
-        if trial.is_some() {
-            // The wait below also clears the failures that would end an ordinary one.
-            let waits = std::mem::take(&mut self.settings.wait);
-            let reverted = self.apply(&Action::Undo(trial), settling);
-            self.settings.wait = waits;
-            reverted?;
-        }
-        let ran = outlook.placement.iter().filter(|it| !it.before.is_empty());
-        match self.await_return(commit.base, &ran.map(|it| it.resource.clone()).collect())? {
-            None => self.note("everything that ran before the change runs again"),
-            Some(Reason { text, help, .. }) => self.report(Message {
-                help,
-                ..Message::error(format!("the services are NOT back after the rollback: {text}"))
-            }),
-        }
+        self.revert_trial(closing_terms)?;
+        self.report_recovery(commit.base, outlook)?;
         Ok(Watched::RolledBack)
     }
 
-    fn require_no_trial(&mut self) -> Result<()> {
-        let trials =
-            if self.access.is_live() { self.access.state(None)?.trials } else { Vec::new() };
-        let Some(trial) = trials.first() else { return Ok(()) };
-        Err(match trial.is_watched {
-            true => Reason::new(format!(
-                "not applied: another run is still watching revision {}",
-                number(trial.version)
-            ))
-            .help("that ends by itself; repeat the command afterwards"),
-            false => Reason::new("not applied: an earlier commit awaits its confirmation")
-                .help("run 'crm configure confirm' or 'crm configure undo' first"),
-        }
-        .into())
+    /// Reverts the open trial, if there still is one. If this fails, the daemon reverts it when its timeout expires.
+    fn revert_trial(&mut self, terms: Terms) -> Result<()> {
+        let trials = self.access.state(None)?.trials;
+        let Some(version) = trials.first().and_then(|trial| trial.version) else { return Ok(()) };
+
+        // Skip the ordinary wait, which a failure would end. `await_recovery` follows, and clears such failures.
+        let wait_setting = std::mem::replace(&mut self.settings.wait, false);
+        let reverted = self.apply(&Action::Undo(Some(version)), terms);
+        self.settings.wait = wait_setting;
+
+        reverted?;
+        Ok(())
     }
 
-    /// The revert has cleared the failures until then. An operation that was still running may fail after it.
-    fn await_return(&mut self, before: &Element, ran: &BTreeSet<String>) -> Result<Option<Reason>> {
+    /// After a rollback, waits for the resources that ran before the change, and reports whether they are back.
+    fn report_recovery(&mut self, before: &Element, outlook: &Outlook) -> Result<()> {
+        let ran_before: BTreeSet<String> = outlook
+            .placement
+            .iter()
+            .filter(|placement| !placement.before.is_empty())
+            .map(|placement| placement.resource.clone())
+            .collect();
+
+        match self.await_recovery(before, &ran_before)? {
+            None => self.note("everything that ran before the change runs again"),
+            Some(Reason { text, help, .. }) => {
+                let text = format!("the services are NOT back after the rollback: {text}");
+                self.report(Message { help, ..Message::error(text) });
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the resources that ran before a reverted change run again. Returns the reason if one does not.
+    fn await_recovery(
+        &mut self,
+        before: &Element,
+        ran_before: &BTreeSet<String>,
+    ) -> Result<Option<Reason>> {
+        // The revert has cleared the failures up to that moment, but an operation that was still running may fail
+        // later.
         self.wait(WAIT)?;
+        self.clean_up_failures_since(before)?;
+
+        self.await_shortfall(before, ran_before, WAIT)
+    }
+
+    /// Cleans up each resource on each node where it has a failure, but had none in the CIB `before`.
+    fn clean_up_failures_since(&mut self, before: &Element) -> Result<()> {
+        /// As a start time in seconds, this selects failures of any age.
+        const EVER: u64 = 0;
+
         let cib = self.cib()?;
-        for (node, state) in status::node_states(&cib).filter_map(|it| Some((it.name()?, it))) {
-            let known = status::node_named(before, node)
-                .map(|it| failures::since(it, 0))
-                .unwrap_or_default();
-            for &resource in failures::since(state, 0).difference(&known) {
+        for state in status::node_states(&cib) {
+            let Some(node) = state.name() else { continue };
+            let failed_before = match status::node_named(before, node) {
+                Some(earlier_state) => failures::since(earlier_state, EVER),
+                None => BTreeSet::new(),
+            };
+
+            for &resource in failures::since(state, EVER).difference(&failed_before) {
                 self.access.cleanup(&CleanupRequest {
                     resource: resource.into(),
                     node: node.into(),
@@ -323,6 +392,25 @@ impl Client<'_> {
                 })?;
             }
         }
-        self.await_shortfall(before, ran, WAIT)
+        Ok(())
+    }
+
+    /// Fails if another commit awaits its confirmation.
+    fn require_no_trial(&mut self) -> Result<()> {
+        if !self.access.is_live() {
+            return Ok(());
+        }
+        let trials = self.access.state(None)?.trials;
+        let Some(trial) = trials.first() else { return Ok(()) };
+
+        let reason = if trial.is_watched {
+            let revision = number(trial.version);
+            Reason::new(format!("not applied: another run is still watching revision {revision}"))
+                .help("that ends by itself; repeat the command afterwards")
+        } else {
+            Reason::new("not applied: an earlier commit awaits its confirmation")
+                .help("run 'crm configure confirm' or 'crm configure undo' first")
+        };
+        Err(reason.into())
     }
 }

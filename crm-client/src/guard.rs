@@ -1,4 +1,7 @@
-//! The one question before planned work: would a service that is up stay down?
+//! The check before planned work, such as a standby or a move: would a service that is up stay down?
+//!
+//! The check collects [`Objections`] from the state of replicated data and from the predictor. If there are any, the
+//! user has to confirm the work.
 
 use std::time::Duration;
 
@@ -28,7 +31,7 @@ pub enum Planned<'a> {
         /// The other nodes need its vote.
         ends_quorum: bool,
     },
-    /// The daemon restarts with its resources running, and the partition loses quorum by that.
+    /// The daemon restarts with its resources running, and its partition loses quorum as a result.
     QuorumLoss,
 }
 
@@ -38,7 +41,7 @@ impl<'a> Planned<'a> {
         self.departure().is_some() || matches!(action, Action::Stop(_) | Action::Restart(_))
     }
 
-    /// What it takes away from replicated data.
+    /// The nodes that the work moves services from or to, which determine the copies of replicated data that it needs.
     fn departure(self) -> Option<Departure<'a>> {
         match self {
             Planned::Shutdown { node, .. } => Some(Departure::Nodes(std::slice::from_ref(node))),
@@ -54,38 +57,42 @@ impl<'a> Planned<'a> {
     }
 }
 
-/// What speaks against planned work.
+/// The reasons not to do planned work.
 #[derive(Clone, Debug, Default)]
 pub struct Objections {
     /// The copy of replicated data that would have to take over is unusable or incomplete.
     pub copy: Option<Hindrance>,
-    /// The predictor's answer.
+    /// The outages that the predictor expects.
     pub cost: Cost,
 }
 
 impl Objections {
     fn warnings(&self) -> Vec<Message> {
-        let copy = self.copy.iter().map(|hindrance| match hindrance {
-            Hindrance::Filtered(state) => format!("{state}, so clients will miss them there"),
-            Hindrance::CatchingUp(state) | Hindrance::Unusable(state) => {
-                format!("{state}, so the service may not be able to continue there")
-            }
-        });
-        let outages = self.cost.outages.iter().map(|outage| {
-            let remedies = &outage.cause.remedies;
-            let help = (!remedies.is_empty()).then(|| remedies.join("; "));
-            Message { help, ..Message::warning(outage.to_string()) }
-        });
-        let irreversible = self.cost.irreversible.iter().map(|reason| {
-            format!(
-                "this cannot be taken back yet, because what stops would not start again: {reason}"
-            )
-        });
+        let mut warnings = Vec::new();
 
-        copy.map(Message::warning)
-            .chain(outages)
-            .chain(irreversible.map(Message::warning))
-            .collect()
+        if let Some(hindrance) = &self.copy {
+            let text = match hindrance {
+                Hindrance::Filtered(state) => format!("{state}, so clients will miss them there"),
+                Hindrance::CatchingUp(state) | Hindrance::Unusable(state) => {
+                    format!("{state}, so the service may not be able to continue there")
+                }
+            };
+            warnings.push(Message::warning(text));
+        }
+
+        for outage in &self.cost.outages {
+            let remedies = &outage.cause.remedies;
+            let help = if remedies.is_empty() { None } else { Some(remedies.join("; ")) };
+            warnings.push(Message { help, ..Message::warning(outage.to_string()) });
+        }
+
+        if let Some(reason) = &self.cost.irreversible {
+            let text = format!(
+                "this cannot be taken back yet, because what stops would not start again: {reason}"
+            );
+            warnings.push(Message::warning(text));
+        }
+        warnings
     }
 }
 
@@ -99,7 +106,7 @@ impl Client<'_> {
         self.overrule(&objections)
     }
 
-    /// Waits while a copy that the work needs is catching up, and returns what then speaks against the work.
+    /// Waits while a copy that the work needs is catching up, and returns the objections that remain.
     ///
     /// # Errors
     /// The timeout has expired, or the user has interrupted the wait.
@@ -109,11 +116,16 @@ impl Client<'_> {
             None => None,
         };
 
-        // The administrator may have repaired a node since its last check.
         let mut cost = self.cost(planned);
-        let rests_on_checks = cost.outages.iter().any(|outage| !outage.is_certain);
-        if rests_on_checks && !self.settings.force && self.repeat_checks().is_some() {
-            cost = self.cost(planned);
+
+        // An uncertain outage is predicted from readiness checks. The administrator may have repaired the node since
+        // they ran, so repeat them and predict again.
+        let relies_on_checks = cost.outages.iter().any(|outage| !outage.is_certain);
+        if relies_on_checks && !self.settings.force {
+            let were_repeated = self.repeat_checks().is_some();
+            if were_repeated {
+                cost = self.cost(planned);
+            }
         }
         Ok(Objections { copy, cost })
     }
@@ -126,12 +138,16 @@ impl Client<'_> {
         let warnings = objections.warnings();
         let needs_consent = !warnings.is_empty() && !self.settings.force;
 
-        warnings.into_iter().for_each(|warning| self.report(warning));
+        for warning in warnings {
+            self.report(warning);
+        }
         if needs_consent { self.require(Question::AcceptOutage) } else { Ok(()) }
     }
 
-    /// What the work would cost now. A file has no services, and a cluster that cannot be read is no reason to object: the
-    /// work may be its repair.
+    /// Predicts the outages that the work would cause.
+    ///
+    /// The cost is empty for a CIB file, which has no running services. It is also empty if the cluster cannot be read,
+    /// because the work may be what repairs it.
     pub fn cost(&mut self, planned: Planned<'_>) -> Cost {
         if !self.access.is_live() || !planned.is_guarded() {
             return Cost::default();
@@ -147,46 +163,55 @@ impl Client<'_> {
     }
 
     fn predict_cost(&mut self, mut cib: Element, planned: Planned<'_>) -> Result<Cost> {
-        for data in self.replicated_data(&cib).map(|(data, _)| data).unwrap_or_default() {
+        // If the state of replicated data is unavailable, the prediction uses the promotion scores as they are.
+        let replicated = self.replicated_data(&cib).map(|(data, _)| data).unwrap_or_default();
+        for data in replicated {
             anticipate_scores(&mut cib, &data);
         }
 
-        let changed;
-        let stopped: Vec<String>;
-        let work = match planned {
+        match planned {
+            Planned::Action(action) => self.predict_action_cost(cib, action),
             Planned::Shutdown { node, ends_quorum } => {
-                Work::Drain { nodes: std::slice::from_ref(node), ends_quorum }
+                let nodes = std::slice::from_ref(node);
+                self.predict_work_cost(cib, Work::Drain { nodes, ends_quorum })
             }
-            Planned::QuorumLoss => Work::Drain { nodes: &[], ends_quorum: true },
-            Planned::Action(action) => {
-                let first_step = match action {
-                    Action::Restart(names) => &Action::Stop(names.clone()),
-                    other => other,
-                };
-                // The action itself reports why it is not possible.
-                let Ok(written) = self.rehearse_quietly(&cib, first_step).0 else {
-                    return Ok(Cost::default());
-                };
-                changed = written;
-
-                match action {
-                    Action::Standby { nodes, .. } => Work::Drain { nodes, ends_quorum: false },
-                    Action::Restart(_) => Work::Restart(&changed),
-                    Action::Stop(names) => {
-                        let configuration = Configuration::new(&cib);
-                        stopped = names.iter().flat_map(|id| named(&configuration, id)).collect();
-                        Work::Stop(&changed, &stopped)
-                    }
-                    _ => Work::Change(&changed),
-                }
+            Planned::QuorumLoss => {
+                self.predict_work_cost(cib, Work::Drain { nodes: &[], ends_quorum: true })
             }
-        };
-
-        let snapshot = Snapshot::new(cib);
-        Ok(Predictor::new(self.access, &snapshot)?.cost(work)?)
+        }
     }
 
-    /// Has the members repeat their readiness checks. None if the cluster cannot be read.
+    /// Tries an action on a copy of the CIB, and predicts the cost of the result.
+    fn predict_action_cost(&mut self, cib: Element, action: &Action) -> Result<Cost> {
+        let first_step = match action {
+            Action::Restart(names) => &Action::Stop(names.clone()),
+            other => other,
+        };
+        let (rehearsal, _) = self.rehearse_quietly(&cib, first_step);
+        // An impossible action has no cost. It reports the reason itself when it is applied.
+        let Ok(changed_cib) = rehearsal else { return Ok(Cost::default()) };
+
+        let stopped: Vec<String>;
+        let work = match action {
+            Action::Standby { nodes, .. } => Work::Drain { nodes, ends_quorum: false },
+            Action::Restart(_) => Work::Restart(&changed_cib),
+            Action::Stop(names) => {
+                let configuration = Configuration::new(&cib);
+                stopped = names.iter().flat_map(|id| named(&configuration, id)).collect();
+                Work::Stop(&changed_cib, &stopped)
+            }
+            _ => Work::Change(&changed_cib),
+        };
+        self.predict_work_cost(cib, work)
+    }
+
+    fn predict_work_cost(&mut self, cib: Element, work: Work<'_>) -> Result<Cost> {
+        let snapshot = Snapshot::new(cib);
+        let predictor = Predictor::new(self.access, &snapshot)?;
+        Ok(predictor.cost(work)?)
+    }
+
+    /// Makes the members repeat their readiness checks. Returns `None` if the cluster cannot be read.
     pub fn repeat_checks(&mut self) -> Option<()> {
         let cib = self.access.cib().ok()?;
         let assessment = problems::assess(&cib, self.access).ok()?;
@@ -196,21 +221,35 @@ impl Client<'_> {
     }
 }
 
-/// A DRBD copy that has just caught up gets its promotion score only with its agent's next action, which a switchover causes.
+/// Raises the promotion score of each usable, up-to-date DRBD copy to that of the primary.
+///
+/// A copy that has just caught up gets its score only with its agent's next action. A switchover causes such an action,
+/// so the prediction has to assume that score.
 fn anticipate_scores(cib: &mut Element, data: &Replicated) {
-    let name = format!("master-{}", data.id);
-    let score = |cib: &Element, node: &str| -> Option<i64> {
-        status::node_named(cib, node)?.attribute(&name)?.parse().ok()
-    };
+    if data.drbd.is_none() {
+        return;
+    }
 
-    let primary = data.copies.iter().find(|copy| copy.is_promoted && data.drbd.is_some());
-    let Some(expected) = primary.and_then(|primary| score(cib, &primary.node)) else { return };
+    let attribute = format!("master-{}", data.id);
+    let Some(primary) = data.copies.iter().find(|copy| copy.is_promoted) else { return };
+    let Some(primary_score) = promotion_score(cib, &primary.node, &attribute) else { return };
 
     for copy in data.copies.iter().filter(|copy| copy.is_up_to_date()) {
-        if data.obstacle(copy, false).is_none() && score(cib, &copy.node) < Some(expected) {
-            StatusMut::new(cib).set_transient(&copy.node, &name, Some(&expected.to_string()));
+        let is_usable = data.obstacle(copy, false).is_none();
+        let score = promotion_score(cib, &copy.node, &attribute);
+
+        if is_usable && score.is_none_or(|score| score < primary_score) {
+            StatusMut::new(cib).set_transient(
+                &copy.node,
+                &attribute,
+                Some(&primary_score.to_string()),
+            );
         }
     }
+}
+
+fn promotion_score(cib: &Element, node: &str, attribute: &str) -> Option<i64> {
+    status::node_named(cib, node)?.attribute(attribute)?.parse().ok()
 }
 
 #[cfg(test)]

@@ -1,10 +1,19 @@
-//! The one wait after a change: whether the cluster has reached the state that the change was meant to produce.
+//! The wait after a change, which decides whether the cluster has reached the state that the change was meant to
+//! produce.
+//!
+//! - An *outage* is a critical problem of a resource. The resource is the problem's *subject*.
+//! - An outage is a *shortfall*, and fails the request, if the resource was expected to be up or a failure keeps it
+//!   down. Any other outage causes only a warning.
+//! - A *setback* is a failed operation or a fencing during the change, even if the cluster has recovered from it; see
+//!   [`setbacks`].
+
+mod setbacks;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crm_core::cib::{Element, upgrade};
-use crm_core::model::status::{self, Standing, history::base};
+use crm_core::model::status::{self, history::base};
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 
@@ -21,7 +30,7 @@ const POLL: Duration = Duration::from_millis(250);
 /// How long a service that was up before a change may wait for such a promotion.
 const PROMOTION_WAIT: Duration = Duration::from_secs(30);
 
-/// The way back from a commit.
+/// The advice on how to revert a commit.
 pub(crate) const UNDO: &str = "'crm configure undo' reverts the last commit";
 
 /// What a change has to achieve, besides leaving no service down after a failure.
@@ -34,18 +43,25 @@ pub(crate) struct Goal {
 }
 
 impl Goal {
-    /// An expected resource is also missed if it depends on one that is disabled.
+    /// Whether a problem counts as an outage for this goal. That includes an expected resource that is stopped because
+    /// it depends on a disabled one.
     fn is_spoiled_by(&self, problem: &Problem) -> bool {
-        let is_held = problem.code == Code::ResourceStoppedOnPurpose;
-        is_outage(problem) || is_held && self.expected.contains(subject(problem))
+        let is_stopped_on_purpose = problem.code == Code::ResourceStoppedOnPurpose;
+        is_outage(problem) || (is_stopped_on_purpose && self.expects(problem))
+    }
+
+    /// Whether the subject of a problem is expected to be up.
+    fn expects(&self, problem: &Problem) -> bool {
+        self.expected.contains(subject(problem))
     }
 }
 
 /// The cluster before a change.
 struct Earlier<'a> {
     cib: &'a Element,
+    /// The resources that were up.
     load: Load,
-    /// The subjects of its outages.
+    /// The resources that had an outage.
     down: BTreeSet<String>,
 }
 
@@ -59,18 +75,81 @@ impl Earlier<'_> {
         Ok(Earlier { cib, load: Load::of(&assessment.cluster), down })
     }
 
-    /// Whether an operation of this resource, or of one inside it, has failed since.
+    /// Whether an operation of this resource, or of a primitive inside it, has failed since the change.
     fn has_failed_since(&self, current: &Element, problems: &[Problem], resource: &str) -> bool {
         let mut primitives = primitives_of(current, &[resource.into()]);
         primitives.insert(resource.into());
 
-        primitives.iter().any(|id| has_failed(problems, id) && self.lacks_failure(current, id))
+        primitives.iter().any(|id| has_failed(problems, id) && self.is_failure_new(current, id))
     }
 
     /// Whether the `current` CIB records a failure of this primitive that the earlier one does not.
-    fn lacks_failure(&self, current: &Element, primitive: &str) -> bool {
+    fn is_failure_new(&self, current: &Element, primitive: &str) -> bool {
         !failure_keys(current, primitive).is_subset(&failure_keys(self.cib, primitive))
     }
+}
+
+/// The cluster at one moment of the wait, when it is idle and has outages.
+struct Observation<'a> {
+    earlier: Earlier<'a>,
+    cib: Element,
+    problems: &'a [Problem],
+    /// The problems that spoil the goal.
+    outages: Vec<&'a Problem>,
+}
+
+impl<'a> Observation<'a> {
+    /// The first outage whose resource satisfies a condition.
+    fn outage_of(&self, condition: impl Fn(&str) -> bool) -> Option<&'a Problem> {
+        self.outages.iter().copied().find(|problem| condition(subject(problem)))
+    }
+
+    /// An outage of a resource that has failed since the change, or of an expected one that has failed at any time.
+    fn failed_outage(&self, goal: &Goal) -> Option<&'a Problem> {
+        self.outage_of(|resource| {
+            self.earlier.has_failed_since(&self.cib, self.problems, resource)
+                || (goal.expected.contains(resource) && has_failed(self.problems, resource))
+        })
+    }
+
+    /// An outage of a resource whose probe has failed since the change.
+    fn unprobed_outage(&self) -> Option<&'a Problem> {
+        self.outage_of(|resource| {
+            has_failed_probe(self.problems, resource)
+                && self.earlier.is_failure_new(&self.cib, resource)
+        })
+    }
+
+    /// An outage of a resource that was up before the change.
+    fn interrupted_outage(&self) -> Option<&'a Problem> {
+        self.outage_of(|resource| self.earlier.load.serves(resource))
+    }
+
+    /// The outages of clones that have no promoted instance.
+    fn unpromoted(&self) -> impl Iterator<Item = &&'a Problem> {
+        self.outages.iter().filter(|problem| problem.code == Code::ResourceNotPromoted)
+    }
+}
+
+/// What a wait remembers from one observation to the next.
+struct Wait {
+    deadline: Instant,
+    /// When the wait first found outages that no failure explains.
+    idle_since: Option<Instant>,
+    /// Whether a promotion score would end an outage. This needs a prediction, so it is computed at most once.
+    is_promotion_allowed: Option<bool>,
+    /// A failure keeps a resource down, but a promotion may still bring it up.
+    is_held_down: bool,
+}
+
+/// What follows from an observation.
+enum Decision {
+    /// The change has succeeded.
+    Reached,
+    /// The change has failed.
+    Shortfall(Reason),
+    /// Observe the cluster again.
+    KeepWaiting,
 }
 
 /// The primitives in these resources or tags.
@@ -79,12 +158,14 @@ pub(crate) fn primitives_of(cib: &Element, names: &[String]) -> BTreeSet<String>
     let ids: Vec<String> = names.iter().flat_map(|name| named(&configuration, name)).collect();
 
     let resources = ids.iter().filter_map(|id| configuration.find_resource(id));
-    let parts = resources.flat_map(|found| found.element.descendants().chain([found.element]));
+    let parts =
+        resources.flat_map(|resource| resource.element.descendants().chain([resource.element]));
     let primitives = parts.filter(|part| part.name() == "primitive");
     primitives.filter_map(Element::id).map(String::from).collect()
 }
 
-/// An agent's condition does not count: the resource has started, and what it serves may be set up later.
+/// Whether a problem is an outage. A condition that an agent reports is not: the resource has started, and what it
+/// serves may be set up later.
 fn is_outage(problem: &Problem) -> bool {
     problem.scope == Scope::Resource
         && problem.severity == Severity::Critical
@@ -92,52 +173,25 @@ fn is_outage(problem: &Problem) -> bool {
         && problem.code != Code::ServiceDown
 }
 
+/// The resource that a problem is about, without the number of a clone instance. Empty if the problem has no subject.
 fn subject(problem: &Problem) -> &str {
     base(problem.subject.as_deref().unwrap_or_default())
 }
 
 fn has_failed(problems: &[Problem], resource: &str) -> bool {
-    problems.iter().any(|it| it.code == Code::OperationFailed && subject(it) == resource)
+    problems
+        .iter()
+        .any(|problem| problem.code == Code::OperationFailed && subject(problem) == resource)
 }
 
-/// Unlike other failures, this one is normal on a node that lacks the software, so it must not end the wait for a promotion.
+/// A failed probe is normal on a node that lacks the software. Unlike other failures, it must therefore not end the
+/// wait for a promotion.
 fn has_failed_probe(problems: &[Problem], resource: &str) -> bool {
     problems.iter().any(|problem| problem.code == Code::ProbeFailed && subject(problem) == resource)
 }
 
-/// A fencing or a failed operation that a CIB records.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Setback {
-    time: i64,
-    text: String,
-    /// A stop has failed, or a node was fenced that had been a member.
-    is_grave: bool,
-}
-
-fn setbacks(cib: &Element, before: &Element) -> BTreeSet<Setback> {
-    let was_member = |name: &str| {
-        status::node_named(before, name).and_then(|it| it.standing()) == Some(Standing::Member)
-    };
-    let fenced = status::fencing::attempts(cib).filter(|it| it.has_fenced()).map(|it| Setback {
-        time: it.completed.cast_signed(),
-        text: format!("{} was fenced", it.target),
-        is_grave: was_member(it.target),
-    });
-    let failed = status::node_states(cib).flat_map(|state| {
-        let all = state
-            .resources()
-            .flat_map(|history| history.operations().map(move |op| (history.id(), op)));
-        // A probe that finds a resource running is recorded in the same way.
-        let failures = all.filter(|(_, op)| op.is_last_failure() && op.name() != "monitor");
-        failures.filter_map(move |(id, op)| {
-            let text = format!("{} of {id} failed on {}", op.name(), state.name()?);
-            Some(Setback { time: op.changed_at()?, text, is_grave: op.name() == "stop" })
-        })
-    });
-    fenced.chain(failed).collect()
-}
-
-/// The transition keys of the recorded failures of a resource. They tell a repeated failure from the earlier one.
+/// The transition keys of the recorded failures of a resource. They distinguish a repeated failure from the earlier
+/// one.
 fn failure_keys<'a>(cib: &'a Element, resource: &str) -> BTreeSet<&'a str> {
     status::node_states(cib)
         .flat_map(|state| state.resources())
@@ -150,36 +204,40 @@ fn reason(problem: &Problem) -> Reason {
     Reason::new(&problem.text).help(problem.help.as_str())
 }
 
-/// The error for a change that stays, although it has missed its goal.
-pub(crate) fn in_force(miss: Option<Reason>) -> Result<()> {
-    miss.map_or(Ok(()), |it| {
-        Err(Error::Failed(Reason {
-            text: format!("the change is in force, but {}", it.text),
-            ..it
-        }))
-    })
+/// Turns the reason why a change has failed, if there is one, into an error that adds that the change stays in force.
+pub(crate) fn in_force(failure: Option<Reason>) -> Result<()> {
+    let Some(reason) = failure else { return Ok(()) };
+
+    let text = format!("the change is in force, but {}", reason.text);
+    Err(Error::Failed(Reason { text, ..reason }))
 }
 
-/// Puts the command that takes a change back before the other advice of a missed goal.
+/// Puts `way_back`, the advice on how to revert a change, before the other advice of an [`Error::Failed`]. Other errors
+/// are returned unchanged.
 pub(crate) fn with_way_back(error: Error, way_back: Option<String>) -> Error {
     match (error, way_back) {
         (Error::Failed(reason), Some(way_back)) => {
-            let advice: Vec<String> = [way_back].into_iter().chain(reason.help.clone()).collect();
-            Error::Failed(reason.help(advice.join("; ")))
+            let advice = match &reason.help {
+                Some(help) => format!("{way_back}; {help}"),
+                None => way_back,
+            };
+            Error::Failed(reason.help(advice))
         }
         (error, _) => error,
     }
 }
 
 impl Client<'_> {
-    /// The wait that `-w` asks for.
+    /// The wait that `-w` asks for. Fails after a shortfall or a grave setback.
     pub(crate) fn await_goal(&mut self, before: &Element, goal: &Goal) -> Result<()> {
         in_force(self.await_outcome(before, goal, WAIT)?)?;
         self.report_setbacks(before)
     }
 
-    /// Waits until the cluster is idle after a change of the CIB `before`, and the `expected` resources are up. An idle cluster
-    /// may still be waiting for a promotion score, so only a failure ends the wait early. Returns what is down.
+    /// Waits until the cluster is idle after a change of the CIB `before`, and the `expected` resources are up. An idle
+    /// cluster may still be waiting for a promotion score, so only a failure ends the wait early.
+    ///
+    /// Returns the reason if a resource is down, and `None` if the change has succeeded.
     ///
     /// # Errors
     /// Those of [`wait`](Self::wait).
@@ -193,6 +251,7 @@ impl Client<'_> {
         self.await_outcome(before, &goal, timeout)
     }
 
+    /// Like [`await_shortfall`](Self::await_shortfall), for any goal.
     fn await_outcome(
         &mut self,
         before: &Element,
@@ -200,203 +259,247 @@ impl Client<'_> {
         timeout: Duration,
     ) -> Result<Option<Reason>> {
         let deadline = Instant::now() + timeout;
-        let mut idle_since = None;
-        let mut is_held_down = false;
-        let mut is_promotion_allowed = None;
+        let mut wait =
+            Wait { deadline, idle_since: None, is_promotion_allowed: None, is_held_down: false };
 
         loop {
             self.wait(deadline.saturating_duration_since(Instant::now()).max(POLL))?;
-            let all = self.current_problems()?;
-            // An agent's attribute may have begun the next transition since the cluster was idle.
-            let is_starting = all.iter().any(|it| it.code == Code::ResourceStarting);
+            let problems = self.current_problems()?;
+
+            // An attribute that an agent has set may have started the next transition since the cluster was idle.
+            let is_starting = problems.iter().any(|problem| problem.code == Code::ResourceStarting);
             if is_starting && Instant::now() < deadline && !self.access.state(None)?.idle {
                 continue;
             }
 
             let outages: Vec<&Problem> =
-                all.iter().filter(|problem| goal.is_spoiled_by(problem)).collect();
+                problems.iter().filter(|problem| goal.is_spoiled_by(problem)).collect();
             if outages.is_empty() {
                 return Ok(None);
             }
 
             let earlier = Earlier::read(before)?;
-            let current = self.cib()?;
-            let is_expected = |problem: &&&Problem| goal.expected.contains(subject(problem));
-            let failed = outages.iter().find(|problem| {
-                earlier.has_failed_since(&current, &all, subject(problem))
-                    || is_expected(problem) && has_failed(&all, subject(problem))
-            });
-            if let Some(problem) = failed {
-                return Ok(Some(reason(problem)));
-            }
-
-            let missed = outages.iter().find(is_expected);
-            let interrupted = outages.iter().find(|problem| earlier.load.serves(subject(problem)));
-            let idle_time = idle_since.get_or_insert_with(Instant::now).elapsed();
-            let lacks_promotion =
-                outages.iter().any(|problem| problem.code == Code::ResourceNotPromoted);
-            if lacks_promotion && is_promotion_allowed.is_none() {
-                is_promotion_allowed = Some(self.allows_promotion(&current, &outages)?);
-            }
-            let awaits_score = is_promotion_allowed == Some(true) && idle_time < PROMOTION_WAIT;
-            let may_be_promoted =
-                lacks_promotion && Instant::now() < deadline && (missed.is_some() || awaits_score);
-            if may_be_promoted && (missed.is_some() || interrupted.is_some() || is_held_down) {
-                std::thread::sleep(POLL);
-                continue;
-            }
-
-            if let Some(problem) = missed {
-                return Ok(Some(reason(problem)));
-            }
-            let unprobed = outages.iter().copied().find(|problem| {
-                has_failed_probe(&all, subject(problem))
-                    && earlier.lacks_failure(&current, subject(problem))
-            });
-            let held_down = match unprobed {
-                Some(problem) => Some(problem),
-                None => self.held_down_by_failure(&earlier, current, &outages, goal)?,
-            };
-            match held_down {
-                Some(_) if may_be_promoted => is_held_down = true,
-                Some(problem) => return Ok(Some(reason(problem))),
-                None => {
-                    self.warn_of_outage(&earlier, &outages);
-                    return Ok(None);
-                }
+            let observation =
+                Observation { earlier, cib: self.cib()?, problems: &problems, outages };
+            match self.judge_outages(&observation, goal, &mut wait)? {
+                Decision::Reached => return Ok(None),
+                Decision::Shortfall(reason) => return Ok(Some(reason)),
+                Decision::KeepWaiting => {}
             }
         }
     }
 
-    /// Whether a promotion score would end one of these outages. None does if the constraints forbid the promotion.
-    fn allows_promotion(&mut self, current: &Element, outages: &[&Problem]) -> Result<bool> {
-        let current = Snapshot::new(current.clone());
-        let predictor = Predictor::new(self.access, &current)?;
-        let scored = predictor.load_after(&current, Repair::OperationsAndReplicas)?;
+    /// Decides whether the outages of an idle cluster fail the change, are acceptable, or may still end by a promotion.
+    /// Sleeps for one polling interval if it is waiting for that promotion.
+    fn judge_outages(
+        &mut self,
+        observation: &Observation<'_>,
+        goal: &Goal,
+        wait: &mut Wait,
+    ) -> Result<Decision> {
+        if let Some(problem) = observation.failed_outage(goal) {
+            return Ok(Decision::Shortfall(reason(problem)));
+        }
 
-        let mut unpromoted =
-            outages.iter().filter(|problem| problem.code == Code::ResourceNotPromoted);
-        Ok(unpromoted.any(|problem| scored.serves(subject(problem))))
+        // Wait for a promotion only for the sake of a resource that matters to this change.
+        let missed = observation.outage_of(|resource| goal.expected.contains(resource));
+        let may_be_promoted = self.may_be_promoted(observation, missed.is_some(), wait)?;
+        let is_worth_waiting =
+            missed.is_some() || observation.interrupted_outage().is_some() || wait.is_held_down;
+        if may_be_promoted && is_worth_waiting {
+            std::thread::sleep(POLL);
+            return Ok(Decision::KeepWaiting);
+        }
+
+        if let Some(problem) = missed {
+            return Ok(Decision::Shortfall(reason(problem)));
+        }
+
+        // No expected resource is down. Another outage fails the change only if a failure is its cause.
+        let held_down = match observation.unprobed_outage() {
+            Some(problem) => Some(problem),
+            None => self.held_down_by_failure(observation, goal)?,
+        };
+        let Some(problem) = held_down else {
+            self.warn_of_outage(observation);
+            return Ok(Decision::Reached);
+        };
+
+        if may_be_promoted {
+            wait.is_held_down = true;
+            return Ok(Decision::KeepWaiting);
+        }
+        Ok(Decision::Shortfall(reason(problem)))
     }
 
-    /// An outage may be the purpose of a change, as when the last node is put into standby, or have nothing to do with it.
-    fn warn_of_outage(&mut self, earlier: &Earlier<'_>, outages: &[&Problem]) {
-        let interrupted = outages.iter().find(|problem| earlier.load.serves(subject(problem)));
-        let new = outages.iter().find(|problem| !earlier.down.contains(subject(problem)));
-        let old = outages.iter().find(|problem| earlier.down.contains(subject(problem)));
+    /// Whether a clone lacks a promotion, and there is still time to wait for it. While an expected resource is down,
+    /// that time lasts until the deadline. Otherwise it lasts for at most [`PROMOTION_WAIT`], and only if a score would
+    /// help.
+    fn may_be_promoted(
+        &mut self,
+        observation: &Observation<'_>,
+        is_expected_down: bool,
+        wait: &mut Wait,
+    ) -> Result<bool> {
+        let idle_time = wait.idle_since.get_or_insert_with(Instant::now).elapsed();
+        let lacks_promotion = observation.unpromoted().next().is_some();
+        if !lacks_promotion {
+            return Ok(false);
+        }
 
-        if let Some(problem) = interrupted.or(new) {
+        if wait.is_promotion_allowed.is_none() {
+            wait.is_promotion_allowed = Some(self.allows_promotion(observation)?);
+        }
+        let awaits_score = wait.is_promotion_allowed == Some(true) && idle_time < PROMOTION_WAIT;
+        Ok(Instant::now() < wait.deadline && (is_expected_down || awaits_score))
+    }
+
+    /// Whether a promotion score would end one of the outages. No score does if the constraints forbid the promotion.
+    fn allows_promotion(&mut self, observation: &Observation<'_>) -> Result<bool> {
+        let current = Snapshot::new(observation.cib.clone());
+        let predictor = Predictor::new(self.access, &current)?;
+        let with_scores = predictor.load_after(&current, Repair::OperationsAndReplicas)?;
+
+        Ok(observation.unpromoted().any(|problem| with_scores.serves(subject(problem))))
+    }
+
+    /// Warns of one outage that does not fail the change, preferably a new one. It may be the purpose of the change, as
+    /// when the last node is put into standby, or have nothing to do with it.
+    fn warn_of_outage(&mut self, observation: &Observation<'_>) {
+        let down_before = &observation.earlier.down;
+        let new_outage = observation.outage_of(|resource| !down_before.contains(resource));
+        let old_outage = observation.outage_of(|resource| down_before.contains(resource));
+
+        if let Some(problem) = observation.interrupted_outage().or(new_outage) {
             self.report(Message::warning(&problem.text).help(&problem.help));
-        } else if let Some(problem) = old {
+        } else if let Some(problem) = old_outage {
             let text = format!("as before the change, {}", problem.text);
             self.report(Message::warning(text).help(&problem.help));
         }
     }
 
-    /// An outage that concerns the change, and that the cluster would end but for an earlier failure.
-    fn held_down_by_failure<'p>(
+    /// An outage that concerns the change, and that the cluster would end if it were not for an earlier failure. To
+    /// find one, the predictor simulates that failures are repaired.
+    fn held_down_by_failure<'a>(
         &mut self,
-        earlier: &Earlier<'_>,
-        current: Element,
-        outages: &[&'p Problem],
+        observation: &Observation<'a>,
         goal: &Goal,
-    ) -> Result<Option<&'p Problem>> {
-        let load = Load::of(&as_it_is(&current)?);
-        let current = Snapshot::new(current);
+    ) -> Result<Option<&'a Problem>> {
+        let earlier = &observation.earlier;
+        let load = Load::of(&as_it_is(&observation.cib)?);
+        let current = Snapshot::new(observation.cib.clone());
         let predictor = Predictor::new(self.access, &current)?;
-        let find = |is_meant: &dyn Fn(&str) -> bool| {
-            let mut down = outages.iter().copied().filter(|problem| !load.serves(subject(problem)));
-            down.find(|problem| is_meant(subject(problem)))
-        };
 
-        let find_repairable = |is_meant: &dyn Fn(&str) -> bool, repair| -> Result<_> {
-            if find(is_meant).is_none() {
-                return Ok(None);
-            }
-            let repaired = predictor.load_after(&current, repair)?;
-            Ok(find(&|name| is_meant(name) && repaired.serves(name)))
-        };
+        let mut down = observation.outages.clone();
+        down.retain(|problem| !load.serves(subject(problem)));
 
-        // A replica that cannot take over has failed too. One of a new clone may only be slow to get its score.
-        let was_up = |name: &str| earlier.load.serves(name);
-        if let Some(problem) = find_repairable(&was_up, Repair::Everything)? {
+        // A resource that was up before: any failure counts, including a replica that cannot take over.
+        let was_up = outages_of(&down, |resource| earlier.load.serves(resource));
+        let repairable = ended_by_repair(&predictor, &current, &was_up, Repair::Everything)?;
+        if let Some(&problem) = repairable.first() {
             return Ok(Some(problem));
         }
 
-        let is_concerned =
-            |name: &str| !earlier.down.contains(name) || goal.subjects.contains(name);
-        if let Some(problem) = find_repairable(&is_concerned, Repair::Operations)? {
+        // A resource that had no outage before, or that the change is about: only failed operations count, because the
+        // replica of a new clone may merely be slow to get its score.
+        let concerned = outages_of(&down, |resource| {
+            !earlier.down.contains(resource) || goal.subjects.contains(resource)
+        });
+        let repairable = ended_by_repair(&predictor, &current, &concerned, Repair::Operations)?;
+        if let Some(&problem) = repairable.first() {
             return Ok(Some(problem));
         }
 
-        // What was down before concerns the change only if that has offered it a node on which it has failed, or whose
-        // replica cannot be promoted.
-        let was_down = |name: &str| earlier.down.contains(name);
-        let on_each_node = nodes_with_failures(&current).map(Repair::OperationsOn);
-        for repair in on_each_node.chain([Repair::OperationsAndReplicas]) {
-            if find(&was_down).is_none() {
-                break;
-            }
-
-            let offered = predictor.load_after(&current, repair)?;
-            let is_offered = |name: &str| was_down(name) && offered.serves(name);
-            if find(&is_offered).is_none() {
+        // A resource that was down before concerns the change only if the change has offered it a node on which it has
+        // failed, or whose replica cannot be promoted. In that case a repair helps after the change, but not before it.
+        let was_down = outages_of(&down, |resource| earlier.down.contains(resource));
+        let repairs_of_single_nodes = nodes_with_failures(&current).map(Repair::OperationsOn);
+        for repair in repairs_of_single_nodes.chain([Repair::OperationsAndReplicas]) {
+            let repairable = ended_by_repair(&predictor, &current, &was_down, repair)?;
+            if repairable.is_empty() {
                 continue;
             }
 
-            let known = predictor.load_after(earlier.cib, repair)?;
-            if let Some(problem) = find(&|name| is_offered(name) && !known.serves(name)) {
+            let repaired_earlier = predictor.load_after(earlier.cib, repair)?;
+            let newly_repairable =
+                outages_of(&repairable, |resource| !repaired_earlier.serves(resource));
+            if let Some(&problem) = newly_repairable.first() {
                 return Ok(Some(problem));
             }
         }
         Ok(None)
     }
 
-    /// Warns about the operations that have failed since the CIB `before`, although the cluster may have recovered from
-    /// that. Fails after a failed stop or a fencing.
+    /// Warns of the setbacks since the CIB `before`, even if the cluster has recovered from them. Fails after a grave
+    /// one: a failed stop, or the fencing of a member.
     pub(crate) fn report_setbacks(&mut self, before: &Element) -> Result<()> {
         in_force(self.grave_setback(before)?)
     }
 
-    /// The same, with the last grave setback as the result.
+    /// Returns the last grave setback since the CIB `before`, and warns of all other setbacks.
     pub(crate) fn grave_setback(&mut self, before: &Element) -> Result<Option<Reason>> {
         const HELP: &str = "'crm incident last' has the details";
-        let known = setbacks(before, before);
-        let mut new = Vec::from_iter(
-            setbacks(&self.cib()?, before).into_iter().filter(|it| !known.contains(it)),
-        );
-        let grave = new.iter().rposition(|it| it.is_grave).map(|at| new.remove(at));
-        new.iter().for_each(|it| {
-            self.report(Message::warning(format!("meanwhile, {}", it.text)).help(HELP))
-        });
-        Ok(grave.map(|it| Reason::new(format!("meanwhile, {}", it.text)).help(HELP)))
+
+        let mut setbacks = setbacks::since(before, &self.cib()?);
+        let last_grave_index = setbacks.iter().rposition(|setback| setback.is_grave);
+        let last_grave = last_grave_index.map(|index| setbacks.remove(index));
+
+        for setback in &setbacks {
+            self.report(Message::warning(format!("meanwhile, {}", setback.text)).help(HELP));
+        }
+        Ok(last_grave.map(|setback| Reason::new(format!("meanwhile, {}", setback.text)).help(HELP)))
     }
 
-    /// One of these resources that is down after a failure, whenever that was.
+    /// The outage of one of these resources that is down after a failure, however old that failure is.
     pub(crate) fn failed_among(&mut self, resources: &BTreeSet<String>) -> Result<Option<Reason>> {
-        let all = self.current_problems()?;
-        let is_broken = |id: &str| has_failed(&all, id) || has_failed_probe(&all, id);
+        let problems = self.current_problems()?;
 
-        let mut outages = all.iter().filter(|problem| is_outage(problem));
-        let failed = outages
-            .find(|problem| resources.contains(subject(problem)) && is_broken(subject(problem)));
-        Ok(failed.map(reason))
+        for outage in problems.iter().filter(|problem| is_outage(problem)) {
+            let id = subject(outage);
+            if resources.contains(id)
+                && (has_failed(&problems, id) || has_failed_probe(&problems, id))
+            {
+                return Ok(Some(reason(outage)));
+            }
+        }
+        Ok(None)
     }
 
-    /// None for a file, and for a user who may not read the status.
+    /// The cluster's problems. Empty for a CIB file, and for a user who may not read the status.
     fn current_problems(&mut self) -> Result<Vec<Problem>> {
         let cib = self.cib()?;
-        match self.access.is_live() && problems::require_status(&cib).is_ok() {
-            true => Ok(problems::of_document(&cib, self.access)?),
-            false => Ok(Vec::new()),
+        if !self.access.is_live() || problems::require_status(&cib).is_err() {
+            return Ok(Vec::new());
         }
+        Ok(problems::of_document(&cib, self.access)?)
     }
 
     /// Fails if one of these primitives is still running.
     pub(crate) fn require_stopped(&mut self, primitives: &BTreeSet<String>) -> Result<()> {
         let places = Places::of(&self.cib()?);
         let Some(id) = primitives.iter().find(|id| places.is_running(id)) else { return Ok(()) };
+
         let reason = Reason::new(format!("the change is in force, but {id} is still running"));
         Err(Error::Failed(reason.help(format!("'crm why {id}' shows the reason"))))
     }
+}
+
+/// The outages whose resource satisfies a condition.
+fn outages_of<'a>(outages: &[&'a Problem], condition: impl Fn(&str) -> bool) -> Vec<&'a Problem> {
+    outages.iter().copied().filter(|problem| condition(subject(problem))).collect()
+}
+
+/// The outages that are predicted to end after a repair. Without outages, the predictor is not run.
+fn ended_by_repair<'a>(
+    predictor: &Predictor<'_>,
+    cib: &Element,
+    outages: &[&'a Problem],
+    repair: Repair<'_>,
+) -> Result<Vec<&'a Problem>> {
+    if outages.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let repaired = predictor.load_after(cib, repair)?;
+    Ok(outages_of(outages, |resource| repaired.serves(resource)))
 }

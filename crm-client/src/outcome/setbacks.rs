@@ -1,0 +1,59 @@
+//! Finds the fencings and failed operations that a CIB has recorded since an earlier one.
+
+use std::collections::BTreeSet;
+
+use crm_core::cib::Element;
+use crm_core::model::status::{self, Standing};
+
+/// A fencing or a failed operation. Setbacks are ordered by time.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Setback {
+    time: i64,
+    pub text: String,
+    /// A stop has failed, or a node was fenced that was a member before the change.
+    pub is_grave: bool,
+}
+
+/// The setbacks that the CIB `current` records and the CIB `before` does not, oldest first.
+pub(super) fn since(before: &Element, current: &Element) -> Vec<Setback> {
+    let known = recorded_in(before, before);
+    recorded_in(current, before).into_iter().filter(|setback| !known.contains(setback)).collect()
+}
+
+/// All setbacks that `cib` records. `before` determines which nodes count as members.
+fn recorded_in(cib: &Element, before: &Element) -> BTreeSet<Setback> {
+    let mut setbacks = failed_operations(cib);
+
+    for fencing in status::fencing::attempts(cib).filter(|attempt| attempt.has_fenced()) {
+        let standing = status::node_named(before, fencing.target).and_then(|node| node.standing());
+        setbacks.insert(Setback {
+            time: fencing.completed.cast_signed(),
+            text: format!("{} was fenced", fencing.target),
+            is_grave: standing == Some(Standing::Member),
+        });
+    }
+    setbacks
+}
+
+fn failed_operations(cib: &Element) -> BTreeSet<Setback> {
+    let mut setbacks = BTreeSet::new();
+
+    for state in status::node_states(cib) {
+        let Some(node) = state.name() else { continue };
+
+        for history in state.resources() {
+            for operation in history.operations() {
+                // Monitors are left out, because a probe that finds a resource running is also recorded as a failure.
+                let action = operation.name();
+                if !operation.is_last_failure() || action == "monitor" {
+                    continue;
+                }
+                let Some(time) = operation.changed_at() else { continue };
+
+                let text = format!("{action} of {} failed on {node}", history.id());
+                setbacks.insert(Setback { time, text, is_grave: action == "stop" });
+            }
+        }
+    }
+    setbacks
+}

@@ -1,7 +1,8 @@
-//! What the scheduler needs of a removed resource in order to stop it.
+//! Copies what the scheduler needs in order to stop a removed resource: its agent, its parameters, and the operations
+//! that are part of a stop.
 
 use super::identity::Identity;
-use super::tree::{Resources, is_resource, primitives};
+use super::tree::{Resources, is_resource, primitives, section, template_of};
 use crate::cib::attributes::value_in;
 use crate::cib::remote::is_connection_agent;
 use crate::cib::{Element, References};
@@ -10,82 +11,101 @@ use crate::scalar::milliseconds;
 /// The meta attribute that marks a removed resource in the scheduler's input.
 pub const REMOVED: &str = "crm-removed";
 
-/// Meta attributes that would keep a resource from stopping, or would imply a node.
-const DROPPED: [&str; 5] =
+/// Meta attributes that are not copied, because they would keep a resource from stopping, or would define a guest node.
+const DROPPED_META_ATTRIBUTES: [&str; 5] =
     ["target-role", "is-managed", "maintenance", "multiple-active", "remote-node"];
 
-/// Fence devices and connections run within the daemon, so they need no timeout and no order.
-pub(super) fn is_service(primitive: &Element, all: &Resources<'_>) -> bool {
-    Identity::of(primitive, all).is_some_and(|it| {
-        it.class != "stonith" && !is_connection_agent(&it.class, &it.provider, &it.kind)
-    })
+/// Whether an element is a primitive other than a fence device or a connection to a remote node. Those two run within
+/// the daemon, so their stop needs no timeout and no order.
+pub(super) fn is_service(primitive: &Element, resources: &Resources<'_>) -> bool {
+    let Some(Identity { class, provider, kind, .. }) = Identity::of(primitive, resources) else {
+        return false;
+    };
+    class != "stonith" && !is_connection_agent(&class, &provider, &kind)
 }
 
-/// A `resources` section with the removed primitives, disabled, in their containers. It refers to nothing outside itself.
+/// A `resources` section with the removed primitives, disabled, in their containers. It refers to nothing outside
+/// itself.
+///
+/// `before` and `after` are the resources of the configurations `old` and `new`.
 pub(super) fn of_removed(
     old: &Element,
     new: &Element,
     before: &Resources<'_>,
     after: &Resources<'_>,
 ) -> Element {
-    let is_removed = |id: &str| {
-        !after.contains_key(id) && before.get(id).is_some_and(|it| is_service(it, before))
-    };
-    let lost_defaults = old.child("op_defaults").filter(|it| new.child("op_defaults") != Some(it));
     let copier = Copier {
         references: References::new(old),
-        is_removed: &is_removed,
-        timeout: lost_defaults.and_then(|it| value_in(it, "meta_attributes", "timeout")),
+        lost_default_timeout: lost_default_timeout(old, new),
         before,
+        after,
     };
-    let mut section = Element::new("resources");
-    let tops = old.child("resources").into_iter().flat_map(Element::children);
-    for top in tops.filter(|it| it.name() != "bundle" && primitives(it).any(is_removed)) {
-        section.push(copier.resource(top));
+
+    let mut definitions = Element::new("resources");
+    for resource in section(old, "resources") {
+        if resource.name() != "bundle" && copier.has_removed_primitive(resource) {
+            definitions.push(copier.disabled_copy(resource));
+        }
     }
-    section
+    definitions
 }
 
+/// The old default timeout of operations, if the change edits or removes `op_defaults`.
+fn lost_default_timeout<'a>(old: &'a Element, new: &Element) -> Option<&'a str> {
+    let old_defaults = old.child("op_defaults")?;
+    if new.child("op_defaults") == Some(old_defaults) {
+        return None;
+    }
+    value_in(old_defaults, "meta_attributes", "timeout")
+}
+
+/// Makes self-contained copies of resources of the old configuration.
 struct Copier<'a> {
+    /// Resolves `id-ref` in the old configuration.
     references: References<'a>,
-    is_removed: &'a dyn Fn(&str) -> bool,
-    /// The default for operations, if it ends with this change.
-    timeout: Option<&'a str>,
+    /// See [`lost_default_timeout`].
+    lost_default_timeout: Option<&'a str>,
     before: &'a Resources<'a>,
+    after: &'a Resources<'a>,
 }
 
 impl<'a> Copier<'a> {
-    fn resource(&self, original: &'a Element) -> Element {
+    /// Whether a resource is, or contains, a service that the change removes.
+    fn has_removed_primitive(&self, resource: &Element) -> bool {
+        primitives(resource).any(|id| {
+            !self.after.contains_key(id)
+                && self.before.get(id).is_some_and(|primitive| is_service(primitive, self.before))
+        })
+    }
+
+    /// A disabled copy of a resource, with its template merged in. A container keeps only its removed members.
+    fn disabled_copy(&self, original: &'a Element) -> Element {
         let id = original.id().unwrap_or_default();
-        let pair = |name: &str, value| {
-            Element::new("nvpair")
-                .with("id", format!("{id}-{REMOVED}-{name}"))
-                .with("name", name)
-                .with("value", value)
-        };
-        let set = Element::new("meta_attributes").with("id", format!("{id}-{REMOVED}"));
-        let mut copy = Element::new(original.name()).with_child(
-            set.with_child(pair("target-role", "Stopped")).with_child(pair(REMOVED, "true")),
-        );
-        let template = original.attr("template").and_then(|id| self.before.get(id).copied());
-        let attributes = template.into_iter().chain([original]).flat_map(Element::attrs);
-        attributes
-            .filter(|(name, _)| *name != "template")
-            .for_each(|(name, value)| copy.set_attr(name, value));
-        let mut operations = Element::new("operations");
-        for child in original.children().chain(template.into_iter().flat_map(Element::children)) {
-            match child.name() {
-                _ if is_resource(child) && primitives(child).any(self.is_removed) => {
-                    copy.push(self.resource(child))
-                }
-                "instance_attributes" | "meta_attributes" => copy.push(self.resolved(child)),
-                "operations" => self
-                    .resolved(child)
-                    .children()
-                    .for_each(|op| add_operation(&mut operations, op.clone())),
-                _ => {}
+        let template = template_of(original, self.before);
+        let mut copy = Element::new(original.name()).with_child(disabling_meta_attributes(id));
+
+        // The resource's own attributes come last, so they overwrite those of its template.
+        for (name, value) in template.into_iter().chain([original]).flat_map(Element::attrs) {
+            if name != "template" {
+                copy.set_attr(name, value);
             }
         }
+
+        // Its own children come first, because the first operation of each name is the one that is kept.
+        let inherited_children = template.into_iter().flat_map(Element::children);
+        let mut operations = Element::new("operations");
+        for child in original.children().chain(inherited_children) {
+            if is_resource(child) && self.has_removed_primitive(child) {
+                copy.push(self.disabled_copy(child));
+            } else if matches!(child.name(), "instance_attributes" | "meta_attributes") {
+                copy.push(self.resolved_copy(child));
+            } else if child.name() == "operations" {
+                for operation in self.resolved_copy(child).children() {
+                    add_if_needed_for_stop(&mut operations, operation.clone());
+                }
+            }
+        }
+
         if original.name() == "primitive" {
             self.add_default_timeout(id, &mut operations);
             copy.push(operations);
@@ -93,46 +113,72 @@ impl<'a> Copier<'a> {
         copy
     }
 
-    /// A set or a list of operations, with what it and its children refer to.
-    fn resolved(&self, list: &'a Element) -> Element {
+    /// A copy of an attribute set or a list of operations, in which references are replaced by their targets. It lacks
+    /// the [`DROPPED_META_ATTRIBUTES`].
+    fn resolved_copy(&self, list: &'a Element) -> Element {
         let list = self.references.resolve(list).unwrap_or(list);
         let mut copy = list.clone();
         copy.nodes_mut().clear();
+
         for child in list.children() {
-            let mut own = self.references.resolve(child).unwrap_or(child).clone();
-            child.attr("name").into_iter().for_each(|name| own.set_attr("name", name));
-            if list.name() != "meta_attributes"
-                || own.attr("name").is_none_or(|it| !DROPPED.contains(&it))
-            {
-                copy.push(own);
+            let mut entry = self.references.resolve(child).unwrap_or(child).clone();
+            // A reference may use its target's value under another name.
+            if let Some(name) = child.attr("name") {
+                entry.set_attr("name", name);
+            }
+
+            let is_dropped = list.name() == "meta_attributes"
+                && entry.attr("name").is_some_and(|name| DROPPED_META_ATTRIBUTES.contains(&name));
+            if !is_dropped {
+                copy.push(entry);
             }
         }
         copy
     }
 
+    /// Writes a lost default timeout into the operations of the primitive `id`. Adds `stop` and `demote` if they are
+    /// missing.
     fn add_default_timeout(&self, id: &str, operations: &mut Element) {
-        let Some(timeout) = self.timeout else { return };
+        let Some(timeout) = self.lost_default_timeout else { return };
+
         for name in ["stop", "demote"] {
-            add_operation(
-                operations,
-                Element::new("op")
-                    .with("id", format!("{id}-{name}-0"))
-                    .with("name", name)
-                    .with("interval", "0"),
-            );
+            let operation = Element::new("op")
+                .with("id", format!("{id}-{name}-0"))
+                .with("name", name)
+                .with("interval", "0");
+            add_if_needed_for_stop(operations, operation);
         }
-        operations
-            .children_mut()
-            .filter(|op| op.attr("timeout").is_none())
-            .for_each(|op| op.set_attr("timeout", timeout));
+
+        for operation in operations.children_mut() {
+            if operation.attr("timeout").is_none() {
+                operation.set_attr("timeout", timeout);
+            }
+        }
     }
 }
 
-/// Only what a stop involves is kept: the `on-fail` of an earlier start or monitor could block it.
-fn add_operation(operations: &mut Element, op: Element) {
-    let is_needed = matches!(op.attr("name"), Some("stop" | "demote" | "notify"))
-        && op.attr("interval").and_then(milliseconds).is_none_or(|ms| ms == 0);
-    if is_needed && operations.children().all(|it| it.attr("name") != op.attr("name")) {
-        operations.push(op);
+/// The set of meta attributes that stops the resource `id`, and marks it as removed.
+fn disabling_meta_attributes(id: &str) -> Element {
+    let mut set = Element::new("meta_attributes").with("id", format!("{id}-{REMOVED}"));
+    for (name, value) in [("target-role", "Stopped"), (REMOVED, "true")] {
+        let pair = Element::new("nvpair")
+            .with("id", format!("{id}-{REMOVED}-{name}"))
+            .with("name", name)
+            .with("value", value);
+        set = set.with_child(pair);
+    }
+    set
+}
+
+/// Adds an operation if a stop involves it, and none of its name is there yet. Other operations are left out because
+/// the `on-fail` of an earlier start or monitor could block the stop.
+fn add_if_needed_for_stop(operations: &mut Element, operation: Element) {
+    let name = operation.attr("name");
+    let is_part_of_stop = matches!(name, Some("stop" | "demote" | "notify"));
+    let is_recurring = operation.attr("interval").and_then(milliseconds).is_some_and(|ms| ms != 0);
+    let is_duplicate = operations.children().any(|existing| existing.attr("name") == name);
+
+    if is_part_of_stop && !is_recurring && !is_duplicate {
+        operations.push(operation);
     }
 }

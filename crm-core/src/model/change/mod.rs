@@ -1,8 +1,17 @@
 //! What a new configuration does to the resources of the old one.
 //!
-//! The scheduler sees only the new document. To it, a removed resource has no timeouts and no order, and a renamed one is
-//! two resources. [`carry_out`] writes the missing knowledge into the status. Every member calls it when it applies the
-//! commit, and the predictor calls it for a preview.
+//! The scheduler sees only the new document. To it, a removed resource has no timeouts and no order, and a renamed one
+//! is two resources. [`carry_out`] writes the missing knowledge into the status. Every member calls it when it applies
+//! the commit, and the predictor calls it for a preview.
+
+//!
+//! Terms:
+//!
+//! - An *heir* is the new ID of a renamed resource. A *stated* rename is one that the commit declares.
+//! - A rename is *in place* if the operation history and the running instances pass to the heir. Any other rename stops
+//!   the old resource and starts the new one.
+//! - A [`Thing`] is what a primitive manages, such as an IP address. *Twins* are primitives that manage the same thing.
+//! - A *successor* is an added or changed primitive that must not start until removed ones have stopped.
 
 mod definition;
 pub(crate) mod identity;
@@ -37,17 +46,20 @@ use crate::cib::Element;
 /// Updates the status of a document whose configuration has replaced `old`. Returns those of the `stated` renames that
 /// describe this change.
 pub fn carry_out(status: &mut StatusMut<'_>, old: &Element, stated: &Renames) -> Renames {
-    let new = status.document().child("configuration").cloned();
-    let Some(new) = new.filter(|new| new.child("resources") != old.child("resources")) else {
+    let Some(new) = status.document().child("configuration").cloned() else {
         return Renames::default();
     };
+    if new.child("resources") == old.child("resources") {
+        return Renames::default();
+    }
     let renames = stated.between(old, &new);
 
-    let in_place = in_place(status.document(), old, &new, &renames);
+    let in_place = renames_in_place(status.document(), old, &new, &renames);
     for (id, heir) in in_place.iter() {
         status.rename_resource(id, heir, AgentSees::NewId);
     }
 
+    // With those renames applied to the old configuration, their resources do not appear as removed.
     let old = in_place.applied_to(old);
     let restarting = renames.iter().filter(|(id, _)| !in_place.contains(id)).collect();
     if Properties::in_force(status.document()).stops_removed_resources()
@@ -59,48 +71,60 @@ pub fn carry_out(status: &mut StatusMut<'_>, old: &Element, stated: &Renames) ->
 }
 
 /// The renamed primitives whose histories, and running instances if they have any, pass to their new IDs.
-fn in_place(cib: &Element, old: &Element, new: &Element, renames: &Renames) -> Renames {
+fn renames_in_place(cib: &Element, old: &Element, new: &Element, renames: &Renames) -> Renames {
+    let mut in_place = Renames::default();
     if renames.is_empty() {
-        return Renames::default();
+        return in_place;
     }
+
     let before = resources(old);
     let after = resources(new);
-    let free = ignoring_their_ids(old);
+    let ignoring_id = ignoring_their_ids(old);
 
-    let passes = |&(id, heir): &(&str, &str)| {
+    for (id, heir) in renames.iter() {
+        let is_primitive = before[id].name() == "primitive";
         // An ID that stands for two resources in this commit would mix their histories.
         let is_unambiguous = !after.contains_key(id) && !before.contains_key(heir);
-        let is_movable = free.contains(id) || takeover::runs_nowhere(cib, id);
-        before[id].name() == "primitive"
-            && is_unambiguous
-            && is_movable
-            && takeover::is_at_rest(cib, id, heir)
-    };
-    renames.iter().filter(passes).collect()
+        let can_change_id = ignoring_id.contains(id) || takeover::runs_nowhere(cib, id);
+
+        if is_primitive && is_unambiguous && can_change_id && takeover::is_at_rest(cib, id, heir) {
+            in_place.insert(id, heir);
+        }
+    }
+    in_place
 }
 
-/// `renames` are those that need a restart.
-fn removal(old: &Element, new: &Element, renames: &Renames) -> Option<Removal> {
+/// What has to stop because of a change, and what has to wait for that. `None` if nothing has to stop. `restarting` are
+/// the renames that are not in place.
+fn removal(old: &Element, new: &Element, restarting: &Renames) -> Option<Removal> {
     let before = resources(old);
     let after = resources(new);
     let definitions = definition::of_removed(old, new, &before, &after);
     let removed: BTreeSet<&str> = primitives(&definitions).collect();
 
-    let identity = |all: &Resources<'_>, id: &str| Identity::of(all.get(id)?, all);
-    let is_replaced = |id: &&str| {
-        let identities = identity(&before, id).zip(identity(&after, id));
-        identities.is_some_and(|(former, present)| former != present)
-    };
-    let mut replaced = BTreeSet::from_iter(renames.iter().map(|(id, _)| id).filter(is_replaced));
+    // These IDs stay configured, but what ran under them passes to another ID.
+    let old_ids = restarting.iter().map(|(id, _)| id);
+    let mut replaced: BTreeSet<&str> =
+        old_ids.filter(|id| is_redefined(id, &before, &after)).collect();
     replaced.extend(thing::handed_over(&before, &after));
+
     if removed.is_empty() && replaced.is_empty() {
         return None;
     }
 
+    let leaving: BTreeSet<&str> = removed.union(&replaced).copied().collect();
     Some(Removal {
-        successors: successors::of(old, new, &(&removed | &replaced), renames),
+        successors: successors::of(old, new, &leaving, restarting),
         order: order::around(old, &before, &removed),
         replaced: replaced.into_iter().map(String::from).collect(),
         definitions,
     })
+}
+
+/// Whether an ID is a primitive both before and after a change, but with another agent or other parameters.
+fn is_redefined(id: &str, before: &Resources<'_>, after: &Resources<'_>) -> bool {
+    match (Identity::of_id(id, before), Identity::of_id(id, after)) {
+        (Some(old_identity), Some(new_identity)) => old_identity != new_identity,
+        _ => false,
+    }
 }

@@ -1,101 +1,181 @@
 //! The order in which the primitives of a configuration start. They stop in the reverse order.
+//!
+//! The order is a directed graph. Its vertices are primitives and *junctions*. A junction stands between two sets of
+//! primitives, so that they need no edge for each combination of their members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::tree::{Resources, primitives};
+use super::tree::{Resources, primitives, section};
 use crate::cib::Element;
+use crate::scalar::parse_bool;
 
-/// Pairs of what starts first and what then, as far as they lead to or from `some`. Beside primitives they have
-/// junctions, so that two sets need no pair for each combination of their members.
-pub(super) fn around(
-    configuration: &Element,
-    all: &Resources<'_>,
-    some: &BTreeSet<&str>,
-) -> Vec<(String, String)> {
-    let pairs = pairs(configuration, all);
-    let mut kept = BTreeSet::new();
-    for (from, to) in [(0, 1), (1, 0)] {
-        let mut next: BTreeMap<&str, Vec<&[String; 2]>> = BTreeMap::new();
-        pairs.iter().for_each(|pair| next.entry(&pair[from]).or_default().push(pair));
-        let mut open = Vec::from_iter(some.iter().copied());
-        while let Some(id) = open.pop() {
-            for pair in next.remove(id).into_iter().flatten() {
-                open.push(&pair[to]);
-                kept.insert(pair);
-            }
-        }
-    }
-    kept.into_iter().map(|pair| pair.clone().into()).collect()
+/// The name of a junction is this character and a number.
+pub(super) const JUNCTION_PREFIX: char = '#';
+
+/// `first` starts before `then`. Each is the ID of a primitive or the name of a junction.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Edge {
+    pub first: String,
+    pub then: String,
 }
 
-/// All pairs of what starts first and what then. The names of junctions begin with `#`.
-pub(super) fn pairs(configuration: &Element, all: &Resources<'_>) -> Vec<[String; 2]> {
-    let section = |name| configuration.child(name).into_iter().flat_map(Element::children);
-    let mut pairs = Vec::new();
-    for group in all.values().filter(|it| it.name() == "group") {
-        pairs.extend(
-            primitives(group)
-                .zip(primitives(group).skip(1))
-                .map(|(first, then)| [first.into(), then.into()]),
-        );
+impl Edge {
+    pub(super) fn new(first: &str, then: &str) -> Edge {
+        Edge { first: first.into(), then: then.into() }
     }
-    let named = |id: &str| -> Vec<&str> {
-        let resources: Vec<&&Element> = match all.get(id) {
-            Some(it) if it.name() == "template" => {
-                all.values().filter(|it| it.attr("template") == Some(id)).collect()
-            }
-            Some(it) => vec![it],
-            None => section("tags")
-                .filter(|tag| tag.id() == Some(id))
-                .flat_map(Element::children)
-                .filter_map(|it| all.get(it.id()?))
-                .collect(),
+}
+
+#[derive(Clone, Copy)]
+enum Direction {
+    /// Towards what starts later.
+    Forward,
+    /// Towards what starts earlier.
+    Backward,
+}
+
+/// The edges on all paths that lead to or from the primitives `ids`, as sorted `(first, then)` pairs.
+pub(super) fn around(
+    configuration: &Element,
+    resources: &Resources<'_>,
+    ids: &BTreeSet<&str>,
+) -> Vec<(String, String)> {
+    let edges = edges(configuration, resources);
+
+    let mut connected = reachable(&edges, ids, Direction::Forward);
+    connected.extend(reachable(&edges, ids, Direction::Backward));
+    connected.into_iter().map(|edge| (edge.first.clone(), edge.then.clone())).collect()
+}
+
+/// The edges that can be reached from the vertices `origins` in one direction.
+fn reachable<'a>(
+    edges: &'a [Edge],
+    origins: &BTreeSet<&str>,
+    direction: Direction,
+) -> BTreeSet<&'a Edge> {
+    // For each vertex that has not been visited: the edges that leave it, each with the vertex at its other end.
+    let mut unvisited: BTreeMap<&str, Vec<(&Edge, &str)>> = BTreeMap::new();
+    for edge in edges {
+        let (from, to) = match direction {
+            Direction::Forward => (&edge.first, &edge.then),
+            Direction::Backward => (&edge.then, &edge.first),
         };
-        resources.into_iter().flat_map(|it| primitives(it)).collect()
-    };
-    let orders = section("constraints")
-        .filter(|it| it.name() == "rsc_order" && it.attr("kind") != Some("Serialize"));
-    for steps in orders.map(steps) {
-        for (one, other) in steps.iter().zip(steps.iter().skip(1)) {
-            let (first, then) = match (one.stops, other.stops) {
-                (false, false) => (one, other),
-                (true, true) => (other, one),
-                _ => continue,
-            };
-            let junction = format!("#{}", pairs.len());
-            pairs.extend(
-                first.ids.iter().flat_map(|id| named(id)).map(|id| [id.into(), junction.clone()]),
-            );
-            pairs.extend(
-                then.ids.iter().flat_map(|id| named(id)).map(|id| [junction.clone(), id.into()]),
-            );
+        unvisited.entry(from).or_default().push((edge, to));
+    }
+
+    let mut reached = BTreeSet::new();
+    let mut to_visit: Vec<&str> = origins.iter().copied().collect();
+    while let Some(vertex) = to_visit.pop() {
+        let Some(outgoing) = unvisited.remove(vertex) else { continue };
+        for (edge, neighbour) in outgoing {
+            reached.insert(edge);
+            to_visit.push(neighbour);
         }
     }
-    pairs
+    reached
+}
+
+/// All edges that the groups and order constraints of a configuration define.
+pub(super) fn edges(configuration: &Element, resources: &Resources<'_>) -> Vec<Edge> {
+    let mut edges = Vec::new();
+
+    for group in resources.values().filter(|resource| resource.name() == "group") {
+        let members: Vec<&str> = primitives(group).collect();
+        edges.extend(members.windows(2).map(|pair| Edge::new(pair[0], pair[1])));
+    }
+
+    for constraint in section(configuration, "constraints") {
+        if constraint.name() != "rsc_order" || constraint.attr("kind") == Some("Serialize") {
+            continue;
+        }
+
+        for adjacent in steps(constraint).windows(2) {
+            let Some((first, then)) = in_start_order(&adjacent[0], &adjacent[1]) else { continue };
+
+            let junction = format!("{JUNCTION_PREFIX}{}", edges.len());
+            for primitive in first.primitives(configuration, resources) {
+                edges.push(Edge::new(primitive, &junction));
+            }
+            for primitive in then.primitives(configuration, resources) {
+                edges.push(Edge::new(&junction, primitive));
+            }
+        }
+    }
+    edges
 }
 
 /// Resources that an order constraint lets act at the same time.
 struct Step<'a> {
+    /// IDs of resources, templates or tags.
     ids: Vec<&'a str>,
+    /// The action is a stop or a demotion.
     stops: bool,
 }
 
-fn steps(order: &Element) -> Vec<Step<'_>> {
-    let step = |ids, action| Step { ids, stops: matches!(action, Some("stop" | "demote")) };
-    if let Some((first, then)) = order.attr("first").zip(order.attr("then")) {
-        let action = order.attr("first-action");
-        return vec![
-            step(vec![first], action),
-            step(vec![then], order.attr("then-action").or(action)),
-        ];
+impl<'a> Step<'a> {
+    fn new(ids: Vec<&'a str>, action: Option<&str>) -> Step<'a> {
+        Step { ids, stops: matches!(action, Some("stop" | "demote")) }
     }
-    let mut all = Vec::new();
-    for set in order.children_named("resource_set") {
+
+    /// The primitives that the step's IDs stand for.
+    fn primitives<'r>(&self, configuration: &Element, resources: &Resources<'r>) -> Vec<&'r str> {
+        let named = self.ids.iter().flat_map(|id| resources_named(id, configuration, resources));
+        named.flat_map(primitives).collect()
+    }
+}
+
+/// The steps of an order constraint, in the order in which it lists them.
+fn steps(constraint: &Element) -> Vec<Step<'_>> {
+    if let (Some(first), Some(then)) = (constraint.attr("first"), constraint.attr("then")) {
+        let first_action = constraint.attr("first-action");
+        let then_action = constraint.attr("then-action").or(first_action);
+        return vec![Step::new(vec![first], first_action), Step::new(vec![then], then_action)];
+    }
+
+    let mut steps = Vec::new();
+    for set in constraint.children_named("resource_set") {
         let ids = set.children().filter_map(Element::id);
-        match set.attr("sequential").and_then(crate::scalar::parse_bool) {
-            Some(false) => all.push(step(ids.collect(), set.attr("action"))),
-            _ => all.extend(ids.map(|id| step(vec![id], set.attr("action")))),
+        let action = set.attr("action");
+        let is_sequential = set.attr("sequential").and_then(parse_bool).unwrap_or(true);
+
+        if is_sequential {
+            steps.extend(ids.map(|id| Step::new(vec![id], action)));
+        } else {
+            steps.push(Step::new(ids.collect(), action));
         }
     }
-    all
+    steps
+}
+
+/// Puts two adjacent steps of a constraint in start order, which is the reverse of an order of stops. Returns `None` if
+/// one step starts and the other stops.
+fn in_start_order<'s, 'a>(
+    earlier: &'s Step<'a>,
+    later: &'s Step<'a>,
+) -> Option<(&'s Step<'a>, &'s Step<'a>)> {
+    match (earlier.stops, later.stops) {
+        (false, false) => Some((earlier, later)),
+        (true, true) => Some((later, earlier)),
+        _ => None,
+    }
+}
+
+/// The resources that an ID in a constraint stands for: the users of a template, one resource, or the members of a tag.
+fn resources_named<'a>(
+    id: &str,
+    configuration: &Element,
+    resources: &Resources<'a>,
+) -> Vec<&'a Element> {
+    match resources.get(id).copied() {
+        Some(template) if template.name() == "template" => resources
+            .values()
+            .copied()
+            .filter(|resource| resource.attr("template") == Some(id))
+            .collect(),
+        Some(resource) => vec![resource],
+        None => section(configuration, "tags")
+            .filter(|tag| tag.id() == Some(id))
+            .flat_map(Element::children)
+            .filter_map(|member| resources.get(member.id()?).copied())
+            .collect(),
+    }
 }

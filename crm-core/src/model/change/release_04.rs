@@ -1,6 +1,7 @@
 //! How release 0.4 carries out a commit: it guesses renames from equal agents and parameters.
 //!
-//! Every member must write the same status, so this applies while one of them runs that release. It must not change.
+//! Every member must write the same status, so this module applies while any member runs that release. Its behaviour
+//! must not change.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -8,7 +9,7 @@ use super::identity::Identity;
 use super::removal::{Awaited, Removal, Successor};
 use super::rename::Renames;
 use super::takeover::is_at_rest;
-use super::tree::{Resources, contained_in, in_order, primitives, resources};
+use super::tree::{Resources, contained_in, in_order, is_gone, primitives, resources};
 use super::{definition, order};
 use crate::cib::Element;
 use crate::cib::attributes::value_in;
@@ -16,40 +17,45 @@ use crate::model::properties::Properties;
 use crate::model::status::StatusMut;
 use crate::model::status::changes::AgentSees;
 
-/// The agents whose instances it never takes over.
+/// The agents that release 0.4 treats as bound to the resource's ID, and therefore never renames in place.
 const BOUND: [&str; 7] =
     ["addresses", "attribute", "check", "ipvs", "rabbitmq-cluster", "remote", "vrrp"];
-/// The same within a clone.
+/// The agents that it treats as bound to the ID only within a clone.
 const BOUND_IN_CLONE: [&str; 6] = ["galera", "mariadb", "mysql", "pgsql", "pgsqlms", "redis"];
 
-/// The primitives that it takes for renamed ones, in the order of the old configuration.
+/// The primitives that release 0.4 considers renamed, as `(old ID, new ID)`, in the order of the old configuration.
+/// Each removed primitive is paired with the first unpaired added one that has the same agent and parameters.
 pub fn guess<'a>(old: &'a Element, new: &'a Element) -> Vec<(&'a str, &'a str)> {
     let before = resources(old);
     let after = resources(new);
 
-    let mut heirs: BTreeMap<Identity, VecDeque<&str>> = BTreeMap::new();
+    let mut unpaired: BTreeMap<Identity, VecDeque<&str>> = BTreeMap::new();
     for (id, resource) in in_order(new).filter(|(id, _)| !before.contains_key(id)) {
         if let Some(identity) = Identity::of(resource, &after) {
-            heirs.entry(identity).or_default().push_back(id);
+            unpaired.entry(identity).or_default().push_back(id);
         }
     }
 
-    let is_gone = |&(id, resource): &(&str, &Element)| {
-        after.get(id).is_none_or(|other| other.name() != resource.name())
-    };
-    let with_heir = |(id, resource)| {
-        let heir = heirs.get_mut(&Identity::of(resource, &before)?)?.pop_front()?;
-        Some((id, heir))
-    };
-    in_order(old).filter(is_gone).filter_map(with_heir).collect()
+    let mut renames = Vec::new();
+    for (id, resource) in in_order(old) {
+        if is_gone(id, resource, &after)
+            && let Some(identity) = Identity::of(resource, &before)
+            && let Some(heir) = unpaired.get_mut(&identity).and_then(VecDeque::pop_front)
+        {
+            renames.push((id, heir));
+        }
+    }
+    renames
 }
 
 /// Updates the status of a document whose configuration has replaced `old`. Returns the guessed renames.
 pub fn carry_out(status: &mut StatusMut<'_>, old: &Element) -> Renames {
-    let new = status.document().child("configuration").cloned();
-    let Some(new) = new.filter(|new| new.child("resources") != old.child("resources")) else {
+    let Some(new) = status.document().child("configuration").cloned() else {
         return Renames::default();
     };
+    if new.child("resources") == old.child("resources") {
+        return Renames::default();
+    }
     let guessed = guess(old, &new);
 
     let bound = bound_to_their_ids(&resources(old));
@@ -69,22 +75,25 @@ pub fn carry_out(status: &mut StatusMut<'_>, old: &Element) -> Renames {
     renames
 }
 
-fn bound_to_their_ids<'a>(all: &Resources<'a>) -> BTreeSet<&'a str> {
-    let cloned = contained_in(all, &["clone", "master"]);
-    let mut bound = contained_in(all, &["bundle"]);
-    for (id, resource) in all {
-        let Some(Identity { kind, .. }) = Identity::of(resource, all) else { continue };
-        if BOUND.contains(&&*kind)
-            || BOUND_IN_CLONE.contains(&&*kind) && cloned.contains(id)
-            || value_in(resource, "meta_attributes", "remote-node").is_some()
-        {
+/// The resources that release 0.4 never renames in place.
+fn bound_to_their_ids<'a>(resources: &Resources<'a>) -> BTreeSet<&'a str> {
+    let cloned = contained_in(resources, &["clone", "master"]);
+
+    let mut bound = contained_in(resources, &["bundle"]);
+    for (id, resource) in resources {
+        let Some(Identity { kind, .. }) = Identity::of(resource, resources) else { continue };
+
+        let is_always_bound = BOUND.contains(&kind.as_str());
+        let is_bound_in_clone = BOUND_IN_CLONE.contains(&kind.as_str()) && cloned.contains(id);
+        let is_guest = value_in(resource, "meta_attributes", "remote-node").is_some();
+        if is_always_bound || is_bound_in_clone || is_guest {
             bound.insert(id);
         }
     }
     bound
 }
 
-/// Every added or changed primitive waits for all removed ones.
+/// What has to stop because of a change, if anything. Every added or changed primitive waits for all removed ones.
 fn removal(old: &Element, new: &Element, renames: &Renames) -> Option<Removal> {
     let before = resources(old);
     let after = resources(new);
@@ -94,12 +103,11 @@ fn removal(old: &Element, new: &Element, renames: &Renames) -> Option<Removal> {
         return None;
     }
 
-    let identity = |all: &Resources<'_>, id: &str| Identity::of(all.get(id)?, all);
     let old_ids = renames.inverse();
     let mut successors = Vec::new();
     for (&id, resource) in &after {
-        if identity(&before, id) != identity(&after, id) && definition::is_service(resource, &after)
-        {
+        let is_added_or_changed = Identity::of_id(id, &before) != Identity::of_id(id, &after);
+        if is_added_or_changed && definition::is_service(resource, &after) {
             let has_twin = old_ids.contains(id) && removed.contains(old_ids.new_id(id));
             let awaited = Awaited::All { has_twin };
             successors.push(Successor { id: id.into(), awaited, renamed_from: None });

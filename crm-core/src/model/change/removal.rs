@@ -9,9 +9,10 @@ use crate::cib::Element;
 pub struct Removal {
     /// A `resources` section that disables them.
     pub definitions: Element,
-    /// Primitives that stay configured, but whose instances pass to other IDs. The scheduler stops them for their changed parameters.
+    /// Primitives that stay configured, but whose instances pass to other IDs. The scheduler stops them because their
+    /// parameters have changed.
     pub replaced: BTreeSet<String>,
-    /// What started first, and what then.
+    /// The start order in the old configuration, as `(first, then)` pairs. Resources stop in the reverse order.
     pub order: Vec<(String, String)>,
     /// The primitives that must not start yet.
     pub successors: Vec<Successor>,
@@ -37,6 +38,6 @@ pub enum Awaited {
         /// One of them is a twin.
         has_twin: bool,
     },
-    /// These, each with whether it is a twin.
+    /// Only these. The key is the ID of a removed resource, and the value is whether it is a twin.
     Named(BTreeMap<String, bool>),
 }

@@ -6,7 +6,7 @@ use super::tree::{is_resource, resources};
 use crate::agents::DRBD_CONSTRAINT;
 use crate::cib::{Element, requests, restart};
 
-/// Resources that get other IDs at the same moment, so two of them can swap theirs.
+/// A map from old to new IDs. All of these renames happen at the same moment, so two resources can swap their IDs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Renames(BTreeMap<String, String>);
 
@@ -41,7 +41,7 @@ impl Renames {
         self.0.contains_key(old)
     }
 
-    /// What an ID is afterwards.
+    /// The ID after the renames. An ID that is not renamed is returned unchanged.
     pub fn new_id<'a>(&'a self, id: &'a str) -> &'a str {
         self.0.get(id).map_or(id, String::as_str)
     }
@@ -52,7 +52,7 @@ impl Renames {
         self.iter().map(|(old, new)| (new, old)).collect()
     }
 
-    /// Those that describe the change from one configuration to another.
+    /// Keeps the renames that describe the change from one configuration to another, and at most one for each new ID.
     ///
     /// Both IDs must be part of the change. Otherwise a user who may not edit a resource could claim its secrets.
     #[must_use]
@@ -60,18 +60,21 @@ impl Renames {
         if self.is_empty() {
             return Renames::default();
         }
+
         let before = resources(old);
         let after = resources(new);
         let is_changed = |id: &str| before.get(id) != after.get(id);
 
-        let mut taken = BTreeSet::new();
-        let applies = |&(old_id, new_id): &(&str, &str)| {
-            before.contains_key(old_id)
-                && after.contains_key(new_id)
-                && is_changed(old_id)
-                && is_changed(new_id)
-        };
-        self.iter().filter(applies).filter(|(_, new_id)| taken.insert(*new_id)).collect()
+        let mut taken_ids = BTreeSet::new();
+        let mut valid = Vec::new();
+        for (old_id, new_id) in self.iter() {
+            let both_exist = before.contains_key(old_id) && after.contains_key(new_id);
+            let describes_change = both_exist && is_changed(old_id) && is_changed(new_id);
+            if describes_change && taken_ids.insert(new_id) {
+                valid.push((old_id, new_id));
+            }
+        }
+        Renames::from_iter(valid)
     }
 
     /// A copy of an element after [`apply`](Self::apply).
@@ -81,27 +84,35 @@ impl Renames {
         copy
     }
 
-    /// Renames the resources at or below an element, the references to them, and the constraints that are named after them.
+    /// Renames the resources at or below an element, the references to them, and the constraints that are named after
+    /// them.
     pub fn apply(&self, element: &mut Element) {
         if self.is_empty() {
             return;
         }
 
-        let subject = element.attr("rsc").and_then(|id| self.0.get_key_value(id));
-        if let Some(id) = subject.and_then(|(old, new)| constraint_id(element, old, new)) {
+        if let Some(old) = element.attr("rsc")
+            && let Some(new) = self.0.get(old)
+            && let Some(id) = constraint_id(element, old, new)
+        {
             element.set_attr("id", id);
         }
 
-        for name in reference_attributes(element) {
-            if let Some(ids) = element.attr(name) {
-                let ids = Vec::from_iter(ids.split(',').map(|id| self.new_id(id))).join(",");
-                element.set_attr(name, ids);
+        for attribute in reference_attributes(element) {
+            // The `devices` of a fencing level are a comma-separated list.
+            if let Some(old_ids) = element.attr(attribute) {
+                let new_ids: Vec<&str> = old_ids.split(',').map(|id| self.new_id(id)).collect();
+                element.set_attr(attribute, new_ids.join(","));
             }
         }
-        element.children_mut().for_each(|child| self.apply(child));
+
+        for child in element.children_mut() {
+            self.apply(child);
+        }
     }
 }
 
+/// Collects `(old ID, new ID)` pairs, except those whose IDs are equal.
 impl<S: AsRef<str>> FromIterator<(S, S)> for Renames {
     fn from_iter<I: IntoIterator<Item = (S, S)>>(pairs: I) -> Renames {
         let pairs = pairs.into_iter().filter(|(old, new)| old.as_ref() != new.as_ref());
@@ -111,8 +122,11 @@ impl<S: AsRef<str>> FromIterator<(S, S)> for Renames {
 
 /// The attributes of an element that name resources.
 fn reference_attributes(element: &Element) -> &'static [&'static str] {
+    if is_resource(element) {
+        return &["id", "template"];
+    }
+
     match element.name() {
-        _ if is_resource(element) => &["id", "template"],
         "resource_ref" | "obj_ref" => &["id"],
         "rsc_location" | "rsc_colocation" | "rsc_ticket" => &["rsc", "with-rsc"],
         "rsc_order" => &["first", "then"],
@@ -122,14 +136,25 @@ fn reference_attributes(element: &Element) -> &'static [&'static str] {
     }
 }
 
-/// `resource clear` and DRBD's handler find their constraints by the ID.
+/// The new ID of a constraint whose resource is renamed from `old` to `new`, or `None` if it keeps its ID.
+///
+/// `resource clear` and DRBD's handler find their constraints by an ID that contains the resource's, so those follow.
 pub(crate) fn constraint_id(constraint: &Element, old: &str, new: &str) -> Option<String> {
     let id = constraint.id()?;
+
+    // The ID of a request is `cli-VERB-RESOURCE`, possibly with a suffix.
     if requests::is_request(constraint) || restart::is_part_of_request(constraint) {
         let (verb, rest) = id.strip_prefix("cli-")?.split_once('-')?;
-        return Some(format!("cli-{verb}-{new}{}", rest.strip_prefix(old)?));
+        let suffix = rest.strip_prefix(old)?;
+        return Some(format!("cli-{verb}-{new}{suffix}"));
     }
-    Some(format!("{}{new}", id.strip_suffix(old).filter(|_| id.starts_with(DRBD_CONSTRAINT))?))
+
+    // The ID of DRBD's constraint ends with the resource's.
+    if id.starts_with(DRBD_CONSTRAINT) {
+        let prefix = id.strip_suffix(old)?;
+        return Some(format!("{prefix}{new}"));
+    }
+    None
 }
 
 /// The renames and deletions of a sequence of edits or commits, in their order.
@@ -143,19 +168,19 @@ enum Step {
 }
 
 impl Trail {
-    /// Resources have been renamed.
+    /// Records that resources have been renamed.
     pub fn rename(&mut self, renames: Renames) {
         if !renames.is_empty() {
             self.0.push(Step::Renamed(renames));
         }
     }
 
-    /// A resource has been deleted, so a later one with its ID is another resource.
+    /// Records that a resource has been deleted. A later resource with its ID is a different one.
     pub fn delete(&mut self, id: &str) {
         self.0.push(Step::Deleted(id.into()));
     }
 
-    /// Drops the steps of an earlier state of this trail.
+    /// Drops the steps that this trail had when it was `earlier`. Does nothing unless it begins with those steps.
     pub fn start_after(&mut self, earlier: &Trail) {
         if self.0.starts_with(&earlier.0) {
             self.0.drain(..earlier.0.len());
@@ -164,21 +189,28 @@ impl Trail {
 
     /// The renames from before the first step to after the last.
     pub fn net(&self) -> Renames {
-        // By current ID: the first ID, or none for a resource that did not exist then. Other IDs have not changed.
+        // Maps each ID that a step has touched to the original ID of the resource that has it at this point. `None`
+        // means that the ID is unused, or belongs to a resource that was created after the first step.
         let mut origins: BTreeMap<&str, Option<&str>> = BTreeMap::new();
+
         for step in &self.0 {
             match step {
-                Step::Deleted(id) => _ = origins.insert(id, None),
+                Step::Deleted(id) => {
+                    origins.insert(id, None);
+                }
                 Step::Renamed(renames) => {
+                    // Vacate all old IDs before assigning the new ones, because resources may swap their IDs.
                     let mut moved = Vec::new();
                     for (old, new) in renames.iter() {
-                        let origin = origins.insert(old, None).unwrap_or(Some(old));
-                        moved.push((new, origin));
+                        let recorded_origin = origins.insert(old, None);
+                        // An ID that no step has touched is its own origin.
+                        moved.push((new, recorded_origin.unwrap_or(Some(old))));
                     }
                     origins.extend(moved);
                 }
             }
         }
+
         origins.into_iter().filter_map(|(id, origin)| Some((origin?, id))).collect()
     }
 }

@@ -1,122 +1,171 @@
-//! Which resources of a file are existing ones under new IDs. A file cannot say so, and only clients ask.
+//! Recognizes renames by comparing two configurations.
+//!
+//! A configuration file cannot state that one of its resources is an existing one under a new ID, so clients infer that
+//! here. [`carry_out`](super::carry_out) never infers a rename: it follows only those that a commit states.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::identity::Identity;
 use super::rename::Renames;
 use super::thing::Thing;
-use super::tree::{Resources, in_order, members, primitives, resources};
+use super::tree::{Resources, in_order, is_gone, members, primitives, resources};
 use crate::cib::Element;
 
 /// A clone can contain a group, which contains primitives.
 const MAX_NESTING: usize = 2;
 
-/// What proves that two primitives are the same.
+/// A resource and its ID.
+type Entry<'a> = (&'a str, &'a Element);
+
+/// Two primitives with an equal proof are the same resource.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Proof {
     Thing(Thing),
-    /// A fence device is nothing but its parameters, and would lose its password as a new resource.
+    /// A fence device is fully described by its parameters, and would lose its password as a new resource.
     FenceDevice(Identity),
 }
 
 impl Proof {
-    fn of(primitive: &Element, all: &Resources<'_>) -> Option<Proof> {
-        let identity = Identity::of(primitive, all)?;
-        match identity.class == "stonith" {
-            true => Some(Proof::FenceDevice(identity)),
-            false => Thing::of(primitive, all).map(Proof::Thing),
+    fn of(primitive: &Element, resources: &Resources<'_>) -> Option<Proof> {
+        let identity = Identity::of(primitive, resources)?;
+        if identity.class == "stonith" {
+            return Some(Proof::FenceDevice(identity));
         }
+        Thing::of(primitive, resources).map(Proof::Thing)
     }
 }
 
 /// The resources that `new` has under other IDs than `old`.
 ///
-/// A primitive is renamed if it is the only one for its [`Thing`] that is gone, and exactly one for that is added. A group
-/// or clone is renamed if all its remaining primitives, and no other existing ones, are in a new one. In `new`, a
-/// `resource_ref` may stand for a member, and an element without content for an unchanged resource.
+/// A primitive is renamed if, for its [`Thing`], exactly one primitive is gone and exactly one is added. A group or
+/// clone is renamed if an added one has all its remaining primitives, and no other existing ones.
+///
+/// In `new`, a `resource_ref` may stand for a member, and an element without content for an unchanged resource.
 pub fn resembling(old: &Element, new: &Element) -> Renames {
     let before = resources(old);
     let after = resources(new);
-    let is_gone = |&(id, resource): &(&str, &Element)| {
-        after.get(id).is_none_or(|other| other.name() != resource.name())
-    };
-    let gone = Vec::from_iter(in_order(old).filter(is_gone));
-    let added = Vec::from_iter(in_order(new).filter(|(id, _)| !before.contains_key(id)));
+    let gone: Vec<_> =
+        in_order(old).filter(|(id, resource)| is_gone(id, resource, &after)).collect();
+    let added: Vec<_> = in_order(new).filter(|(id, _)| !before.contains_key(id)).collect();
     if gone.is_empty() || added.is_empty() {
         return Renames::default();
     }
 
-    let mut renames = Renames::default();
-    let heirs = by_proof(&added, &after);
-    for (proof, ids) in by_proof(&gone, &before) {
-        if let ([old_id], Some([new_id])) = (&ids[..], heirs.get(&proof).map(Vec::as_slice)) {
-            renames.insert(old_id, new_id);
-        }
-    }
+    let difference = Difference { before, after, gone, added };
+    let mut renames = difference.renamed_primitives();
 
     let old_ids = renames.inverse();
-    for tags in [&["group"][..], &["clone", "master"]] {
-        let has_tag = |(_, resource): &&(&str, &Element)| tags.contains(&resource.name());
+    difference.add_renamed_containers(&["group"], &old_ids, &mut renames);
+    difference.add_renamed_containers(&["clone", "master"], &old_ids, &mut renames);
+    renames
+}
 
-        let mut containers = BTreeMap::new();
-        for (id, _) in added.iter().filter(has_tag) {
-            let content = leaves(id, &before, &after, MAX_NESTING);
-            let existing = content.into_iter().map(|leaf| old_ids.new_id(leaf));
-            let existing = BTreeSet::from_iter(existing.filter(|leaf| before.contains_key(leaf)));
-            containers.insert(existing, *id);
+/// The resources of two configurations, and those that only one of them has.
+struct Difference<'a> {
+    before: Resources<'a>,
+    after: Resources<'a>,
+    gone: Vec<Entry<'a>>,
+    added: Vec<Entry<'a>>,
+}
+
+impl<'a> Difference<'a> {
+    /// Pairs a gone primitive with an added one if no other gone or added primitive has their proof.
+    fn renamed_primitives(&self) -> Renames {
+        let added_by_proof = group_by_proof(&self.added, &self.after);
+
+        let mut renames = Renames::default();
+        for (proof, gone_ids) in group_by_proof(&self.gone, &self.before) {
+            let Some(added_ids) = added_by_proof.get(&proof) else { continue };
+            if let ([old_id], [new_id]) = (gone_ids.as_slice(), added_ids.as_slice()) {
+                renames.insert(old_id, new_id);
+            }
+        }
+        renames
+    }
+
+    /// Pairs gone and added containers that have one of these element names, and the same primitives. `old_ids` maps
+    /// the renamed primitives back to their old IDs.
+    fn add_renamed_containers(
+        &self,
+        element_names: &[&str],
+        old_ids: &Renames,
+        renames: &mut Renames,
+    ) {
+        // The key is the set of old IDs of the container's primitives. Primitives that are new do not count.
+        let mut added_by_content: BTreeMap<BTreeSet<&str>, &str> = BTreeMap::new();
+        for &(id, container) in &self.added {
+            if !element_names.contains(&container.name()) {
+                continue;
+            }
+
+            let existing_primitives = self
+                .new_primitives_of(id, MAX_NESTING)
+                .into_iter()
+                .map(|primitive| old_ids.new_id(primitive))
+                .filter(|old_id| self.before.contains_key(old_id))
+                .collect();
+            added_by_content.insert(existing_primitives, id);
         }
 
-        for (id, container) in gone.iter().filter(has_tag) {
-            let remains = |leaf: &&str| after.contains_key(renames.new_id(leaf));
-            let remaining = BTreeSet::from_iter(primitives(container).filter(remains));
-            if let Some(heir) = containers.get(&remaining).filter(|_| !remaining.is_empty()) {
+        for &(id, container) in &self.gone {
+            if !element_names.contains(&container.name()) {
+                continue;
+            }
+
+            let remaining: BTreeSet<&str> = primitives(container)
+                .filter(|primitive| self.after.contains_key(renames.new_id(primitive)))
+                .collect();
+            if !remaining.is_empty()
+                && let Some(heir) = added_by_content.get(&remaining)
+            {
                 renames.insert(id, heir);
             }
         }
     }
-    renames
-}
 
-/// Those of the `stated` renames that describe a change, and the resemblances among the other resources.
-pub fn with_resembling(stated: &Renames, old: &Element, new: &Element) -> Renames {
-    let mut renames = stated.between(old, new);
-    for (id, heir) in resembling(&renames.applied_to(old), new).iter() {
-        renames.insert(id, heir);
+    /// The primitives that a resource of the new configuration is or contains, at most `depth` levels down.
+    fn new_primitives_of(&self, id: &'a str, depth: usize) -> Vec<&'a str> {
+        // The new configuration may leave out the content of an unchanged container. The old one then has its members.
+        let mut definitions = [self.after.get(id), self.before.get(id)].into_iter().flatten();
+        let container = definitions.find(|resource| members(resource).next().is_some());
+
+        match container {
+            Some(container) if depth > 0 => members(container)
+                .flat_map(|member| self.new_primitives_of(member, depth - 1))
+                .collect(),
+            _ => vec![id],
+        }
     }
-    renames
 }
 
-fn by_proof<'a>(
-    some: &[(&'a str, &Element)],
-    all: &Resources<'_>,
+/// Groups the IDs of primitives by their proof. Those without a proof are left out.
+fn group_by_proof<'a>(
+    entries: &[Entry<'a>],
+    resources: &Resources<'_>,
 ) -> BTreeMap<Proof, Vec<&'a str>> {
     let mut ids: BTreeMap<Proof, Vec<&str>> = BTreeMap::new();
-    for (id, resource) in some {
-        if let Some(proof) = Proof::of(resource, all) {
+    for (id, resource) in entries {
+        if let Some(proof) = Proof::of(resource, resources) {
             ids.entry(proof).or_default().push(id);
         }
     }
     ids
 }
 
-/// The primitives that a resource of the new configuration is or contains.
-fn leaves<'a>(
-    id: &'a str,
-    before: &Resources<'a>,
-    after: &Resources<'a>,
-    depth: usize,
-) -> Vec<&'a str> {
-    let mut definitions = [after, before].into_iter().filter_map(|all| all.get(id));
-    match definitions.find(|resource| members(resource).next().is_some()) {
-        Some(container) if depth > 0 => {
-            members(container).flat_map(|member| leaves(member, before, after, depth - 1)).collect()
-        }
-        _ => vec![id],
+/// Those of the `stated` renames that describe a change, and the renames that [`resembling`] finds among the other
+/// resources.
+pub fn with_resembling(stated: &Renames, old: &Element, new: &Element) -> Renames {
+    let mut renames = stated.between(old, new);
+
+    let inferred = resembling(&renames.applied_to(old), new);
+    for (id, heir) in inferred.iter() {
+        renames.insert(id, heir);
     }
+    renames
 }
 
-/// A removed primitive and an added one with the same agent, which the author may have meant as a rename. Pairs with equal
-/// parameters come first.
+/// A removed primitive and an added one with the same agent, which the author may have meant as a rename. A pair with
+/// equal parameters is preferred. The known `renames` are left out.
 pub fn possible_rename<'a>(
     old: &'a Element,
     new: &'a Element,
@@ -124,23 +173,38 @@ pub fn possible_rename<'a>(
 ) -> Option<(&'a str, &'a str)> {
     let before = resources(old);
     let after = resources(new);
-    let old_ids = renames.inverse();
-    let identities = |own: &Resources<'a>, other: &Resources<'a>, renamed: &Renames| {
-        let only_own =
-            own.iter().filter(|(id, _)| !other.contains_key(*id) && !renamed.contains(id));
-        let known = only_own.filter_map(|(id, resource)| Some((Identity::of(resource, own)?, *id)));
-        BTreeMap::from_iter(known)
-    };
-    let gone = identities(&before, &after, renames);
-    let added = identities(&after, &before, &old_ids);
+    let gone = unmatched_primitives(&before, &after, renames);
+    let added = unmatched_primitives(&after, &before, &renames.inverse());
 
-    let equal = gone.iter().find_map(|(identity, id)| Some((*id, *added.get(identity)?)));
-    equal.or_else(|| {
-        // The type of a unit names the unit, and two known things that are left over here differ.
-        let is_open = |(_, id): &(&Identity, &&str)| Thing::of(before[**id], &before).is_none();
-        gone.iter().filter(is_open).find_map(|(identity, id)| {
-            let (_, heir) = added.iter().find(|(other, _)| other.has_agent_of(identity))?;
-            Some((*id, *heir))
-        })
-    })
+    for (identity, &id) in &gone {
+        if let Some(&heir) = added.get(identity) {
+            return Some((id, heir));
+        }
+    }
+
+    for (identity, &id) in &gone {
+        // If its thing is known, a primitive that is still unmatched manages something else than the added ones. That
+        // includes units, whose type names the unit.
+        if Thing::of(before[id], &before).is_some() {
+            continue;
+        }
+
+        let with_same_agent = added.iter().find(|(other, _)| other.has_agent_of(identity));
+        if let Some((_, &heir)) = with_same_agent {
+            return Some((id, heir));
+        }
+    }
+    None
+}
+
+/// The IDs of the primitives in `side` that are neither in `other_side` nor renamed, by their identity.
+fn unmatched_primitives<'a>(
+    side: &Resources<'a>,
+    other_side: &Resources<'_>,
+    renames: &Renames,
+) -> BTreeMap<Identity, &'a str> {
+    side.iter()
+        .filter(|(id, _)| !other_side.contains_key(*id) && !renames.contains(id))
+        .filter_map(|(id, resource)| Some((Identity::of(resource, side)?, *id)))
+        .collect()
 }

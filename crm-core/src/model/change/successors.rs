@@ -1,13 +1,19 @@
 //! Which removed resources have to stop before an added or changed one starts.
 //!
-//! Waiting prevents collisions that cannot be recognized, as over a port. But a service must not be down for the sake of
-//! an unrelated one, so only a service that is new as a whole waits for every removal.
+//! Waiting prevents collisions that the configuration does not show, such as two servers on one port. But a service
+//! must not be down for the sake of an unrelated one, so only a service that is new as a whole waits for every removal.
+//!
+//! - A *service* is a set of primitives that groups, order constraints or renames connect.
+//! - A primitive of the old configuration is *leaving* if its instances have to stop.
+//! - A *twin* of a successor is a leaving primitive that manages the same [`Thing`], or that was renamed to it.
+//! - A leaving primitive is *related* to an added one if it belongs to the same service, or if it has the same agent
+//!   and its thing is unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::definition::is_service;
 use super::identity::Identity;
-use super::order;
+use super::order::{self, Edge, JUNCTION_PREFIX};
 use super::removal::{Awaited, Successor};
 use super::rename::Renames;
 use super::thing::Thing;
@@ -17,105 +23,159 @@ use crate::cib::Element;
 /// How many related resources a successor names. If there are more, it waits for all removals.
 const MAX_NAMED: usize = 64;
 
-/// The successors of a change. `leaving` are the primitives of `old` whose instances have to stop, and `renames` those
-/// that are not taken over.
+/// The class and the type of an agent.
+type Agent = (String, String);
+
+/// The successors of a change. `leaving_ids` are the primitives of `old` whose instances have to stop, and `renames`
+/// are those that are not in place.
 pub(super) fn of(
     old: &Element,
     new: &Element,
-    leaving: &BTreeSet<&str>,
+    leaving_ids: &BTreeSet<&str>,
     renames: &Renames,
 ) -> Vec<Successor> {
     let before = resources(old);
     let after = resources(new);
     let old_ids = renames.inverse();
-    let services = Services::of(old, new, renames);
 
-    let mut leaving_by_thing: BTreeMap<Thing, Vec<&str>> = BTreeMap::new();
-    let mut leaving_by_service: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let mut leaving_by_agent: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-    for (&id, primitive) in before.iter().filter(|(id, _)| leaving.contains(*id)) {
-        match Thing::of(primitive, &before) {
-            Some(thing) => leaving_by_thing.entry(thing).or_default().push(id),
-            None => leaving_by_agent.entry(agent(primitive, &before)).or_default().push(id),
-        }
-        leaving_by_service.entry(services.name(id)).or_default().push(id);
-    }
-    let existing = BTreeSet::from_iter(primitives(old).map(|id| services.name(id)));
+    let services = Services::of(old, new, renames);
+    let existing_services: BTreeSet<&str> = primitives(old).map(|id| services.name(id)).collect();
+    let leaving = Leaving::index(leaving_ids, &before, &services);
 
     let mut successors = Vec::new();
     for (&id, primitive) in after.iter().filter(|(_, resource)| is_service(resource, &after)) {
-        let former = before.get(id).and_then(|former| Identity::of(former, &before));
-        if former == Identity::of(primitive, &after) && !old_ids.contains(id) {
+        let old_identity = Identity::of_id(id, &before);
+        let is_unchanged = old_identity == Identity::of(primitive, &after);
+        let is_renamed = old_ids.contains(id);
+        if is_unchanged && !is_renamed {
             continue;
         }
 
-        let same_thing =
-            Thing::of(primitive, &after).and_then(|thing| leaving_by_thing.get(&thing));
-        let mut twins = BTreeSet::from_iter(same_thing.into_iter().flatten().copied());
-        twins.extend(leaving.get(old_ids.new_id(id)));
+        let old_id = old_ids.new_id(id);
+        let mut twins = leaving.with_same_thing(primitive, &after);
+        if leaving_ids.contains(old_id) {
+            twins.insert(old_id);
+        }
         twins.remove(id);
 
         let service = services.name(id);
-        let mut related = Vec::new();
-        if former.is_none() {
-            // What an unknown agent manages may have moved here from another service.
-            let same_agent = leaving_by_agent.get(&agent(primitive, &after));
-            let lists = [leaving_by_service.get(service), same_agent].into_iter().flatten();
-            related.extend(lists.flatten().copied().take(MAX_NAMED + 1));
-        }
-        let is_new_service = twins.is_empty() && !existing.contains(service);
-
-        let awaited = if is_new_service || related.len() > MAX_NAMED {
-            Awaited::All { has_twin: !twins.is_empty() }
-        } else if twins.is_empty() && related.is_empty() {
-            continue;
+        let is_added = old_identity.is_none();
+        let related = if is_added {
+            leaving.related_to(service, &agent(primitive, &after))
         } else {
-            let named = related.iter().chain(&twins);
-            Awaited::Named(named.map(|&other| (other.into(), twins.contains(other))).collect())
+            Vec::new()
         };
-        let renamed_from = old_ids.contains(id).then(|| old_ids.new_id(id).into());
-        successors.push(Successor { id: id.into(), awaited, renamed_from });
+
+        let is_new_service = twins.is_empty() && !existing_services.contains(service);
+        if let Some(awaited) = awaited(&twins, &related, is_new_service) {
+            let renamed_from = is_renamed.then(|| old_id.into());
+            successors.push(Successor { id: id.into(), awaited, renamed_from });
+        }
     }
     successors
 }
 
-/// The class and the type of a primitive's agent.
-fn agent(primitive: &Element, all: &Resources<'_>) -> Option<(String, String)> {
-    Identity::of(primitive, all).map(|identity| (identity.class, identity.kind))
+/// What a primitive with these twins and related primitives waits for. `None` if it can start at once.
+fn awaited(twins: &BTreeSet<&str>, related: &[&str], is_new_service: bool) -> Option<Awaited> {
+    if is_new_service || related.len() > MAX_NAMED {
+        return Some(Awaited::All { has_twin: !twins.is_empty() });
+    }
+    if twins.is_empty() && related.is_empty() {
+        return None;
+    }
+
+    let named = related.iter().chain(twins).map(|&id| (id.into(), twins.contains(id)));
+    Some(Awaited::Named(named.collect()))
 }
 
-/// The primitives that groups, order constraints or renames connect, before or after a change.
-struct Services(BTreeMap<String, String>);
+fn agent(primitive: &Element, resources: &Resources<'_>) -> Option<Agent> {
+    Identity::of(primitive, resources).map(|identity| (identity.class, identity.kind))
+}
+
+/// The IDs of the leaving primitives, indexed for the search for twins and related primitives.
+#[derive(Default)]
+struct Leaving<'a> {
+    by_thing: BTreeMap<Thing, Vec<&'a str>>,
+    /// Has only those whose thing is unknown.
+    by_agent: BTreeMap<Option<Agent>, Vec<&'a str>>,
+    by_service: BTreeMap<&'a str, Vec<&'a str>>,
+}
+
+impl<'a> Leaving<'a> {
+    fn index(ids: &BTreeSet<&str>, before: &Resources<'a>, services: &'a Services) -> Leaving<'a> {
+        let mut leaving = Leaving::default();
+        for (&id, primitive) in before.iter().filter(|(id, _)| ids.contains(*id)) {
+            match Thing::of(primitive, before) {
+                Some(thing) => leaving.by_thing.entry(thing).or_default().push(id),
+                None => leaving.by_agent.entry(agent(primitive, before)).or_default().push(id),
+            }
+            leaving.by_service.entry(services.name(id)).or_default().push(id);
+        }
+        leaving
+    }
+
+    /// The leaving primitives that manage the same thing as a primitive of the new configuration.
+    fn with_same_thing(&self, primitive: &Element, after: &Resources<'_>) -> BTreeSet<&'a str> {
+        let ids = Thing::of(primitive, after).and_then(|thing| self.by_thing.get(&thing));
+        ids.into_iter().flatten().copied().collect()
+    }
+
+    /// The leaving primitives that are related to an added one with this service and agent. The list is cut off as soon
+    /// as it is longer than [`MAX_NAMED`].
+    fn related_to(&self, service: &str, agent: &Option<Agent>) -> Vec<&'a str> {
+        let same_service = self.by_service.get(service).into_iter().flatten();
+        // What an unknown agent manages may have moved here from another service.
+        let same_agent = self.by_agent.get(agent).into_iter().flatten();
+
+        same_service.chain(same_agent).copied().take(MAX_NAMED + 1).collect()
+    }
+}
+
+/// The services before and after a change: the connected components of both start orders and the renames.
+struct Services {
+    /// The name of each connected primitive's service.
+    names: BTreeMap<String, String>,
+}
 
 impl Services {
     fn of(old: &Element, new: &Element, renames: &Renames) -> Services {
-        let mut pairs = Vec::from_iter(renames.iter().map(|(old, new)| [old.into(), new.into()]));
+        let mut edges: Vec<Edge> = renames.iter().map(|(id, heir)| Edge::new(id, heir)).collect();
         for (side, configuration) in [("old", old), ("new", new)] {
-            // Both configurations number their junctions from zero.
-            let distinct =
-                |id: String| if id.starts_with('#') { format!("{id}{side}") } else { id };
-            let ordered = order::pairs(configuration, &resources(configuration));
-            pairs.extend(ordered.into_iter().map(|pair| pair.map(distinct)));
-        }
-
-        let mut neighbours: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for [one, other] in &pairs {
-            neighbours.entry(one).or_default().push(other);
-            neighbours.entry(other).or_default().push(one);
-        }
-
-        let mut names = BTreeMap::new();
-        while let Some((name, mut open)) = neighbours.pop_first() {
-            while let Some(id) = open.pop() {
-                names.insert(id.to_string(), name.to_string());
-                open.extend(neighbours.remove(id).into_iter().flatten());
+            for Edge { first, then } in order::edges(configuration, &resources(configuration)) {
+                edges.push(Edge {
+                    first: unique_vertex(first, side),
+                    then: unique_vertex(then, side),
+                });
             }
         }
-        Services(names)
+
+        // The neighbours of each vertex that has not been visited. The direction of an edge does not matter here.
+        let mut unvisited: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for Edge { first, then } in &edges {
+            unvisited.entry(first).or_default().push(then);
+            unvisited.entry(then).or_default().push(first);
+        }
+
+        // Each component is named after its smallest vertex, which the search reaches again through a neighbour.
+        let mut names = BTreeMap::new();
+        while let Some((name, mut to_visit)) = unvisited.pop_first() {
+            while let Some(vertex) = to_visit.pop() {
+                names.insert(vertex.to_string(), name.to_string());
+                if let Some(neighbours) = unvisited.remove(vertex) {
+                    to_visit.extend(neighbours);
+                }
+            }
+        }
+        Services { names }
     }
 
-    /// A name that all primitives of one service share.
+    /// A name that all primitives of one service share. An unconnected primitive is a service by itself.
     fn name<'a>(&'a self, id: &'a str) -> &'a str {
-        self.0.get(id).map_or(id, String::as_str)
+        self.names.get(id).map_or(id, String::as_str)
     }
+}
+
+/// Appends `side` to the name of a junction, because both configurations number their junctions from zero.
+fn unique_vertex(vertex: String, side: &str) -> String {
+    if vertex.starts_with(JUNCTION_PREFIX) { format!("{vertex}{side}") } else { vertex }
 }

@@ -1,4 +1,4 @@
-//! Whether the running instances of a renamed primitive can go on under its new ID.
+//! Decides whether a primitive can be renamed in place, so that its instances keep running under the new ID.
 
 use std::collections::BTreeSet;
 
@@ -10,52 +10,68 @@ use crate::cib::attributes::value_in;
 use crate::model::status::history::base;
 use crate::model::status::{self, Standing, changes};
 
-/// The providers whose agents the table describes. Another one's agent may only share the name.
+/// The providers whose agents are described by [`Facts`]. An agent of another provider may merely have the same name.
 const KNOWN_PROVIDERS: [&str; 4] = ["crm", "heartbeat", "linbit", "pacemaker"];
 
-/// The primitives of a configuration whose agents are known to ignore the ID.
+/// The primitives of a configuration whose agents are known to ignore the ID. Guest nodes and primitives in bundles are
+/// never among them.
 pub fn ignoring_their_ids(configuration: &Element) -> BTreeSet<&str> {
-    let all = resources(configuration);
-    let cloned = contained_in(&all, &["clone", "master"]);
-    let bundled = contained_in(&all, &["bundle"]);
+    let resources = resources(configuration);
+    let cloned = contained_in(&resources, &["clone", "master"]);
+    let bundled = contained_in(&resources, &["bundle"]);
 
-    let is_free = |id: &str, primitive: &Element| {
+    let mut ids = BTreeSet::new();
+    for (&id, primitive) in &resources {
         let is_guest = value_in(primitive, "meta_attributes", "remote-node").is_some();
-        match id_use(primitive, &all) {
-            _ if is_guest || bundled.contains(id) => false,
+        if is_guest || bundled.contains(id) {
+            continue;
+        }
+
+        let ignores_id = match id_use(primitive, &resources) {
             IdUse::Ignored => true,
             IdUse::InClone => !cloned.contains(id),
             IdUse::Possible => false,
+        };
+        if ignores_id {
+            ids.insert(id);
         }
-    };
-    all.iter().filter(|(id, primitive)| is_free(id, primitive)).map(|(id, _)| *id).collect()
+    }
+    ids
 }
 
-fn id_use(primitive: &Element, all: &Resources<'_>) -> IdUse {
-    let Some(Identity { class, provider, kind, .. }) = Identity::of(primitive, all) else {
+/// How the agent of a primitive uses the resource's ID. An unknown agent may use it.
+fn id_use(primitive: &Element, resources: &Resources<'_>) -> IdUse {
+    let Some(Identity { class, provider, kind, .. }) = Identity::of(primitive, resources) else {
         return IdUse::Possible;
     };
-    match &*class {
+
+    match class.as_str() {
         "systemd" | "service" | "lsb" | "stonith" => IdUse::Ignored,
-        "ocf" if KNOWN_PROVIDERS.contains(&&*provider) => Facts::of(&kind).id_use,
+        "ocf" if KNOWN_PROVIDERS.contains(&provider.as_str()) => Facts::of(&kind).id_use,
         _ => IdUse::Possible,
     }
 }
 
-/// Whether every node that runs a resource can follow its rename at once.
-pub(super) fn is_at_rest(cib: &Element, old: &str, new: &str) -> bool {
-    status::node_states(cib).all(|state| {
-        let is_member = state.number().is_some() && state.standing() == Some(Standing::Member);
-        let mut running = state.resources().filter(|history| changes::may_run(*history));
-        running.all(|history| match base(history.id()) {
-            id if id == old => is_member && !history.is_busy(),
-            id => id != new,
-        })
-    })
+/// Whether every node can follow a rename at once. A node that may run the resource has to be a member, and must have
+/// no operation of it in progress. No node may run anything under the new ID.
+pub(super) fn is_at_rest(cib: &Element, old_id: &str, new_id: &str) -> bool {
+    for node in status::node_states(cib) {
+        let is_member = node.number().is_some() && node.standing() == Some(Standing::Member);
+
+        for history in node.resources().filter(|history| changes::may_run(*history)) {
+            let id = base(history.id());
+            let prevents_rename =
+                if id == old_id { !is_member || history.is_busy() } else { id == new_id };
+            if prevents_rename {
+                return false;
+            }
+        }
+    }
+    true
 }
 
-/// Whether no node has an instance of a resource that runs, or may.
+/// Whether a resource has no instance that runs or may be running.
 pub(super) fn runs_nowhere(cib: &Element, id: &str) -> bool {
-    let mut histories = status::node_states(cib).flat_map(|state| state.resources());
+    let mut histories = status::node_states(cib).flat_map(|node| node.resources());
     !histories.any(|history| base(history.id()) == id && changes::may_run(history))
 }

@@ -1,4 +1,6 @@
 //! Things that can exist only once, such as an address, and the primitives that manage them.
+//!
+//! Two primitives for the same [`Thing`] are [`Twins`], unless they can coexist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,13 +8,13 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use super::identity::Identity;
-use super::tree::{Resources, in_order, primitives, resources};
+use super::tree::{Resources, in_order, primitives, resources, section, template_of};
 use crate::agents::{Database, Facts, Manages};
 use crate::cib::Element;
 use crate::cib::attributes::value_in;
 use crate::scalar::secret::STORED;
 
-/// What a primitive starts and stops, by its meaning and not by its spelling.
+/// What a primitive starts and stops. Addresses and paths are normalized, so different spellings compare as equal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Thing {
     /// An IP address, and its network namespace if it has one.
@@ -27,49 +29,66 @@ pub enum Thing {
     Volumes(String),
     /// The data directory of a database.
     DataDirectory(PathBuf),
-    /// A server that has no stated data directory: its agent's type, and its configuration file unless that is the default.
+    /// A server that has no stated data directory: its agent's type, and its configuration file unless that is the
+    /// default.
     Server(String, Option<PathBuf>),
 }
 
 impl Thing {
-    /// None if the agent is not known, or a parameter depends on a rule, a reference or a secret.
-    pub fn of(primitive: &Element, all: &Resources<'_>) -> Option<Thing> {
-        let Identity { class, kind, .. } = Identity::of(primitive, all)?;
-        if matches!(&*class, "systemd" | "service" | "lsb") {
-            return Some(Thing::Unit(kind.strip_suffix(".service").unwrap_or(&kind).into()));
+    /// The thing that a primitive manages. `None` if the agent is not known, or a parameter depends on a rule, a
+    /// reference or a secret.
+    pub fn of(primitive: &Element, resources: &Resources<'_>) -> Option<Thing> {
+        let Identity { class, kind, .. } = Identity::of(primitive, resources)?;
+        match class.as_str() {
+            "systemd" | "service" | "lsb" => {
+                let unit = kind.strip_suffix(".service").unwrap_or(&kind);
+                Some(Thing::Unit(unit.into()))
+            }
+            "ocf" => Thing::of_ocf_agent(kind, &Parameters::of(primitive, resources)?),
+            _ => None,
         }
-        if class != "ocf" {
-            return None;
-        }
+    }
 
-        let parameters = Parameters::of(primitive, all)?;
-        let text = |name| parameters.get(name).map(String::from);
-        let path = |name| parameters.get(name).map(|value| Path::new(value).components().collect());
-        let server = |file| Thing::Server(kind.clone(), path(file));
+    /// The thing that the OCF agent of type `kind` manages with these parameters.
+    fn of_ocf_agent(kind: String, parameters: &Parameters<'_>) -> Option<Thing> {
         let thing = match Facts::of(&kind).manages {
             Manages::Address => {
-                let written = text("ip").filter(|ip| ip != STORED)?;
-                let ip = written.parse::<IpAddr>().map_or(written.clone(), |ip| ip.to_string());
-                Thing::Address(ip, text("network_namespace"))
+                let ip = parameters.get("ip").filter(|ip| *ip != STORED)?;
+                Thing::Address(normalized_ip(ip), parameters.text("network_namespace"))
             }
-            Manages::FileSystem => Thing::MountPoint(path("directory")?),
-            Manages::Drbd => Thing::Drbd(text("drbd_resource")?),
+            Manages::FileSystem => Thing::MountPoint(parameters.path("directory")?),
+            Manages::Drbd => Thing::Drbd(parameters.text("drbd_resource")?),
             Manages::VolumeGroup => {
-                let group = text("vgname").or_else(|| text("volgrpname"))?;
-                let volume = text("lvname").map(|name| format!("/{name}")).unwrap_or_default();
-                Thing::Volumes(group + &volume)
+                let group = parameters.text("vgname").or_else(|| parameters.text("volgrpname"))?;
+                match parameters.get("lvname") {
+                    Some(volume) => Thing::Volumes(format!("{group}/{volume}")),
+                    None => Thing::Volumes(group),
+                }
             }
             Manages::Database(Database::MySql | Database::Redis) => {
-                path("datadir").map_or_else(|| server("config"), Thing::DataDirectory)
+                match parameters.path("datadir") {
+                    Some(directory) => Thing::DataDirectory(directory),
+                    None => Thing::Server(kind, parameters.path("config")),
+                }
             }
             Manages::Database(Database::PostgreSql) => {
-                let directory = path("datadir").or_else(|| path("pgdata"));
-                directory.map_or_else(|| server("config"), Thing::DataDirectory)
+                match parameters.path("datadir").or_else(|| parameters.path("pgdata")) {
+                    Some(directory) => Thing::DataDirectory(directory),
+                    None => Thing::Server(kind, parameters.path("config")),
+                }
             }
-            Manages::WebServer => server("configfile"),
+            Manages::WebServer => Thing::Server(kind, parameters.path("configfile")),
             _ => return None,
         };
         Some(thing)
+    }
+}
+
+/// The canonical spelling of an IP address. Any other text is returned unchanged.
+fn normalized_ip(text: &str) -> String {
+    match text.parse::<IpAddr>() {
+        Ok(ip) => ip.to_string(),
+        Err(_) => text.to_string(),
     }
 }
 
@@ -89,43 +108,66 @@ impl fmt::Display for Thing {
 }
 
 /// The parameters of a primitive and of its template.
-struct Parameters<'a>(Vec<&'a Element>);
+struct Parameters<'a> {
+    /// The primitive, and then its template if it has one.
+    owners: Vec<&'a Element>,
+}
 
 impl<'a> Parameters<'a> {
-    /// None if they cannot be read without evaluating a rule or a reference.
-    fn of(primitive: &'a Element, all: &Resources<'a>) -> Option<Parameters<'a>> {
-        let template = primitive.attr("template").and_then(|id| all.get(id).copied());
-        let owners = Vec::from_iter([primitive].into_iter().chain(template));
-        let sets = owners.iter().flat_map(|owner| owner.children_named("instance_attributes"));
-        let mut parts = sets.flat_map(Element::descendants);
-        let is_indirect = parts.any(|part| part.name() == "rule" || part.attr("id-ref").is_some());
-        drop(parts);
-        (!is_indirect).then_some(Parameters(owners))
+    /// `None` if the parameters cannot be read without evaluating a rule or a reference.
+    fn of(primitive: &'a Element, resources: &Resources<'a>) -> Option<Parameters<'a>> {
+        let template = template_of(primitive, resources);
+        let owners: Vec<&Element> = [primitive].into_iter().chain(template).collect();
+
+        let is_indirect = owners
+            .iter()
+            .flat_map(|owner| owner.children_named("instance_attributes"))
+            .flat_map(Element::descendants)
+            .any(|part| part.name() == "rule" || part.attr("id-ref").is_some());
+        if is_indirect { None } else { Some(Parameters { owners }) }
     }
 
+    /// The value of a parameter. An empty value counts as unset.
     fn get(&self, name: &str) -> Option<&'a str> {
-        let value = self.0.iter().find_map(|owner| value_in(owner, "instance_attributes", name));
+        let value =
+            self.owners.iter().find_map(|owner| value_in(owner, "instance_attributes", name));
         value.filter(|value| !value.is_empty())
+    }
+
+    fn text(&self, name: &str) -> Option<String> {
+        self.get(name).map(String::from)
+    }
+
+    /// The value of a parameter as a path without redundant slashes.
+    fn path(&self, name: &str) -> Option<PathBuf> {
+        self.get(name).map(|value| Path::new(value).components().collect())
     }
 }
 
-/// The primitives that stay, but leave their thing to another one, as when two swap their addresses.
+/// The primitives that stay configured, but leave their thing to another one, as when two swap their addresses.
 pub(super) fn handed_over<'a>(before: &Resources<'a>, after: &Resources<'_>) -> Vec<&'a str> {
-    let mut left = Vec::new();
-    for (&id, former) in before {
-        let Some(present) = after.get(id).filter(|present| *present != former) else { continue };
-        let thing = Thing::of(former, before);
-        left.extend(
-            thing.filter(|thing| Thing::of(present, after).as_ref() != Some(thing)).zip(Some(id)),
-        );
+    // The primitives that no longer manage their old thing, each with that thing.
+    let mut released = Vec::new();
+    for (&id, old_primitive) in before {
+        if let Some(new_primitive) = after.get(id)
+            && new_primitive != old_primitive
+            && let Some(old_thing) = Thing::of(old_primitive, before)
+            && Thing::of(new_primitive, after).as_ref() != Some(&old_thing)
+        {
+            released.push((id, old_thing));
+        }
     }
-    if left.is_empty() {
+    if released.is_empty() {
         return Vec::new();
     }
 
-    let managed =
-        BTreeSet::from_iter(after.values().filter_map(|primitive| Thing::of(primitive, after)));
-    left.into_iter().filter(|(thing, _)| managed.contains(thing)).map(|(_, id)| id).collect()
+    let still_managed: BTreeSet<Thing> =
+        after.values().filter_map(|primitive| Thing::of(primitive, after)).collect();
+    released
+        .into_iter()
+        .filter(|(_, thing)| still_managed.contains(thing))
+        .map(|(id, _)| id)
+        .collect()
 }
 
 /// Two primitives that would start and stop the same thing.
@@ -139,88 +181,131 @@ pub struct Twins<'a> {
     pub thing: Thing,
 }
 
-/// How many earlier primitives for its thing a primitive is compared with.
+/// A primitive is compared with at most this many earlier primitives for the same thing.
 const MAX_COMPARED: usize = 64;
 
-/// The primitives of a configuration that get in each other's way. Each is listed with one earlier twin at most.
+/// The primitives of a configuration that collide over a thing. Each is listed with one earlier twin at most.
 pub fn twins(configuration: &Element) -> Vec<Twins<'_>> {
-    let all = resources(configuration);
-    let mut users: BTreeMap<Thing, Vec<&str>> = BTreeMap::new();
-    let mut found = Vec::new();
+    let resources = resources(configuration);
+    let mut primitives_by_thing: BTreeMap<Thing, Vec<&str>> = BTreeMap::new();
+
+    let mut twins = Vec::new();
     for (second, primitive) in in_order(configuration) {
-        let Some(thing) = Thing::of(primitive, &all) else { continue };
-        let earlier = users.entry(thing.clone()).or_default();
-        let collides = |first: &&&str| !can_coexist(configuration, &all, &thing, [first, second]);
-        if let Some(&first) = earlier.iter().take(MAX_COMPARED).find(collides) {
-            found.push(Twins { first, second, thing });
+        let Some(thing) = Thing::of(primitive, &resources) else { continue };
+        let earlier = primitives_by_thing.entry(thing.clone()).or_default();
+
+        let mut candidates = earlier.iter().copied().take(MAX_COMPARED);
+        let colliding =
+            candidates.find(|first| !can_coexist(configuration, &resources, &thing, first, second));
+        if let Some(first) = colliding {
+            twins.push(Twins { first, second, thing });
         }
         earlier.push(second);
     }
-    found
+    twins
 }
 
 /// The twins of `new` that `old` did not have.
 pub fn new_twins<'a>(old: &Element, new: &'a Element) -> Vec<Twins<'a>> {
-    let mut found = twins(new);
-    if !found.is_empty() {
-        let known = twins(old);
-        found.retain(|pair| !known.contains(pair));
+    let mut pairs = twins(new);
+    if !pairs.is_empty() {
+        let old_pairs = twins(old);
+        pairs.retain(|pair| !old_pairs.contains(pair));
     }
-    found
+    pairs
 }
 
-/// Whether two primitives for one thing are about different interfaces, or about each node's own copy of it.
+/// Whether two primitives for one thing use different interfaces, or each use a different node's own copy of it.
 fn can_coexist(
     configuration: &Element,
-    all: &Resources<'_>,
+    resources: &Resources<'_>,
     thing: &Thing,
-    ids: [&str; 2],
+    first: &str,
+    second: &str,
 ) -> bool {
-    let values = |name| ids.map(|id| Parameters::of(all.get(id)?, all)?.get(name));
     match thing {
-        Thing::Address(..) => match values("nic") {
-            [Some(one), Some(other)] => one != other,
-            [one, other] => one.or(other) == Some("lo"),
-        },
+        Thing::Address(..) => {
+            let first_nic = parameter(resources, first, "nic");
+            let second_nic = parameter(resources, second, "nic");
+            match (first_nic, second_nic) {
+                (Some(first_nic), Some(second_nic)) => first_nic != second_nic,
+                // If only one of them names its interface, that has to be the loopback interface.
+                (Some(nic), None) | (None, Some(nic)) => nic == "lo",
+                (None, None) => false,
+            }
+        }
         Thing::Volumes(_) => false,
         Thing::MountPoint(_) => {
-            let [one, other] = values("device");
-            one != other && are_kept_apart(configuration, all, ids)
+            let first_device = parameter(resources, first, "device");
+            let second_device = parameter(resources, second, "device");
+            first_device != second_device && are_kept_apart(configuration, resources, first, second)
         }
-        _ => are_kept_apart(configuration, all, ids),
+        _ => are_kept_apart(configuration, resources, first, second),
     }
+}
+
+/// The value of the parameter `name` of the primitive `id`.
+fn parameter<'a>(resources: &Resources<'a>, id: &str, name: &str) -> Option<&'a str> {
+    Parameters::of(resources.get(id)?, resources)?.get(name)
 }
 
 /// Whether constraints without rules or sets keep two primitives from ever sharing a node.
-fn are_kept_apart(configuration: &Element, all: &Resources<'_>, ids: [&str; 2]) -> bool {
+fn are_kept_apart(
+    configuration: &Element,
+    resources: &Resources<'_>,
+    first: &str,
+    second: &str,
+) -> bool {
     // Constraints may name the primitive or one of its containers.
-    let [one, other] = ids.map(|id| {
-        let contains = |resource: &Element| primitives(resource).any(|member| member == id);
-        let owners = all.iter().filter(|(_, resource)| contains(resource));
-        BTreeSet::from_iter(owners.map(|(owner, _)| *owner))
-    });
-    let section = |name| configuration.child(name).into_iter().flat_map(Element::children);
-    let prohibitions = || {
-        section("constraints").filter(|constraint| {
-            let has_role = ["role", "rsc-role", "with-rsc-role"]
-                .iter()
-                .any(|name| constraint.attr(name).is_some_and(|role| role != "Started"));
-            constraint.attr("score") == Some("-INFINITY") && !has_role
-        })
-    };
-    let names = |constraint: &Element, attribute: &str, owners: &BTreeSet<&str>| {
-        constraint.attr(attribute).is_some_and(|id| owners.contains(id))
-    };
+    let first_ids = with_containers(first, resources);
+    let second_ids = with_containers(second, resources);
 
-    let is_separated = prohibitions().any(|colocation| {
-        names(colocation, "rsc", &one) && names(colocation, "with-rsc", &other)
-            || names(colocation, "rsc", &other) && names(colocation, "with-rsc", &one)
+    let has_anti_colocation = prohibitions(configuration).any(|colocation| {
+        separates(colocation, &first_ids, &second_ids)
+            || separates(colocation, &second_ids, &first_ids)
     });
-    let is_closed_to_one = |node: &Element| {
-        let is_here = |location: &&Element| location.attr("node") == node.attr("uname");
-        prohibitions()
-            .filter(is_here)
-            .any(|location| names(location, "rsc", &one) || names(location, "rsc", &other))
-    };
-    is_separated || section("nodes").next().is_some() && section("nodes").all(is_closed_to_one)
+    if has_anti_colocation {
+        return true;
+    }
+
+    // Otherwise, every node has to ban at least one of the two.
+    let either_ids: BTreeSet<&str> = first_ids.union(&second_ids).copied().collect();
+    let has_nodes = section(configuration, "nodes").next().is_some();
+    has_nodes
+        && section(configuration, "nodes").all(|node| bans_any(configuration, node, &either_ids))
+}
+
+/// The IDs of a primitive and of the containers that it is in.
+fn with_containers<'a>(id: &str, resources: &Resources<'a>) -> BTreeSet<&'a str> {
+    resources
+        .iter()
+        .filter(|(_, resource)| primitives(resource).any(|member| member == id))
+        .map(|(resource_id, _)| *resource_id)
+        .collect()
+}
+
+/// The constraints with the score `-INFINITY` that are not limited to a role.
+fn prohibitions(configuration: &Element) -> impl Iterator<Item = &Element> {
+    section(configuration, "constraints").filter(|constraint| {
+        let is_limited_to_role = ["role", "rsc-role", "with-rsc-role"]
+            .iter()
+            .any(|name| constraint.attr(name).is_some_and(|role| role != "Started"));
+        constraint.attr("score") == Some("-INFINITY") && !is_limited_to_role
+    })
+}
+
+/// Whether a prohibition is a colocation of one of the resources `ids` with one of `with_ids`.
+fn separates(prohibition: &Element, ids: &BTreeSet<&str>, with_ids: &BTreeSet<&str>) -> bool {
+    refers_to(prohibition, "rsc", ids) && refers_to(prohibition, "with-rsc", with_ids)
+}
+
+/// Whether a location constraint bans one of the resources `ids` from a node.
+fn bans_any(configuration: &Element, node: &Element, ids: &BTreeSet<&str>) -> bool {
+    prohibitions(configuration)
+        .filter(|location| location.attr("node") == node.attr("uname"))
+        .any(|location| refers_to(location, "rsc", ids))
+}
+
+fn refers_to(constraint: &Element, attribute: &str, ids: &BTreeSet<&str>) -> bool {
+    constraint.attr(attribute).is_some_and(|id| ids.contains(id))
 }

@@ -1,7 +1,10 @@
 //! The main loop. One task owns the controller, feeds it inputs and performs its effects.
 //!
-//! Each duty is a part with private state. [`Driver::next_input`] lists the sources of input by priority, and
-//! [`Driver::perform`] routes each effect to its part. Work that may block runs in the [`background`].
+//! The controller does no I/O. Each kind of I/O belongs to one of the [`Parts`], which has private state. A *step*
+//! hands the controller one batch of inputs and performs the resulting effects.
+//!
+//! [`Driver::next_input`] lists the sources of input by priority, and [`Driver::perform`] routes each effect to its
+//! part. Work that may block runs in the [`background`].
 
 mod alarm;
 mod background;
@@ -88,7 +91,7 @@ pub struct Parts {
     pub planner: Planner,
     /// Persistent storage.
     pub disk: Disk,
-    /// Finds out whether that works.
+    /// Tests whether the disk can be written to.
     pub disk_probe: DiskProbe,
     /// The runtime files from which the next daemon adopts running resources.
     pub running: Running,
@@ -106,7 +109,7 @@ pub struct Parts {
     pub events: EventLog,
     /// Fetches the events of members that have joined.
     pub fetch: HistoryFetch,
-    /// What failed agents and units have printed.
+    /// Collects the output of failed agents and units.
     pub output: AgentOutput,
     /// Readiness checks, notifications and the archive of incidents.
     pub observer: Observer,
@@ -124,33 +127,30 @@ struct Driver {
     alarm: Alarm,
     /// Set when the controller has decided to exit at once.
     fatal: Option<String>,
-    /// The problems of this machine that the controller knows of.
+    /// The problems of this machine, as last reported to the controller.
     troubles: Vec<Trouble>,
+    /// Set while a run of the scheduler is overdue.
     late_plan: Option<Trouble>,
 }
 
 /// Runs until the daemon has left the cluster or cannot continue. `cib_directory` receives the final checkpoint.
 pub async fn run(controller: Controller, parts: Parts, cib_directory: PathBuf) -> End {
-    let (started, alarm) = (Instant::now(), Alarm::new());
     let mut driver = Driver {
         controller,
         parts,
-        started,
-        alarm,
+        started: Instant::now(),
+        alarm: Alarm::new(),
         fatal: None,
         troubles: Vec::new(),
         late_plan: None,
     };
+
     let end = loop {
-        let step = match driver.next_input().await {
-            Ok(Some(input)) => driver.step(input),
-            Ok(None) => Ok(()),
-            Err(end) => Err(end),
-        };
-        if let Err(end) = step {
+        if let Err(end) = driver.handle_next_input().await {
             break end;
         }
     };
+
     driver.parts.events.record_end(&end);
     if end == End::Clean {
         driver.parts.disk.checkpoint(cib_directory).await;
@@ -158,16 +158,27 @@ pub async fn run(controller: Controller, parts: Parts, cib_directory: PathBuf) -
     end
 }
 
+// In these methods, `Err(End)` ends the main loop. That includes an orderly exit.
 impl Driver {
+    /// One iteration of the main loop.
+    async fn handle_next_input(&mut self) -> Result<(), End> {
+        if let Some(input) = self.next_input().await? {
+            self.step(input)?;
+        }
+        Ok(())
+    }
+
     /// Waits until something happens. Returns `None` if that does not concern the controller.
     async fn next_input(&mut self) -> Result<Option<Input>, End> {
-        let held = self.parts.clients.held_until(self.started.elapsed());
-        let wake = self.controller.wake_at().into_iter().chain(held).min();
-        self.alarm.set(wake.map(|at| self.started + at));
+        // Wake up for the controller's next timer, or when client requests are no longer held back for group commit.
+        let clients_held_until = self.parts.clients.held_until(self.started.elapsed());
+        let wake_at = self.controller.wake_at().into_iter().chain(clients_held_until).min();
+        self.alarm.set(wake_at.map(|offset| self.started + offset));
+
         let Parts { group, results, remotes, disk, completions, clients, supervision, .. } =
             &mut self.parts;
         let (heartbeat, notices) = supervision.split();
-        Ok(tokio::select! {
+        let input = tokio::select! {
             biased;
             // These two come first, so that a busy loop is not mistaken for a hung disk or a hung daemon.
             Some(stored) = disk.next_report() => Some(stored),
@@ -175,24 +186,18 @@ impl Driver {
             input = group.next() => return self.on_group(input),
             Some(result) = results.recv() => Some(Input::Operation(Box::new(result))),
             Some(completion) = completions.recv() => {
-                // A client that has repaired something must not find the problem after its answer.
+                // Update the problems first: a client that has repaired one must not see it again after the reply.
                 self.report_troubles()?;
                 self.on_completion(completion)?
             }
             Some(input) = remotes.recv() => Some(input),
-            Some(request) = clients.recv(), if held.is_none() => {
+            Some(request) = clients.recv(), if clients_held_until.is_none() => {
                 self.parts.clients.accept(request, self.parts.group.engine(), self.started.elapsed())
             }
-            notice = notices.next() => Some(match notice {
-                SupervisionInput::Stop => Input::Stop,
-                SupervisionInput::Watchdog(watchdog) => {
-                    self.parts.group.engine().set_watchdog(watchdog.armed);
-                    Input::Watchdog(watchdog)
-                }
-                SupervisionInput::Stalled(stall) => Input::Share(Box::new(self.parts.events.stalled(stall))),
-            }),
+            notice = notices.next() => Some(self.on_supervision(notice)),
             () = self.alarm.rings() => Some(Input::Tick),
-        })
+        };
+        Ok(input)
     }
 
     /// Hands one batch of inputs to the controller, and performs the effects.
@@ -203,74 +208,97 @@ impl Driver {
             self.perform(effect);
         }
         self.flush();
+
         let is_view_withheld = self.parts.group.engine().withholds_view();
         self.parts.supervision.set_health(self.controller.health_with(is_view_withheld));
+
         if let Some(reason) = self.fatal.take() {
             return Err(End::Failed(reason));
         }
         if self.parts.group.is_overloaded() {
-            return Err(End::Failed(
-                "too many messages are waiting to be sent to the cluster".into(),
-            ));
+            let reason = "too many messages are waiting to be sent to the cluster";
+            return Err(End::Failed(reason.into()));
         }
         Ok(())
     }
 
     /// Adds already queued inputs of the same kind, so that their consequences are evaluated once.
     fn batch(&mut self, first: Input) -> Vec<Input> {
-        let Parts { group, clients, results, remotes, .. } = &mut self.parts;
         let mut inputs = vec![first];
-        while inputs.len() < MAX_BATCH {
-            let next = match inputs.last() {
-                Some(Input::Message { .. }) => {
-                    group.try_message().map(|(from, data)| Input::Message { from, data })
-                }
-                Some(Input::Client { .. }) => clients.try_recv().and_then(|request| {
-                    clients.accept(request, group.engine(), self.started.elapsed())
-                }),
-                Some(Input::Operation(_)) => {
-                    results.try_recv().ok().map(|result| Input::Operation(Box::new(result)))
-                }
-                Some(Input::Remote { .. }) => remotes.try_recv(),
-                _ => None,
-            };
-            let Some(next) = next else { break };
+        while inputs.len() < MAX_BATCH
+            && let Some(previous) = inputs.last()
+            && let Some(next) = self.queued_input_like(previous)
+        {
             inputs.push(next);
         }
         inputs
     }
 
+    /// Takes an input that is already waiting at the source of `previous`, if inputs of that kind are batched.
+    fn queued_input_like(&mut self, previous: &Input) -> Option<Input> {
+        let Parts { group, clients, results, remotes, .. } = &mut self.parts;
+        match previous {
+            Input::Message { .. } => {
+                let (from, data) = group.try_message()?;
+                Some(Input::Message { from, data })
+            }
+            Input::Client { .. } => {
+                let request = clients.try_recv()?;
+                clients.accept(request, group.engine(), self.started.elapsed())
+            }
+            Input::Operation(_) => {
+                let result = results.try_recv().ok()?;
+                Some(Input::Operation(Box::new(result)))
+            }
+            Input::Remote { .. } => remotes.try_recv(),
+            _ => None,
+        }
+    }
+
+    /// Does the periodic work of the parts. Returns the machine's load, if it is known, as the next input.
     fn every_second(&mut self) -> Result<Option<Input>, End> {
         self.parts.scores.follow(self.controller.replica().cib());
         self.parts.lone_writers.every_second(&self.controller);
         self.parts.configuration.poll_peers();
+
         if let Some(error) = self.parts.disk_probe.every_second() {
             self.step(Input::Stored(Err(error)))?;
         }
-        let offset = crm_core::rules::Moment::now().offset;
-        if offset != self.controller.utc_offset_s() {
-            self.step(Input::UtcOffset(offset))?;
+
+        let utc_offset_s = crm_core::rules::Moment::now().offset;
+        if utc_offset_s != self.controller.utc_offset_s() {
+            self.step(Input::UtcOffset(utc_offset_s))?;
         }
+
         self.late_plan = self.parts.planner.every_second();
         self.report_troubles()?;
+
         let Parts { events, observer, .. } = &mut self.parts;
         events.save_ledger(self.controller.observations().ledger());
-        if let Some(news) =
-            observer.every_second(&self.controller, events.alert_failures(), self.started.elapsed())
-        {
-            self.step(news)?;
+        let observer_input = observer.every_second(
+            &self.controller,
+            events.alert_failures(),
+            self.started.elapsed(),
+        );
+        if let Some(input) = observer_input {
+            self.step(input)?;
         }
+
         Ok(machine::load().map(|(percent, cores)| Input::Load { percent, cores }))
     }
 
+    /// Collects the problems of this machine from the parts, and reports them to the controller if they have changed.
     fn report_troubles(&mut self) -> Result<(), End> {
-        let Parts { configuration, disk_probe, executor, .. } = &self.parts;
+        let Parts { configuration, disk, disk_probe, executor, .. } = &self.parts;
+        let node = self.controller.local_name();
+
         let mut troubles = configuration.troubles();
-        troubles.extend(disk_probe.trouble(&self.controller.local_name()));
-        troubles.extend(self.parts.disk.trouble(&self.controller.local_name()));
+        troubles.extend(disk_probe.trouble(&node));
+        troubles.extend(disk.trouble(&node));
         troubles.extend(self.late_plan.clone());
-        troubles.extend(violations::trouble(&self.controller.local_name()));
-        troubles.extend(conditions::troubles(&self.controller.local_name(), executor.conditions()));
+        troubles.extend(violations::trouble(&node));
+        troubles.extend(conditions::troubles(&node, executor.conditions()));
+
         if troubles != self.troubles {
             self.troubles.clone_from(&troubles);
             self.step(Input::Troubles(troubles))?;
@@ -278,56 +306,84 @@ impl Driver {
         Ok(())
     }
 
+    /// Translates a signal or a notice from the supervisor into an input.
+    fn on_supervision(&mut self, notice: SupervisionInput) -> Input {
+        match notice {
+            SupervisionInput::Stop => Input::Stop,
+            SupervisionInput::Watchdog(watchdog) => {
+                self.parts.group.engine().set_watchdog(watchdog.armed);
+                Input::Watchdog(watchdog)
+            }
+            SupervisionInput::Stalled(stall) => {
+                let event = self.parts.events.stalled(stall);
+                Input::Share(Box::new(event))
+            }
+        }
+    }
+
+    /// Handles activity of the group communication engine. Returns the input for the controller, if there is one.
     fn on_group(&mut self, input: GroupInput) -> Result<Option<Input>, End> {
-        Ok(match input {
-            GroupInput::Event(Event::View(view)) => {
+        match input {
+            GroupInput::Event(event) => self.on_group_event(event),
+            GroupInput::Device(report) => {
+                self.parts.observer.on_witness(&report);
+                self.controller.device_says(report);
+                Ok(None)
+            }
+            GroupInput::Sent => Ok(None),
+            GroupInput::Left => Err(End::Clean),
+        }
+    }
+
+    fn on_group_event(&mut self, event: Event) -> Result<Option<Input>, End> {
+        match event {
+            Event::View(view) => {
                 self.parts.configuration.set_quorate(view.quorate);
                 if view.quorate {
                     self.parts.running.stamp_quorum();
                     self.parts.observer.on_quorum();
                 }
                 self.parts.fetch.on_view(&view);
-                self.controller.set_external_timeout(self.parts.group.engine().external_timeout());
-                self.controller.set_unplugged(self.parts.group.engine().is_unplugged());
-                Some(Input::View(view))
+
+                let engine = self.parts.group.engine();
+                self.controller.set_external_timeout(engine.external_timeout());
+                self.controller.set_unplugged(engine.is_unplugged());
+                Ok(Some(Input::View(view)))
             }
-            GroupInput::Event(Event::Message { from, data }) => Some(Input::Message { from, data }),
-            GroupInput::Event(Event::Gap) => Some(Input::Gap),
-            GroupInput::Event(Event::Silence(silence)) => {
+            Event::Message { from, data } => Ok(Some(Input::Message { from, data })),
+            Event::Gap => Ok(Some(Input::Gap)),
+            Event::Silence(silence) => {
                 self.parts.fetch.on_silence(&silence);
-                Some(Input::Silence(silence))
+                Ok(Some(Input::Silence(silence)))
             }
-            GroupInput::Event(Event::Counts(list)) => {
+            Event::Counts(list) => {
+                // The controller is notified after the write of cluster.conf; see `Completion::NodeListWritten`.
                 self.parts.configuration.list_in_force(list);
-                None
+                Ok(None)
             }
-            GroupInput::Event(Event::Failed(reason)) => return Err(End::Failed(reason)),
-            GroupInput::Device(report) => {
-                self.parts.observer.on_witness(&report);
-                self.controller.device_says(report);
-                None
-            }
-            GroupInput::Sent => None,
-            GroupInput::Left => return Err(End::Clean),
-        })
+            Event::Failed(reason) => Err(End::Failed(reason)),
+        }
     }
 
+    /// Handles the result of background work. Returns the input for the controller, if there is one.
     fn on_completion(&mut self, completion: Completion) -> Result<Option<Input>, End> {
         let Parts { configuration, events, observer, .. } = &mut self.parts;
-        Ok(match completion {
+        let input = match completion {
             Completion::Input(input) => Some(input),
             Completion::ConfigRead(reply, read) => {
-                Some(Input::Found(Box::new(configuration.reload(reply, *read))))
+                let finding = configuration.reload(reply, *read);
+                Some(Input::Found(Box::new(finding)))
             }
-            Completion::NodeListPrepared(prepared) => {
-                match *prepared {
+            Completion::NodeListPrepared(outcome) => {
+                match *outcome {
                     Ok(prepared) => {
                         self.controller.follow_conf(&prepared.conf);
                         configuration.apply_node_list(prepared);
                     }
-                    Err(why) => events.membership_failure(&format!(
-                        "the new node list cannot be applied here: {why}"
-                    )),
+                    Err(why) => {
+                        let text = format!("the new node list cannot be applied here: {why}");
+                        events.membership_failure(&text);
+                    }
                 }
                 None
             }
@@ -347,15 +403,22 @@ impl Driver {
             }
             Completion::Observed(result) => {
                 let inputs = observer.on_result(*result, &self.controller, self.started.elapsed());
-                inputs.into_iter().try_for_each(|input| self.step(input))?;
+                for input in inputs {
+                    self.step(input)?;
+                }
                 None
             }
-        })
+        };
+        Ok(input)
     }
 
+    /// Routes an effect to the part that performs it.
     fn perform(&mut self, effect: Effect) {
-        let (parts, controller) = (&mut self.parts, &self.controller);
+        let parts = &mut self.parts;
+        let controller = &self.controller;
+
         match effect {
+            // Messages and membership.
             Effect::Send(message) => parts.group.queue(message),
             Effect::DeclareDead(node) => parts.group.engine().declare_dead(node),
             Effect::PresumeDead(node) => parts.group.engine().presume_dead(node),
@@ -365,9 +428,11 @@ impl Driver {
             Effect::YieldVote(yields) => parts.group.yield_vote(yields),
             Effect::SetNodes(list) => parts.configuration.prepare_node_list(list),
 
-            Effect::Execute(operation) => parts
-                .executor
-                .execute(drbd::with_fenced_nodes(*operation, self.controller.replica().cib())),
+            // Resource agents and fence agents.
+            Effect::Execute(operation) => {
+                let operation = drbd::with_fenced_nodes(*operation, controller.replica().cib());
+                parts.executor.execute(operation);
+            }
             Effect::Cancel { resource, action, interval } => {
                 parts.executor.cancel(&resource, &action, interval);
             }
@@ -380,6 +445,7 @@ impl Driver {
             Effect::EndFenceDelay(job) => parts.fencer.end_delay(job),
             Effect::QueryPower(query) => parts.fencer.query(*query),
 
+            // The scheduler.
             Effect::Plan { generation, cib, now_s } => parts.planner.start(generation, cib, now_s),
             Effect::KeepInput { generation, series, number } => {
                 if let Some((cib, now_s)) = parts.planner.take_input(generation) {
@@ -387,6 +453,7 @@ impl Driver {
                 }
             }
 
+            // Storage.
             Effect::Store(entry) => {
                 parts.disk.queue(controller.replica(), |replica| Job::Append(entry, replica));
             }
@@ -404,6 +471,7 @@ impl Driver {
             }
             Effect::Save { name, text } => parts.running.save(name, text.as_deref()),
 
+            // Requests of clients and of other members.
             Effect::Reply(id, mut reply) => {
                 if let Reply::State(state) = &mut reply {
                     parts.add_status(state);
@@ -414,6 +482,7 @@ impl Driver {
                 parts.queries.start(to, inquiry, controller, parts.configuration.keys());
             }
 
+            // Events, alerts and the log.
             Effect::Event(event) => {
                 parts.observer.on_event(&event, self.started.elapsed());
                 parts.events.record(*event);
@@ -422,6 +491,7 @@ impl Driver {
             Effect::Alert(news) => parts.events.alert(controller.replica().cib(), &news),
             Effect::Warn(text) => tracing::warn!("{text}"),
 
+            // Supervision and exit.
             Effect::Guard(instruction) => parts.supervision.instruct(instruction),
             Effect::GiveUp { reason, reboot } => {
                 if reboot {
@@ -444,6 +514,8 @@ impl Driver {
         self.parts.disk.flush();
     }
 
+    /// Begins an orderly exit. The loop continues until [`GroupInput::Left`] arrives. `back_within` is set for a
+    /// restart.
     fn leave(&mut self, back_within: Option<Duration>) {
         self.flush();
         self.parts.supervision.announce_exit(back_within);

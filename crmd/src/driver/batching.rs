@@ -8,44 +8,61 @@ use std::time::Duration;
 
 use crmd_core::controller::RequestId;
 
-/// A change that takes longer is stuck, and must not hold up the others.
+/// The longest that a batch holds back new requests. A change that takes longer is stuck, and must not delay the
+/// others.
 const MAX_WAIT: Duration = Duration::from_millis(10);
 
-/// Clients that were answered together send their next commits one by one. The batch waits so long for them, or the
-/// first one would have the disks to itself.
+/// How long requests are still held back after a large batch has been answered. Its clients send their next commits one
+/// by one, and without this wait the first of them would form a batch alone.
 const REGROUP: Duration = Duration::from_millis(1);
-/// With fewer commits in a batch, the wait would cost more than it saves.
+
+/// The number of commits from which a batch is large. After a smaller one, [`REGROUP`] would cost more than it saves.
 const MIN_COMMITS: usize = 4;
 
-/// The unanswered changes of the current batch.
+/// Whether a change has to be written to disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChangeKind {
+    /// A commit or an update of a permanent attribute, which is written to disk.
+    Commit,
+    /// An update of a transient attribute, which is not.
+    Transient,
+}
+
+/// The changes that the controller has accepted together.
 #[derive(Debug, Default)]
 pub struct Batch {
-    open: BTreeSet<RequestId>,
-    /// How many of the changes go to the disk.
+    unanswered: BTreeSet<RequestId>,
+    /// How many of the changes go to the disk, including the answered ones.
     commits: usize,
-    until: Duration,
+    /// New requests wait until this time.
+    hold_until: Duration,
 }
 
 impl Batch {
     /// Records that the controller has accepted a change.
-    pub fn add(&mut self, change: RequestId, is_commit: bool, now: Duration) {
-        if self.open.is_empty() || now >= self.until {
-            *self = Batch { until: now + MAX_WAIT, ..Batch::default() };
+    pub fn add(&mut self, change: RequestId, kind: ChangeKind, now: Duration) {
+        let starts_new_batch = self.unanswered.is_empty() || now >= self.hold_until;
+        if starts_new_batch {
+            *self = Batch { hold_until: now + MAX_WAIT, ..Batch::default() };
         }
-        self.open.insert(change);
-        self.commits += usize::from(is_commit);
+
+        self.unanswered.insert(change);
+        if kind == ChangeKind::Commit {
+            self.commits += 1;
+        }
     }
 
     /// Records that the controller has answered a request.
     pub fn answered(&mut self, request: RequestId, now: Duration) {
-        if self.open.remove(&request) && self.open.is_empty() {
-            self.until = if self.commits >= MIN_COMMITS { now + REGROUP } else { now };
+        let was_in_batch = self.unanswered.remove(&request);
+        if was_in_batch && self.unanswered.is_empty() {
+            self.hold_until = if self.commits >= MIN_COMMITS { now + REGROUP } else { now };
         }
     }
 
-    /// The latest time until which new requests wait, if they do.
+    /// The latest time until which new requests wait, or `None` if they are accepted at once.
     pub fn holds_until(&self, now: Duration) -> Option<Duration> {
-        (now < self.until).then_some(self.until)
+        (now < self.hold_until).then_some(self.hold_until)
     }
 }
 
@@ -56,22 +73,22 @@ mod tests {
     #[test]
     fn requests_wait_for_answers_but_not_for_a_change_that_is_stuck() {
         let mut batch = Batch::default();
-        batch.add(RequestId(1), true, Duration::ZERO);
-        batch.add(RequestId(2), true, Duration::ZERO);
+        batch.add(RequestId(1), ChangeKind::Commit, Duration::ZERO);
+        batch.add(RequestId(2), ChangeKind::Commit, Duration::ZERO);
         batch.answered(RequestId(1), Duration::ZERO);
         assert_eq!(batch.holds_until(Duration::ZERO), Some(MAX_WAIT));
         assert_eq!(batch.holds_until(MAX_WAIT), None);
-        batch.add(RequestId(3), true, MAX_WAIT);
+        batch.add(RequestId(3), ChangeKind::Commit, MAX_WAIT);
         batch.answered(RequestId(3), MAX_WAIT);
         assert_eq!(batch.holds_until(MAX_WAIT), None);
     }
 
     #[test]
     fn a_crowd_of_committing_clients_is_waited_for() {
-        for (is_commit, until) in [(true, Some(REGROUP)), (false, None)] {
+        for (kind, until) in [(ChangeKind::Commit, Some(REGROUP)), (ChangeKind::Transient, None)] {
             let mut batch = Batch::default();
             let requests = || (0..MIN_COMMITS as u64).map(RequestId);
-            requests().for_each(|id| batch.add(id, is_commit, Duration::ZERO));
+            requests().for_each(|id| batch.add(id, kind, Duration::ZERO));
             requests().for_each(|id| batch.answered(id, Duration::ZERO));
             assert_eq!(batch.holds_until(Duration::ZERO), until);
         }

@@ -7,7 +7,7 @@ use crm_core::cib::Element;
 use crmd_core::controller::{Input, Reply, Request, RequestId};
 use tokio::sync::{mpsc, oneshot};
 
-use super::batching::Batch;
+use super::batching::{Batch, ChangeKind};
 use crate::engine::Engine;
 use crate::server::{SocketMode, ToController};
 
@@ -18,8 +18,11 @@ const SWEEP_INTERVAL: u64 = 256;
 pub struct Clients {
     requests: mpsc::Receiver<ToController>,
     socket: SocketMode,
+    /// Where to send the reply to each unanswered request.
     open: BTreeMap<RequestId, oneshot::Sender<Reply>>,
+    /// The ID of the latest request.
     last_id: u64,
+    /// The changes in flight, for group commit.
     batch: Batch,
 }
 
@@ -39,6 +42,7 @@ impl Clients {
         self.requests.recv().await
     }
 
+    /// The next request, if it is already queued.
     pub(super) fn try_recv(&mut self) -> Option<ToController> {
         self.requests.try_recv().ok()
     }
@@ -51,28 +55,34 @@ impl Clients {
         engine: &dyn Engine,
         now: Duration,
     ) -> Option<Input> {
-        let (request, reply) = match request {
-            ToController::Stop => return Some(Input::Stop),
+        match request {
+            ToController::Stop => Some(Input::Stop),
             ToController::Restart(within, reply) => {
                 let verdict = engine.prepare_restart();
-                let input = verdict.is_ok().then_some(Input::Restart { within });
+                let may_restart = verdict.is_ok();
                 let _ = reply.send(verdict);
-                return input;
+                may_restart.then_some(Input::Restart { within })
             }
-            ToController::Request(request, reply) => (request, reply),
-        };
-        if self.last_id.is_multiple_of(SWEEP_INTERVAL) {
-            self.open.retain(|_, reply| !reply.is_closed());
+            ToController::Request(request, reply) => {
+                let id = self.register(reply);
+                if let Some(kind) = change_kind(&request) {
+                    self.batch.add(id, kind, now);
+                }
+                Some(Input::Client { id, request })
+            }
         }
+    }
+
+    /// Assigns an ID to a request, and keeps the channel for its reply.
+    fn register(&mut self, reply: oneshot::Sender<Reply>) -> RequestId {
+        if self.last_id.is_multiple_of(SWEEP_INTERVAL) {
+            self.open.retain(|_, sender| !sender.is_closed());
+        }
+
         self.last_id += 1;
         let id = RequestId(self.last_id);
         self.open.insert(id, reply);
-        match &request {
-            Request::Commit(_) => self.batch.add(id, true, now),
-            Request::UpdateAttribute(update) => self.batch.add(id, !update.transient, now),
-            _ => {}
-        }
-        Some(Input::Client { id, request })
+        id
     }
 
     /// Delivers a reply, unless the client has disconnected.
@@ -86,5 +96,14 @@ impl Clients {
     /// Applies `status-for-everyone` to the socket.
     pub(super) fn update_socket_mode(&mut self, cib: &Element) {
         self.socket.update(cib);
+    }
+}
+
+/// How a request counts for group commit. `None` if it is not part of a batch.
+fn change_kind(request: &Request) -> Option<ChangeKind> {
+    match request {
+        Request::UpdateAttribute(update) if update.transient => Some(ChangeKind::Transient),
+        Request::UpdateAttribute(_) | Request::Commit(_) => Some(ChangeKind::Commit),
+        _ => None,
     }
 }

@@ -15,14 +15,16 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 /// How long the final checkpoint may delay the exit.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// See the module's description.
+/// Passes writes to the storage thread and the secrets thread, and receives their reports.
 pub struct Disk {
+    /// Sends the writes of one step to the storage thread.
     storage: Sender<Vec<Job>>,
+    /// The reports of both threads.
     reports: UnboundedReceiver<Input>,
     secrets: Writer,
     /// The writes of the current step.
     jobs: Vec<Job>,
-    /// The one copy of the replica that those writes share.
+    /// The one copy of the replica that those writes share. `None` while no write is queued.
     replica: Option<Arc<Replica>>,
 }
 
@@ -32,17 +34,20 @@ impl Disk {
     /// # Errors
     /// The CIB directory is not writable, or a thread cannot be created.
     pub fn start(cib_directory: &Path, secrets_directory: PathBuf) -> Result<Disk, String> {
-        let (reporter, reports) = unbounded_channel();
-        // Sending fails only while the daemon exits.
-        let for_secrets = reporter.clone();
-        let report = move |result| drop(reporter.send(Input::Stored(result)));
-        let storage = storage::start(cib_directory.to_owned(), report)
-            .map_err(|e| format!("cannot write to {}: {e}", cib_directory.display()))?;
-        let report = move |secret, error| {
-            drop(for_secrets.send(Input::SecretStored { secret: Box::new(secret), error }))
-        };
-        let secrets = Writer::start(secrets_directory, report)
-            .map_err(|e| format!("cannot start the thread that stores secrets: {e}"))?;
+        // Sending a report fails only while the daemon exits, so that error is ignored.
+        let (storage_reporter, reports) = unbounded_channel();
+        let secrets_reporter = storage_reporter.clone();
+
+        let storage = storage::start(cib_directory.to_owned(), move |result| {
+            let _ = storage_reporter.send(Input::Stored(result));
+        })
+        .map_err(|error| format!("cannot write to {}: {error}", cib_directory.display()))?;
+
+        let secrets = Writer::start(secrets_directory, move |secret, error| {
+            let _ = secrets_reporter.send(Input::SecretStored { secret: Box::new(secret), error });
+        })
+        .map_err(|error| format!("cannot start the thread that stores secrets: {error}"))?;
+
         Ok(Disk { storage, reports, secrets, jobs: Vec::new(), replica: None })
     }
 
@@ -51,10 +56,10 @@ impl Disk {
         self.reports.recv().await
     }
 
-    /// Queues a write for the next [`Disk::flush`].
-    pub(super) fn queue(&mut self, replica: &Replica, job: impl FnOnce(Arc<Replica>) -> Job) {
+    /// Queues a write for the next [`Disk::flush`]. The replica is copied only for the first write of a step.
+    pub(super) fn queue(&mut self, replica: &Replica, make_job: impl FnOnce(Arc<Replica>) -> Job) {
         let copy = self.replica.get_or_insert_with(|| Arc::new(replica.clone()));
-        self.jobs.push(job(Arc::clone(copy)));
+        self.jobs.push(make_job(Arc::clone(copy)));
     }
 
     /// The replica that the next [`Disk::flush`] stores, if there is anything to write.
@@ -64,45 +69,61 @@ impl Disk {
 
     /// Submits the queued writes.
     pub(super) fn flush(&mut self) {
-        if self.replica.take().is_some()
-            && self.storage.send(std::mem::take(&mut self.jobs)).is_err()
-        {
+        let has_writes = self.replica.take().is_some();
+        if !has_writes {
+            return;
+        }
+
+        let jobs = std::mem::take(&mut self.jobs);
+        if self.storage.send(jobs).is_err() {
             tracing::error!("the storage thread has exited");
         }
     }
 
+    /// Submits a secret at once, without waiting for [`Disk::flush`].
     pub(super) fn store_secret(&self, secret: Secret) {
         self.secrets.store(secret);
     }
 
-    /// The warning about a secret that is only in memory.
+    /// The warning about a secret that could not be written, and is therefore only in memory.
     pub(super) fn trouble(&self, node: &str) -> Option<Trouble> {
-        self.secrets.failure().map(|(secret, error)| Trouble::SecretNotStored {
-            node: node.into(),
-            secret,
-            error,
-        })
+        let (secret, error) = self.secrets.failure()?;
+        Some(Trouble::SecretNotStored { node: node.into(), secret, error })
     }
 
-    /// Stops the storage thread, and folds the commit log into the snapshot. A failure loses nothing, but matters
-    /// before a downgrade.
+    /// Stops both threads, and folds the commit log into the snapshot. A failure loses nothing, but matters before a
+    /// downgrade.
     pub(super) async fn checkpoint(self, directory: PathBuf) {
-        let Disk { storage, mut reports, secrets, .. } = self;
-        drop((storage, secrets));
-        let work = async {
-            while reports.recv().await.is_some() {}
-            let written =
-                tokio::task::spawn_blocking(move || storage::checkpoint(&directory)).await;
-            written.map_err(|e| e.to_string())?.map_err(|e| e.to_string())
+        let Disk { storage, reports, secrets, .. } = self;
+        // Closing their queues makes the threads exit.
+        drop(storage);
+        drop(secrets);
+
+        let work = checkpoint_after_threads_exit(reports, directory);
+        let outcome = match tokio::time::timeout(CHECKPOINT_TIMEOUT, work).await {
+            Ok(outcome) => outcome,
+            Err(_) => {
+                Err(format!("the disk did not respond within {} s", CHECKPOINT_TIMEOUT.as_secs()))
+            }
         };
-        let late =
-            |_| Err(format!("the disk did not respond within {} s", CHECKPOINT_TIMEOUT.as_secs()));
-        if let Err(why) = tokio::time::timeout(CHECKPOINT_TIMEOUT, work).await.unwrap_or_else(late)
-        {
+
+        if let Err(why) = outcome {
             tracing::warn!(
                 "the final snapshot was not written: {why}. The commit log has every commit; before a downgrade, \
                  start and stop this daemon once more"
             );
         }
     }
+}
+
+async fn checkpoint_after_threads_exit(
+    mut reports: UnboundedReceiver<Input>,
+    directory: PathBuf,
+) -> Result<(), String> {
+    // The channel closes when both threads have exited.
+    while reports.recv().await.is_some() {}
+
+    let task = tokio::task::spawn_blocking(move || storage::checkpoint(&directory));
+    let written = task.await.map_err(|error| error.to_string())?;
+    written.map_err(|error| error.to_string())
 }

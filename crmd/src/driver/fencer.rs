@@ -1,4 +1,6 @@
 //! Runs fence agents on this node.
+//!
+//! A *job* is one fencing of a node. A *task* is the part of a job that uses one fence device.
 
 use crm_lrm::operation::{AgentName, ExecutionStatus};
 use crm_lrm::process::Abort;
@@ -8,18 +10,20 @@ use tokio::sync::{oneshot, watch};
 
 use super::background::Background;
 
-/// What the controller can still change about a task.
-struct Handle {
+/// Lets the controller cancel a running task, or end its delay.
+struct TaskHandle {
     job: u64,
+    /// Closed once the task has finished.
     cancel: watch::Sender<Abort>,
+    /// `None` once it has been used.
     end_delay: Option<oneshot::Sender<()>>,
 }
 
-/// See the module's description.
+/// Runs fencing tasks and power status queries in the background.
 pub struct Fencer {
     lrm: Lrm,
     background: Background,
-    tasks: Vec<Handle>,
+    tasks: Vec<TaskHandle>,
 }
 
 impl Fencer {
@@ -30,13 +34,17 @@ impl Fencer {
 
     /// Runs one device, or waits for the target's watchdog. The result arrives as [`Input::FenceDone`].
     pub(super) fn start(&mut self, task: FenceTask) {
-        let lrm = self.lrm.clone();
         let (cancel, canceled) = watch::channel(Abort::No);
         let (end_delay, delay_ended) = oneshot::channel();
+
+        // Forget the tasks that have finished.
         self.tasks.retain(|handle| !handle.cancel.is_closed());
-        self.tasks.push(Handle { job: task.job, cancel, end_delay: Some(end_delay) });
+        self.tasks.push(TaskHandle { job: task.job, cancel, end_delay: Some(end_delay) });
+
+        let lrm = self.lrm.clone();
         self.background.spawn(async move {
-            let (job, device) = (task.job, task.device.clone());
+            let job = task.job;
+            let device = task.device.clone();
             let verdict = match watchdog_wait(&task) {
                 Some(wait) => {
                     tokio::time::sleep(wait).await;
@@ -63,7 +71,7 @@ impl Fencer {
         self.abort(job, Abort::Gently);
     }
 
-    /// Also kills the one that is running.
+    /// Starts no further agent for a job, and kills its running agent.
     pub(super) fn kill(&mut self, job: u64) {
         self.abort(job, Abort::AtOnce);
     }
@@ -78,12 +86,13 @@ impl Fencer {
     pub(super) fn end_delay(&mut self, job: u64) {
         let handles = self.tasks.iter_mut().filter(|handle| handle.job == job);
         for end_delay in handles.filter_map(|handle| handle.end_delay.take()) {
-            // The receiver is gone once the delay is over.
+            // Sending fails if the delay has already expired.
             let _ = end_delay.send(());
         }
     }
 }
 
+/// Checks that the task's device is suitable, waits for the task's delay, and runs the agent.
 async fn run_device(
     lrm: &Lrm,
     task: FenceTask,
@@ -100,6 +109,7 @@ async fn run_device(
         "off" => FenceAction::Off,
         _ => FenceAction::Reboot,
     };
+
     if action == FenceAction::On && !lrm.knows(&device, action).await {
         return FenceVerdict::Unusable(format!("{} cannot power nodes on", device.agent));
     }
@@ -107,10 +117,12 @@ async fn run_device(
         let text = format!("{} acts only on the node that it is about", device.agent);
         return FenceVerdict::Unusable(text);
     }
-    // It would give the node its access back before the node has been reset.
+    // Such a device would restore the node's access before the node has been reset.
     if task.ends_reboot && lrm.unfences_automatically(&device).await {
         return FenceVerdict::Unusable(format!("{} unfences a node when it is back", device.agent));
     }
+
+    // Ask the device whether it can fence this target.
     if task.check {
         match lrm.can_fence(&device, &task.target, task.timeout).await {
             Ok(true) => {}
@@ -120,26 +132,31 @@ async fn run_device(
             }
         }
     }
-    // After the checks: a device that declines must not delay the next one, which would undo the other side's head start.
+
+    // The delay comes after the checks. It gives the other partition a head start, which would be undone if a device
+    // that declines also delayed the next one.
     tokio::select! {
-        Ok(_) = canceled.wait_for(|order| *order != Abort::No) => return FenceVerdict::Canceled,
+        Ok(_) = canceled.wait_for(|abort| *abort != Abort::No) => return FenceVerdict::Canceled,
         Ok(()) = delay_ended => {}
         () = tokio::time::sleep(task.delay) => {}
     }
-    verdict(lrm.fence_unless(&device, action, &task.target, task.timeout, canceled).await)
+
+    let result = lrm.fence_unless(&device, action, &task.target, task.timeout, canceled).await;
+    verdict(result)
 }
 
+/// Translates the result of a fence agent for the controller.
 fn verdict(result: FenceResult) -> FenceVerdict {
+    if result.confirmed() {
+        return FenceVerdict::Done;
+    }
+
+    let may_repeat = result.is_retry_deferred;
+    let was_slow = result.status == ExecutionStatus::Timeout || may_repeat;
     match result.status {
-        _ if result.confirmed() => FenceVerdict::Done,
         ExecutionStatus::Cancelled => FenceVerdict::Canceled,
         ExecutionStatus::NotInstalled => FenceVerdict::Unusable(result.reason),
-        status if status == ExecutionStatus::Timeout || result.is_retry_deferred => {
-            FenceVerdict::FailedSlowly {
-                reason: result.reason,
-                may_repeat: result.is_retry_deferred,
-            }
-        }
+        _ if was_slow => FenceVerdict::FailedSlowly { reason: result.reason, may_repeat },
         _ => FenceVerdict::Failed(result.reason),
     }
 }

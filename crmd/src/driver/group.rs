@@ -25,15 +25,17 @@ pub(super) enum GroupInput {
     Left,
 }
 
-/// See the module's description.
+/// Receives the engine's events and the quorum device's reports, and sends the controller's messages.
 pub struct Group {
     engine: Arc<dyn Engine>,
     events: Box<dyn EventStream>,
+    /// The client of the quorum device, if the cluster has one.
     device: Option<Box<dyn DeviceClient>>,
     /// Messages that the engine has not accepted yet.
     outbox: VecDeque<Bytes>,
     /// The event that ended a batch of messages. It is delivered next.
     peeked: Option<Event>,
+    /// Set by [`Group::leave`]. The end of the event stream is then expected, and not a failure.
     is_leaving: bool,
 }
 
@@ -47,29 +49,33 @@ impl Group {
         &*self.engine
     }
 
+    /// Sets whether this node yields the quorum device's vote to another partition. Does nothing without a device.
     pub(super) fn yield_vote(&self, yields: bool) {
         if let Some(device) = &self.device {
             device.set_yielding(yields);
         }
     }
 
-    /// Waits for the engine. Cancel-safe.
+    /// Waits until the engine delivers an event or accepts a queued message, or the quorum device reports. Cancel-safe.
     pub(super) async fn next(&mut self) -> GroupInput {
         if let Some(event) = self.peeked.take() {
             return GroupInput::Event(event);
         }
-        let send = async {
+
+        // Without a queued message or without a device, the corresponding future never completes.
+        let send_oldest = async {
             match self.outbox.front() {
                 Some(message) => self.engine.send(message.clone()).await,
                 None => pending().await,
             }
         };
-        let report = async {
+        let device_report = async {
             match &mut self.device {
                 Some(device) => device.next().await,
                 None => pending().await,
             }
         };
+
         tokio::select! {
             biased;
             event = self.events.recv() => match event {
@@ -77,20 +83,22 @@ impl Group {
                 None if self.is_leaving => GroupInput::Left,
                 None => GroupInput::Event(Event::Failed("the ring has stopped".into())),
             },
-            sent = send => {
+            sent = send_oldest => {
                 self.outbox.pop_front();
                 if sent == Err(SendError::TooLarge) {
                     log_oversized();
                 }
                 GroupInput::Sent
             }
-            report = report => GroupInput::Device(report),
+            report = device_report => GroupInput::Device(report),
         }
     }
 
-    /// The next event, if it is already queued and is a message.
+    /// Takes the sender and the data of the next event, if that is already queued and is a message. Any other event is
+    /// kept for [`Group::next`].
     pub(super) fn try_message(&mut self) -> Option<(NodeId, Bytes)> {
-        match self.peeked.take().or_else(|| self.events.try_recv()) {
+        let next_event = self.peeked.take().or_else(|| self.events.try_recv());
+        match next_event {
             Some(Event::Message { from, data }) => Some((from, data)),
             other => {
                 self.peeked = other;
@@ -112,6 +120,7 @@ impl Group {
         }
     }
 
+    /// Whether so many messages are waiting that the daemon has to exit.
     pub(super) fn is_overloaded(&self) -> bool {
         self.outbox.len() > MAX_OUTBOX
     }

@@ -1,8 +1,15 @@
-//! cluster.conf follows the node list of the running cluster.
+//! Writes changes of the running cluster's node list to cluster.conf, in a way that survives a crash.
 //!
-//! A list that was ordered is first written beside the state (`cluster.conf.next`). It takes the place
-//! of the file only when the ring says that it counts. If the daemon dies in between, the next one
-//! finds out from the ring's own state whether it does.
+//! Every node list has an ID, which grows with each change. A new list is *in force* once the ring has adopted it for
+//! counting votes. cluster.conf must not have the list before then, so a change takes two steps:
+//!
+//! 1. [`prepare`] writes the future cluster.conf to the *pending file*, `cluster.conf.next` in the state directory.
+//! 2. [`finish`] copies the pending file to cluster.conf when the ring reports that the list is in force.
+//!
+//! If the daemon dies between the steps, the next one calls [`recover`], which consults the ring's stored state.
+//!
+//! cluster.conf may be managed by an external tool, as when it is a link to corosync.conf. Such a tool does not write
+//! the list's ID, so the ID is also recorded in the state directory; see [`list_record`].
 
 use std::path::{Path, PathBuf};
 
@@ -12,86 +19,124 @@ use crmd_core::controller::Listing;
 use crmd_core::files;
 use crmd_core::nodelist::{Recovery, recovery, with_listing};
 
-/// A list that is ready for the ring.
+/// The permissions of the pending file.
+const PENDING_FILE_MODE: u32 = 0o644;
+
+/// A node list that is in the pending file, and can be passed to the ring.
 #[derive(Debug)]
 pub struct Prepared {
-    /// What cluster.conf will say.
+    /// The future content of cluster.conf.
     pub conf: ClusterConf,
-    /// The same for the ring.
+    /// Its nodes with resolved addresses, for the ring.
     pub nodes: Nodes,
 }
 
-fn next(state: &Path) -> PathBuf {
-    state.join("cluster.conf.next")
-}
-
-/// Puts a node list into the text of cluster.conf and stores that beside the state. Resolves names.
-///
-/// # Errors
-/// In words; cluster.conf is as it was.
-pub fn prepare(config: &Path, state: &Path, list: &Listing) -> Result<Prepared, String> {
-    let shown = config.display().to_string();
-    let present = ClusterConf::from_bytes(&shown, &files::read_own(config)?.content)?;
-    let conf = with_listing(&present, list)?;
-    let nodes = Nodes::new(&conf).map_err(|e| e.to_string())?;
-    let next = next(state);
-    crm_text::atomic::put(&next, conf.text().as_bytes(), 0o644)
-        .map_err(|e| format!("{}: {e}", next.display()))?;
-    Ok(Prepared { conf, nodes })
-}
-
-/// cluster.conf, with the number of its node list also if a tool has written the file without one.
+/// Reads cluster.conf. If an external tool has written it without the ID of its node list, adds the recorded ID.
 ///
 /// # Errors
 /// The file cannot be read, or is invalid.
-pub fn load(config: &Path, state: &Path) -> Result<ClusterConf, String> {
-    let content = files::read_own(config)?.content;
-    let conf = ClusterConf::from_bytes(&config.display().to_string(), &content)?;
-    Ok(list_record::numbered(conf, state))
+pub fn load(conf_path: &Path, state_dir: &Path) -> Result<ClusterConf, String> {
+    let conf = read_conf(conf_path)?;
+    Ok(list_record::numbered(conf, state_dir))
 }
 
-/// The list counts: it is that of cluster.conf now. A tool's file that has these nodes stays as it is.
+/// The first step of a change: writes the pending file, which is cluster.conf with the new node list. Resolves host
+/// names, so it may block.
 ///
 /// # Errors
-/// In words. The next start tries again.
-pub fn finish(config: &Path, state: &Path) -> Result<(), String> {
-    let next = next(state);
-    let text = std::fs::read(&next).map_err(|e| format!("{}: {e}", next.display()))?;
-    let wanted = ClusterConf::from_bytes("cluster.conf", &text)?;
-    list_record::store(&wanted, state)?;
+/// A file cannot be read or written, or the list is unusable. cluster.conf is unchanged.
+pub fn prepare(conf_path: &Path, state_dir: &Path, list: &Listing) -> Result<Prepared, String> {
+    let current = read_conf(conf_path)?;
+    let conf = with_listing(&current, list)?;
+    let nodes = Nodes::new(&conf).map_err(|error| error.to_string())?;
 
-    let is_current = load(config, state).is_ok_and(|present| present.list == wanted.list);
-    if !(is_current && crate::adopt::is_from_tool(config, state)) {
-        crm_text::atomic::replace(config, &text, false)
-            .map_err(|e| format!("{}: {e}", config.display()))?;
+    let pending_path = pending_path(state_dir);
+    crm_text::atomic::put(&pending_path, conf.text().as_bytes(), PENDING_FILE_MODE)
+        .map_err(|error| file_error(&pending_path, error))?;
+    Ok(Prepared { conf, nodes })
+}
+
+/// The second step, once the list is in force: copies the pending file to cluster.conf, and removes it. A cluster.conf
+/// that an external tool manages is left alone if it already has these nodes.
+///
+/// # Errors
+/// A file cannot be read or written. The next start of the daemon tries again.
+pub fn finish(conf_path: &Path, state_dir: &Path) -> Result<(), String> {
+    let pending_path = pending_path(state_dir);
+    let pending_text =
+        std::fs::read(&pending_path).map_err(|error| file_error(&pending_path, error))?;
+    let pending = ClusterConf::from_bytes("cluster.conf", &pending_text)?;
+
+    // Record the ID first, so that `load` recognizes a tool's file that has the same nodes.
+    list_record::store(&pending, state_dir)?;
+    let has_new_list = load(conf_path, state_dir).is_ok_and(|current| current.list == pending.list);
+    let is_updated_by_tool = has_new_list && crate::adopt::is_from_tool(conf_path, state_dir);
+
+    if !is_updated_by_tool {
+        let is_private = false;
+        crm_text::atomic::replace(conf_path, &pending_text, is_private)
+            .map_err(|error| file_error(conf_path, error))?;
     }
-    std::fs::remove_file(&next).map_err(|e| format!("{}: {e}", next.display()))
+
+    std::fs::remove_file(&pending_path).map_err(|error| file_error(&pending_path, error))
 }
 
-/// At a start: finishes what an earlier daemon has begun, if it counts by now. Gives the list that this
-/// node has agreed to and that does not count yet.
+/// Handles a pending file that an earlier daemon has left behind. Called at startup.
+///
+/// - If its list is in force, the change is finished.
+/// - If this node has agreed to the list, but it is not in force yet, the file stays and its content is returned.
+/// - Otherwise the file is removed.
 ///
 /// # Errors
-/// In words: a file cannot be written.
-pub fn recover(config: &Path, state: &Path) -> Result<Option<ClusterConf>, String> {
-    let read = |path: &Path| {
-        let bytes = std::fs::read(path).ok()?;
-        ClusterConf::from_bytes("cluster.conf", &bytes).ok()
-    };
-    if !next(state).exists() {
+/// A file cannot be written or removed.
+pub fn recover(conf_path: &Path, state_dir: &Path) -> Result<Option<ClusterConf>, String> {
+    let pending_path = pending_path(state_dir);
+    if !pending_path.exists() {
         return Ok(None);
     }
-    if let (Some(wanted), Some(present)) = (read(&next(state)), read(config)) {
-        // On Corosync the prepared file itself is this node's agreement.
-        let agreed = present.engine == EngineKind::Corosync || has_agreed_to(state, wanted.list);
-        match recovery(present.list, wanted.list, list_that_counts(state), agreed) {
-            Recovery::Finish => return finish(config, state).map(|()| None),
-            Recovery::Continue => return Ok(Some(wanted)),
-            Recovery::Discard => {}
-        }
+
+    let pending = read_if_valid(&pending_path);
+    let current = read_if_valid(conf_path);
+    let (Some(pending), Some(current)) = (pending, current) else {
+        discard(&pending_path)?;
+        return Ok(None);
+    };
+
+    // On Corosync, the pending file itself is this node's agreement.
+    let has_agreed =
+        current.engine == EngineKind::Corosync || has_agreed_to(state_dir, pending.list);
+    let list_in_force = list_that_counts(state_dir);
+
+    match recovery(current.list, pending.list, list_in_force, has_agreed) {
+        Recovery::Continue => return Ok(Some(pending)),
+        Recovery::Finish => finish(conf_path, state_dir)?,
+        Recovery::Discard => discard(&pending_path)?,
     }
-    std::fs::remove_file(next(state)).map_err(|e| e.to_string())?;
     Ok(None)
+}
+
+fn pending_path(state_dir: &Path) -> PathBuf {
+    state_dir.join("cluster.conf.next")
+}
+
+fn discard(pending_path: &Path) -> Result<(), String> {
+    std::fs::remove_file(pending_path).map_err(|error| error.to_string())
+}
+
+/// Reads cluster.conf as it is written, without the recorded ID of its node list.
+fn read_conf(conf_path: &Path) -> Result<ClusterConf, String> {
+    let content = files::read_own(conf_path)?.content;
+    ClusterConf::from_bytes(&conf_path.display().to_string(), &content)
+}
+
+/// Reads cluster.conf or the pending file. Returns `None` if it is unreadable or invalid.
+fn read_if_valid(path: &Path) -> Option<ClusterConf> {
+    let content = std::fs::read(path).ok()?;
+    ClusterConf::from_bytes("cluster.conf", &content).ok()
+}
+
+fn file_error(path: &Path, error: impl std::fmt::Display) -> String {
+    format!("{}: {error}", path.display())
 }
 
 #[cfg(test)]
@@ -146,7 +191,7 @@ mod tests {
         assert_eq!((prepared.nodes.peers.len(), read()), (2, TEXT.to_string()));
         // Nobody has agreed.
         assert_eq!(recover(&config, &state), Ok(None));
-        assert!(read() == TEXT && !next(&state).exists());
+        assert!(read() == TEXT && !pending_path(&state).exists());
         // All have.
         prepare(&config, &state, &listing).unwrap();
         let known = |how| format!("electorates 1\n{how} 7.1.1 2 0 1 1:1,2:1 7.1\n");

@@ -1,83 +1,138 @@
-//! Whether this machine may go on living: a state machine without clock and devices.
+//! Decides whether the supervisor may feed the watchdog. This is a state machine without a clock or devices.
 //!
-//! It may as long as most of its disks can be read, or its daemon says that it has quorum. The others
-//! count on it that a machine without either is reset after a bounded time: with a time-out T of the
-//! watchdog, at most 1.8 T after it was proved last that it may live.
+//! A watchdog that is not fed for its timeout T resets the node. It is fed only while there is recent *evidence* that
+//! the node may keep running:
+//!
+//! - a majority of the SBD disks could be read, and had no fencing request for this node, or
+//! - the daemon has reported that it has quorum. With disks, this counts only if the settings allow it.
+//!
+//! Peers rely on a node without evidence being reset at most 1.8 T after its last evidence. That bound holds because
+//! evidence expires after 0.6 T, and the watchdog fires T after the last feed.
 
 use std::time::Duration;
 
 use crate::slots::is_majority;
 
-/// What follows for the watchdog.
+/// What the supervisor has to do with the watchdog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is fed.
+    /// Feed it.
     Feed,
-    /// It is not. Unless that changes soon it resets the machine.
+    /// Do not feed it. Unless new evidence arrives soon, it resets the node.
     Starve,
-    /// The machine should have been reset already. Others may run its services, so it has to end.
+    /// The node is overdue for its reset. Peers may already run its services, so it must go down.
     End,
 }
 
-/// What speaks for the machine, each with the time at which it did so last.
+/// The latest evidence that the node may keep running. All times are readings of one monotonic clock.
 #[derive(Clone, Debug)]
 pub struct Permission {
+    /// The watchdog's timeout, T.
     timeout: Duration,
-    /// Whether quorum is enough where there are disks.
+    /// Whether quorum counts as evidence even though the node has SBD disks.
     heeds_cluster: bool,
-    disks: Vec<Option<Duration>>,
-    cluster: Option<Duration>,
-    fed: Duration,
+    /// For each disk, when it was last read successfully.
+    disks_read_at: Vec<Option<Duration>>,
+    /// When the daemon last reported quorum. `None` before its first report, and after a report without quorum.
+    quorate_at: Option<Duration>,
+    /// When the watchdog was last fed, or armed.
+    fed_at: Duration,
 }
 
 impl Permission {
-    /// For a watchdog that has just been armed.
-    pub fn new(now: Duration, timeout: Duration, disks: usize, heeds_cluster: bool) -> Permission {
-        Permission { timeout, heeds_cluster, disks: vec![None; disks], cluster: None, fed: now }
+    /// The state for a watchdog that has just been armed, on a node with `disk_count` SBD disks. There is no evidence
+    /// yet. With `heeds_cluster`, quorum keeps the node running even if its disks fail.
+    pub fn new(
+        now: Duration,
+        timeout: Duration,
+        disk_count: usize,
+        heeds_cluster: bool,
+    ) -> Permission {
+        Permission {
+            timeout,
+            heeds_cluster,
+            disks_read_at: vec![None; disk_count],
+            quorate_at: None,
+            fed_at: now,
+        }
     }
 
-    /// How often the verdict has to be asked for, at least. A machine survives a pause of 0.8 T minus this interval.
+    /// The longest allowed time between two calls of [`verdict`](Self::verdict). A node survives a pause of 0.8 T minus
+    /// this interval.
     pub fn interval(timeout: Duration) -> Duration {
         timeout / 10
     }
 
-    /// The daemon lives, and has quorum or not.
+    /// Records a report from the daemon. A report without quorum cancels the earlier ones at once.
     pub fn heard(&mut self, now: Duration, quorate: bool) {
-        self.cluster = quorate.then_some(now);
+        self.quorate_at = quorate.then_some(now);
     }
 
-    /// A disk was read, and had nothing against this machine.
+    /// Records that the disk with this index was read, and had no fencing request for this node.
     pub fn read(&mut self, now: Duration, disk: usize) {
-        if let Some(at) = self.disks.get_mut(disk) {
-            *at = Some(now);
+        if let Some(read_at) = self.disks_read_at.get_mut(disk) {
+            *read_at = Some(now);
         }
     }
 
-    /// Whether the watchdog is fed now.
+    /// Decides whether to feed the watchdog. [`Verdict::Feed`] is recorded as a feed, so the caller must act on it.
     pub fn verdict(&mut self, now: Duration) -> Verdict {
-        // Whoever comes so late stood still, and what is said to it may be out of date.
-        if now > self.fed + self.timeout * 4 / 5 {
+        // This comes before the evidence. A node that is so late may have been paused, and then even a report that has
+        // just arrived can be out of date.
+        if now > self.fed_at + self.max_time_unfed() {
             return Verdict::End;
         }
-        // What was said longer ago proves nothing any more.
-        let window = self.timeout * 3 / 5;
-        let holds = |at: &Option<Duration>| at.is_some_and(|at| now <= at + window);
-        let readable = self.disks.iter().filter(|at| holds(at)).count();
-        let by_disks = !self.disks.is_empty() && is_majority(readable, self.disks.len());
-        let by_cluster = holds(&self.cluster) && (self.heeds_cluster || self.disks.is_empty());
-        if !by_disks && !by_cluster {
+
+        let has_evidence = self.has_disk_majority(now) || self.has_quorum_evidence(now);
+        if !has_evidence {
             return Verdict::Starve;
         }
-        self.fed = now;
+
+        self.fed_at = now;
         Verdict::Feed
+    }
+
+    /// Whether a majority of the disks was read recently.
+    fn has_disk_majority(&self, now: Duration) -> bool {
+        let disk_count = self.disks_read_at.len();
+        let recent_reads =
+            self.disks_read_at.iter().filter(|read_at| self.is_recent(**read_at, now));
+        disk_count > 0 && is_majority(recent_reads.count(), disk_count)
+    }
+
+    /// Whether the daemon has recently reported quorum, and quorum counts on this node.
+    fn has_quorum_evidence(&self, now: Duration) -> bool {
+        let quorum_counts = self.heeds_cluster || self.disks_read_at.is_empty();
+        quorum_counts && self.is_recent(self.quorate_at, now)
+    }
+
+    fn is_recent(&self, evidence_at: Option<Duration>, now: Duration) -> bool {
+        evidence_at.is_some_and(|time| now <= time + self.evidence_lifetime())
+    }
+
+    /// How long a disk read or a report of quorum stays valid: 0.6 T.
+    fn evidence_lifetime(&self) -> Duration {
+        self.timeout * 3 / 5
+    }
+
+    /// How long after a feed the next one is still allowed: 0.8 T.
+    fn max_time_unfed(&self) -> Duration {
+        self.timeout * 4 / 5
     }
 }
 
-/// How long the watchdog may run unfed between two supervisors. No process checks quorum or reads the slots meanwhile,
-/// so it must expire before peers take the node for reset: after `msgwait` or, without disks, after twice the timeout
-/// at the earliest. Half a timeout is left for the last check and the next.
+/// How long the watchdog may run unfed while one supervisor hands over to the next.
+///
+/// No process checks quorum or reads the disks during a handover, so the watchdog must fire before peers assume that
+/// the node has been reset. The `wanted` time is shortened accordingly, but never below the normal `timeout`. `msgwait`
+/// is `None` on a node without disks.
 pub fn handover_time(wanted: Duration, timeout: Duration, msgwait: Option<Duration>) -> Duration {
-    wanted.min(msgwait.unwrap_or(2 * timeout).saturating_sub(timeout / 2)).max(timeout)
+    // Without disks, peers wait for at least twice the timeout.
+    let peers_assume_reset_after = msgwait.unwrap_or(2 * timeout);
+    // Half a timeout is reserved for the last check before the handover and the first one after it.
+    let longest_safe_time = peers_assume_reset_after.saturating_sub(timeout / 2);
+
+    wanted.min(longest_safe_time).max(timeout)
 }
 
 #[cfg(test)]

@@ -371,7 +371,8 @@ impl Client<'_> {
         self.await_shortfall(before, ran_before, WAIT)
     }
 
-    /// Cleans up each resource on each node where it has a failure, but had none in the CIB `before`.
+    /// Cleans up each resource on each node where it has a failure, but had none in the CIB `before`. Resources that
+    /// have failed to stop are left alone.
     fn clean_up_failures_since(&mut self, before: &Element) -> Result<()> {
         /// As a start time in seconds, this selects failures of any age.
         const EVER: u64 = 0;

@@ -13,8 +13,8 @@ use crate::panics;
 
 /// After this many seconds, a missing plan is a critical problem.
 const LATE_S: u32 = 30;
-/// After this many seconds, the daemon exits: the scheduler's thread cannot be stopped. Another member then
-/// coordinates.
+/// After this many seconds, the daemon exits and the supervisor starts a new one, because the scheduler's thread cannot
+/// be stopped. Another member then coordinates.
 const DEADLINE_S: u32 = 120;
 
 /// Starts runs of the scheduler, and tracks how long they take.

@@ -3,7 +3,6 @@
 //! The scheduler sees only the new document. To it, a removed resource has no timeouts and no order, and a renamed one
 //! is two resources. [`carry_out`] writes the missing knowledge into the status. Every member calls it when it applies
 //! the commit, and the predictor calls it for a preview.
-
 //!
 //! Terms:
 //!

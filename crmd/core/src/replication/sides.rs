@@ -1,75 +1,76 @@
-//! Whose copy wins if the nodes have been apart, and the eras cannot tell.
+//! Chooses the copy that wins when nodes meet again whose eras cannot be compared.
+//!
+//! A *side* is a group of nodes that have continued together. Normally the newest copy wins. A *rival* of that copy is
+//! one that the eras do not rank against it, because the two have diverged. The side of a rival wins if it has the
+//! higher [`ServiceRank`].
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use crm_messaging::group::{NodeId, RingId};
+use crm_messaging::group::NodeId;
 
-use super::{Claim, Head, best};
+use super::copy::{Activity, Claim, best};
 
-/// The point from which a partition has served although absent nodes could have newer entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Parting {
-    /// The ring in which it began to serve. It identifies the side.
-    pub ring: RingId,
-    /// The newest entry at that time.
-    pub head: Head,
-}
-
-/// What a member's partition is doing for clients. The greater one has the better claim.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Activity {
-    /// The partition may run services, and has one on this member.
-    pub runs_services: bool,
-    /// It is serving with a majority of all votes.
-    pub is_majority: bool,
-    /// For how long it has been serving, if it is.
-    pub serving_for: Option<Duration>,
+/// Ranks the sides by their service to clients. The fields are in order of precedence, and the greater value wins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct ServiceRank {
+    /// A side that is serving outranks one that has only served earlier.
+    activity: Activity,
+    /// The clocks decide only if no side is serving.
+    served_at_ms: u64,
+    /// If no side has served apart either, the one that had quorum last knows more about the cluster.
+    preference: u64,
 }
 
 impl Claim {
-    /// What serves now outranks what has served before. The clocks decide only if no side is serving. If none has
-    /// served apart either, the one that has had quorum last knows more about the cluster.
-    fn service(&self) -> (Activity, u64, u64) {
-        (self.activity, self.mark.served_at_ms, self.preference)
+    fn service_rank(&self) -> ServiceRank {
+        ServiceRank {
+            activity: self.activity,
+            served_at_ms: self.mark.served_at_ms,
+            preference: self.preference,
+        }
     }
 
-    /// Whether the eras say nothing about this copy and `other`: one of them has parted, `other` lacks an acknowledged
+    /// Whether the eras cannot rank this copy against `other`: one of them has parted, `other` lacks an acknowledged
     /// entry, or they differ only in their branches.
     fn is_rival_of(&self, other: &Claim) -> bool {
-        let has_other_branch = (self.mark.era, self.head()) == (other.mark.era, other.head())
-            && self.log.first() != other.log.first();
-        let is_apart = self.mark.parting != other.mark.parting || other.excludes(self);
+        let is_equal_up_to_branch = self.mark.era == other.mark.era && self.head() == other.head();
+        let has_other_branch = is_equal_up_to_branch && self.log.first() != other.log.first();
+        let has_diverged = self.mark.parting != other.mark.parting || other.excludes(self);
 
-        !self.is_blank() && (is_apart || has_other_branch)
+        !self.is_blank() && (has_diverged || has_other_branch)
     }
 
-    /// Whether this copy has parted together with `other`, or has all its entries.
+    /// Whether this copy has parted together with `other`, or neither has parted and it has all entries of `other`.
     fn is_on_side_of(&self, other: &Claim) -> bool {
-        let has_all = other.log.first().is_some_and(|newest| self.log.contains(newest));
-        self.mark.parting == other.mark.parting && (self.mark.parting.is_some() || has_all)
+        if self.mark.parting != other.mark.parting {
+            return false;
+        }
+
+        let has_all_entries = other.log.first().is_some_and(|newest| self.log.contains(newest));
+        self.mark.parting.is_some() || has_all_entries
     }
 }
 
 /// The member whose copy all others adopt: the newest copy of the side that has been serving.
 pub fn winner(claims: &BTreeMap<NodeId, Claim>) -> Option<NodeId> {
     let newest = best(claims)?;
-    let (mut rivals, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
+    let (mut rivals, comparable): (BTreeMap<_, _>, BTreeMap<_, _>) =
         claims.clone().into_iter().partition(|(_, claim)| claim.is_rival_of(&claims[&newest]));
 
-    let service_of_others = others.values().map(Claim::service).max();
-    let strongest = rivals.values().max_by_key(|claim| claim.service()).cloned();
-    let Some(strongest) = strongest.filter(|claim| Some(claim.service()) > service_of_others)
+    let Some(strongest_rival) = rivals.values().max_by_key(|claim| claim.service_rank()).cloned()
     else {
         return Some(newest);
     };
+    if comparable.values().any(|claim| claim.service_rank() >= strongest_rival.service_rank()) {
+        return Some(newest);
+    }
 
-    rivals.retain(|_, claim| claim.is_on_side_of(&strongest));
+    rivals.retain(|_, claim| claim.is_on_side_of(&strongest_rival));
     best(&rivals).or(Some(newest))
 }
 
-/// Whether the copy of `node` may have entries that the winner lacks and that must not be dropped, or its side may have
-/// served beside the winner's.
+/// Whether the copy of `node` has to be merged into the winner's: it may have entries that the winner lacks and that
+/// must not be dropped, or its side may have served at the same time as the winner's.
 pub fn has_to_merge(claims: &BTreeMap<NodeId, Claim>, winner: NodeId, node: NodeId) -> bool {
     let (Some(winning), Some(losing)) = (claims.get(&winner), claims.get(&node)) else {
         return false;
@@ -81,8 +82,12 @@ pub fn has_to_merge(claims: &BTreeMap<NodeId, Claim>, winner: NodeId, node: Node
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use crm_messaging::group::RingId;
+
     use super::*;
-    use crate::replication::{Index, Mark};
+    use crate::replication::{Head, Index, Mark, Parting};
 
     const N1: NodeId = NodeId(1);
     const N2: NodeId = NodeId(2);

@@ -1,4 +1,8 @@
-//! Orders and results, as the members exchange them, in terms of the [operation history](history).
+//! Classifies the orders and results that members exchange, and records them in the [operation history](history).
+//!
+//! An *order* asks a node to run one operation of a resource agent. It carries a *transition key*, which identifies the
+//! action and has the exit code that the plan expects. A result that differs from that expectation is a *failure*. Its
+//! `count` field says how the fail count changes: `++`, a score, or not at all if it is empty.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +19,7 @@ use crm_messaging::proto::peer::{Agent, Order, Result as OpResult};
 /// A member, or a remote or guest node.
 pub type Host = status::Host<NodeId>;
 
-/// An agent as the model has it.
+/// Converts the agent of a message to that of the status model.
 pub fn agent(agent: &Agent) -> history::Agent<'_> {
     history::Agent { class: &agent.class, provider: &agent.provider, kind: &agent.kind }
 }
@@ -25,31 +29,34 @@ pub fn is_connection(agent: Option<&Agent>) -> bool {
     agent.is_some_and(|agent| is_connection_agent(&agent.class, &agent.provider, &agent.kind))
 }
 
-/// Whether these meta attributes are those of a clone whose instances cooperate: it is promotable, or gets notifications.
+/// Whether these meta attributes are those of a clone whose instances cooperate: it is promotable, or gets
+/// notifications.
 pub fn is_replicated(meta: &BTreeMap<String, String>) -> bool {
     let notifies = is_true(meta.get("CRM_meta_notify").map(String::as_str));
     meta.contains_key("CRM_meta_promoted_max")
         || (notifies && meta.contains_key("CRM_meta_clone_max"))
 }
 
-/// See [`history::ends_recurring`].
+/// Whether an order ends the recurring operations of its resource, by the rule of [`history::ends_recurring`].
 pub fn ends_recurring(order: &Order) -> bool {
     history::ends_recurring(&order.operation, order.interval_ms)
 }
 
-/// See [`history::is_failure`].
+/// Whether a result is not the one that its transition key expects.
 pub fn is_failure(result: &OpResult) -> bool {
     history::is_failure(&result.key, result.status, result.rc)
 }
 
 /// Whether a probe has found its resource active. The plan did not expect that, but nothing has failed.
 pub fn is_discovery(result: &OpResult) -> bool {
-    let probe = result.operation == "monitor" && result.interval_ms == 0;
-    probe && result.status == 0 && ExitCode(result.rc).is_running() && is_failure(result)
+    let is_probe = result.operation == "monitor" && result.interval_ms == 0;
+    let has_completed = result.status == ExecutionStatus::Done as i32;
+    is_probe && has_completed && ExitCode(result.rc).is_running() && is_failure(result)
 }
 
 /// Whether a resource is degraded, but in the role that the plan expects. As in Pacemaker, the transition continues and
-/// nothing is counted. An operation that has to end a role gets no such allowance, because the resource says that it runs.
+/// nothing is counted. An operation that has to end a role gets no such allowance, because the resource reports that
+/// it still runs.
 pub fn is_degraded(result: &OpResult) -> bool {
     let ends_role = matches!(result.operation.as_str(), "stop" | "demote" | "migrate_to");
     let undegraded = ExitCode(result.rc).undegraded().0;
@@ -63,15 +70,14 @@ pub fn is_first_run(cib: &Element, node: &Host, result: &OpResult) -> bool {
 
 /// Whether the order of a result is on record as pending.
 pub fn is_pending(cib: &Element, node: &Host, result: &OpResult) -> bool {
-    let history = history::resource(cib, node, &result.resource);
-    let mut entries = history.into_iter().flat_map(history::ResourceHistory::operations);
-    entries.any(|op| op.is_pending() && op.transition_key() == Some(&result.key))
+    let Some(history) = history::resource(cib, node, &result.resource) else { return false };
+    history.operations().any(|op| op.is_pending() && op.transition_key() == Some(&result.key))
 }
 
-/// What has to be reported of the result of an order.
+/// The result of an order as it has to be broadcast, or `None` if it need not be.
 ///
-/// As in Pacemaker, `on-fail=ignore` keeps a failure from being counted unless the operation has run before. A lasting failure
-/// is not counted again while the history shows it, and is not even reported unless its reason has changed.
+/// As in Pacemaker, `on-fail=ignore` keeps a failure from being counted unless the operation has run before. A lasting
+/// failure is not counted again while the history shows it, and is not even reported unless its reason has changed.
 pub fn to_report(
     cib: &Element,
     node: &Host,
@@ -79,22 +85,35 @@ pub fn to_report(
     mut result: OpResult,
 ) -> Option<OpResult> {
     let on_fail = order.params.get("CRM_meta_on_fail");
-    let is_ignored = on_fail.is_some_and(|it| it.eq_ignore_ascii_case("ignore"))
-        && (result.interval_ms == 0 || is_first_run(cib, node, &result));
+    let ignores_failures = on_fail.is_some_and(|policy| policy.eq_ignore_ascii_case("ignore"));
+    let is_ignored =
+        ignores_failures && (result.interval_ms == 0 || is_first_run(cib, node, &result));
     if is_ignored || is_degraded(&result) {
         result.count.clear();
     }
-    let recorded = history::resource(cib, node, &result.resource)
-        .filter(|_| result.interval_ms > 0)
-        .and_then(|history| history.lasting_failure(&result.key))
-        .filter(|op| (op.status(), op.exit_code()) == (Some(result.status), Some(result.rc)));
-    if let Some(recorded) = recorded {
-        if recorded.exit_reason().unwrap_or_default() == result.exit_reason {
+
+    if let Some(recorded_reason) = reason_of_same_failure(cib, node, &result) {
+        if recorded_reason == result.exit_reason {
             return None;
         }
         result.count.clear();
     }
     Some(result)
+}
+
+/// If the history already shows this result as the lasting failure of a recurring operation, returns its exit reason.
+fn reason_of_same_failure<'a>(cib: &'a Element, node: &Host, result: &OpResult) -> Option<&'a str> {
+    if result.interval_ms == 0 {
+        return None;
+    }
+
+    let failure = history::resource(cib, node, &result.resource)?.lasting_failure(&result.key)?;
+    if failure.status() != Some(result.status) || failure.exit_code() != Some(result.rc) {
+        return None;
+    }
+
+    // A result without a reason has an empty one.
+    Some(failure.exit_reason().unwrap_or_default())
 }
 
 /// Whether the agent has failed in an operation that would be counted, were it not for `on-fail=ignore`.
@@ -103,6 +122,7 @@ pub fn is_ignored_failure(result: &OpResult, is_first_run: bool) -> bool {
     let has_run = [ExecutionStatus::Done, ExecutionStatus::Timeout, ExecutionStatus::Error]
         .iter()
         .any(|status| *status as i32 == result.status);
+
     (is_countable || is_first_run)
         && has_run
         && result.count.is_empty()
@@ -110,7 +130,8 @@ pub fn is_ignored_failure(result: &OpResult, is_first_run: bool) -> bool {
         && !is_degraded(result)
 }
 
-/// Records an order as pending. See [`history::Order`] for what it keeps.
+/// Records an order as pending on `node`, whose name is `name`. The three flags depend on the releases of the members,
+/// and [`history::Order`] describes them.
 pub fn record_order(
     status: &mut StatusMut<'_>,
     node: &Host,
@@ -120,7 +141,10 @@ pub fn record_order(
 ) {
     let Some(agent) = order.agent.as_ref().map(agent) else { return };
     let param = |name| order.params.get(name).map(String::as_str);
-    let end = |name| param(name).unwrap_or_default();
+
+    // Both are empty unless the order is part of a migration.
+    let migrate_source = param("CRM_meta_migrate_source").unwrap_or_default();
+    let migrate_target = param("CRM_meta_migrate_target").unwrap_or_default();
     let call = Call {
         resource: &order.resource,
         agent,
@@ -128,30 +152,35 @@ pub fn record_order(
         interval_ms: order.interval_ms,
         transition_key: &order.key,
         digest: &order.digest,
-        migration: (end("CRM_meta_migrate_source"), end("CRM_meta_migrate_target")),
+        migration: (migrate_source, migrate_target),
         time_s: order.time_ms / 1000,
     };
+
+    let container = if agent.kind == "remote" { param("CRM_meta_container") } else { None };
     let details = history::Order {
         operation_key: &order.operation_key,
-        container: param("CRM_meta_container").filter(|_| agent.kind == "remote"),
+        container,
         shutdown_lock: u64::try_from(order.shutdown_lock).unwrap_or(0),
         keeps_monitors,
         keeps_promotion,
         reload_keeps_role,
     };
+
     status.record_order(node, name, &call, &details);
 }
 
-/// What all members support of the ways to record a result.
+/// The releases that all members have reached. They must all record a result in the same way.
 #[derive(Clone, Copy, Debug)]
 pub struct Releases {
+    /// All run 0.3 or later. Release 0.2 counts the instances of a unique clone together, and lets a result replace a
+    /// later order.
     pub is_release_03: bool,
+    /// All run 0.5 or later, and therefore support [`Outcome::failure_keeps_role`].
     pub is_release_05: bool,
 }
 
-/// Records a result, and counts it if it is a failure that its order wants counted. Returns false, and records nothing,
-/// for a recurring operation that has been superseded. Release 0.2 counts the instances of a unique clone together, and
-/// lets a result replace a later order.
+/// Records a result on `node`, whose name is `name`, and counts it if it is a failure that its order wants counted.
+/// Returns false, and records nothing, for a recurring operation that has been superseded or a result without an agent.
 pub fn record_result(
     status: &mut StatusMut<'_>,
     node: &Host,
@@ -164,6 +193,7 @@ pub fn record_result(
         return true;
     }
     let Some(agent) = result.agent.as_ref().map(agent) else { return false };
+
     let call = Call {
         resource: &result.resource,
         agent,
@@ -187,17 +217,25 @@ pub fn record_result(
         failure_keeps_role: is_release_05,
     };
     let is_current = status.record_result(node, name, &call, &outcome);
-    let count = match result.count.as_str() {
-        "" => None,
-        "++" => Some(Count::Increment),
-        score => Some(Count::Set(score)),
-    };
-    if let Some(count) = count.filter(|_| is_current && is_failure(result)) {
+
+    if let Some(count) = requested_count(result)
+        && is_current
+        && is_failure(result)
+    {
         let operation = (call.operation, call.interval_ms);
         let resource = if is_release_03 { call.resource } else { history::base(call.resource) };
         status.count_failure(node, resource, operation, count, call.time_s);
     }
     is_current
+}
+
+/// How the fail count changes if this result is a failure.
+fn requested_count(result: &OpResult) -> Option<Count<'_>> {
+    match result.count.as_str() {
+        "" => None,
+        "++" => Some(Count::Increment),
+        score => Some(Count::Set(score)),
+    }
 }
 
 #[cfg(test)]

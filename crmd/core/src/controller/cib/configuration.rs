@@ -12,7 +12,8 @@ pub fn has_entry(cib: &Element, node: NodeId) -> bool {
 
 /// Whether any resource is configured.
 pub fn has_resources(cib: &Element) -> bool {
-    cib.at(&["configuration", "resources"]).is_some_and(|r| r.children().next().is_some())
+    let section = cib.at(&["configuration", "resources"]);
+    section.is_some_and(|resources| resources.children().next().is_some())
 }
 
 /// The timeout of an action that has none configured.

@@ -1,5 +1,9 @@
 //! The local disk: outstanding writes, failures and retries.
 //!
+//! The driver performs the writes, and reports each result. This module forwards it to the members as `Stored`. A disk
+//! counts as failed after an error or a timeout. Further writes are then skipped until it completes a write: the
+//! outstanding one, or the snapshot that is tried periodically after an error.
+//!
 //! Each log record carries the era mark of its time, which cannot yet cover its own commit. The mark is therefore
 //! written once more when commits pause, so that the newest commit also counts as acknowledged after a restart.
 
@@ -29,22 +33,42 @@ const MARK_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Disk {
+    /// Why the disk cannot be written, while it counts as failed.
     error: Option<String>,
-    /// What the members were last told about the failure.
+    /// The last report of the failure that was sent to the members.
     reported: Option<Stored>,
-    /// The newest state that was confirmed from memory, until the disk has it.
+    /// The newest era and version that this member has confirmed from memory, until the disk has them.
     unstored: Option<(Era, Version)>,
+    /// When the failed disk is tried again.
     retry_at: Option<Duration>,
     /// Since when a write has been outstanding.
     busy_since: Option<Duration>,
     /// When the mark is written because it names a newer acknowledged commit than the disk has.
     mark_at: Option<Duration>,
+    /// The stamp of the newest ticket change on the disk.
     ticket_stamp: u64,
+    /// The terms of the leases on the disk.
     leases: Vec<Lease>,
 }
 
+/// The effect that writes the replica's era mark.
 pub(super) fn mark_of(replica: &Replica) -> Effect {
     Effect::Mark(replica.mark(), replica.version().configuration())
+}
+
+/// The era and the version of the configuration, which compare in that order.
+fn position_of(replica: &Replica) -> (Era, Version) {
+    (replica.mark().era, replica.version().configuration())
+}
+
+/// A report that this member has the configuration `version`, marked with `era`.
+fn report_of(era: Era, version: Version) -> Stored {
+    Stored {
+        admin_epoch: version.admin_epoch,
+        epoch: version.epoch,
+        era: Some(ring_to_wire(era)),
+        ..Stored::default()
+    }
 }
 
 impl Disk {
@@ -52,6 +76,7 @@ impl Disk {
         self.error.as_deref()
     }
 
+    /// Whether the disk may lack acknowledged commits.
     pub(super) fn is_behind(&self) -> bool {
         self.error.is_some() || self.unstored.is_some()
     }
@@ -68,8 +93,12 @@ impl Disk {
         &self.leases
     }
 
+    /// When the outstanding write times out, unless the disk has already failed.
     fn timeout_at(&self) -> Option<Duration> {
-        self.busy_since.filter(|_| self.error.is_none()).map(|since| since + TIMEOUT)
+        if self.error.is_some() {
+            return None;
+        }
+        self.busy_since.map(|since| since + TIMEOUT)
     }
 
     pub(super) fn wake_at(&self) -> Option<Duration> {
@@ -84,11 +113,12 @@ impl Disk {
         }
     }
 
-    /// A newer commit has become acknowledged.
+    /// A newer commit has been acknowledged. The mark is written if no further one follows within [`MARK_DELAY`].
     pub(super) fn note_acknowledged(&mut self, now: Duration) {
         self.mark_at = Some(now + MARK_DELAY);
     }
 
+    /// Handles the result of a write.
     pub(super) fn on_written(
         &mut self,
         env: Env<'_>,
@@ -96,78 +126,86 @@ impl Disk {
         result: Result<Durable, String>,
         out: &mut Outbox,
     ) {
-        let durable = match result {
-            Ok(durable) => durable,
+        match result {
+            Ok(durable) => self.on_success(env, replica, durable, out),
             Err(error) => {
                 self.busy_since = None;
                 self.retry_at = Some(env.now + RETRY_INTERVAL);
-                return self.fail(env, error, out);
+                self.fail(env, error, out);
             }
-        };
-        let is_behind = (durable.era, durable.version)
-            != (replica.mark().era, replica.version().configuration());
-        self.busy_since = is_behind.then_some(env.now);
+        }
+    }
+
+    /// Records what the disk has, and reports it to the members.
+    fn on_success(&mut self, env: Env<'_>, replica: &Replica, durable: Durable, out: &mut Outbox) {
+        let on_disk = (durable.era, durable.version);
+        let lags_replica = on_disk != position_of(replica);
+
+        // If the disk lags, a later write is due, and the timeout starts again for it.
+        self.busy_since = lags_replica.then_some(env.now);
         self.retry_at = None;
-        (self.ticket_stamp, self.leases) = (durable.ticket_stamp, durable.leases);
-        self.unstored.take_if(|newest| *newest <= (durable.era, durable.version));
-        if self.error.take().is_some() {
-            self.reported = None;
-            let node = env.roster.name_of(env.roster.local());
-            out.share(Entry::new(
-                Code::DiskRecovered,
-                &node,
-                format!("the disk of {node} can be written again"),
-            ));
-            out.raise(Event::DiskRecovered);
-            if is_behind {
+        self.ticket_stamp = durable.ticket_stamp;
+        self.leases = durable.leases;
+        self.unstored.take_if(|confirmed| *confirmed <= on_disk);
+
+        if self.error.is_some() {
+            self.recover(env, out);
+            if lags_replica {
+                // The writes since the failure were skipped.
                 self.write(env.now, Effect::Snapshot, out);
             }
         }
-        out.send(Body::Stored(Stored {
-            admin_epoch: durable.version.admin_epoch,
-            epoch: durable.version.epoch,
-            era: Some(ring_to_wire(durable.era)),
-            away: durable.away.iter().map(|node| node.0).collect(),
-            ..Stored::default()
-        }));
+
+        let away = durable.away.iter().map(|node| node.0).collect();
+        out.send(Body::Stored(Stored { away, ..report_of(durable.era, durable.version) }));
     }
 
+    /// Marks the failed disk as working, and logs that.
+    fn recover(&mut self, env: Env<'_>, out: &mut Outbox) {
+        self.error = None;
+        self.reported = None;
+
+        let node = env.roster.name_of(env.roster.local());
+        let text = format!("the disk of {node} can be written again");
+        out.share(Entry::new(Code::DiskRecovered, &node, text));
+        out.raise(Event::DiskRecovered);
+    }
+
+    /// Marks the disk as failed. Only the first of successive errors is logged.
     fn fail(&mut self, env: Env<'_>, error: String, out: &mut Outbox) {
-        if self.error.replace(error.clone()).is_some() {
+        let had_failed = self.error.is_some();
+        self.error = Some(error.clone());
+        if had_failed {
             return;
         }
+
         let node = env.roster.name_of(env.roster.local());
-        let entry = Entry::new(
-            Code::DiskFailed,
-            &node,
-            format!("the disk of {node} cannot be written: {error}"),
-        );
-        out.share(Entry { reason: error, ..entry });
+        let text = format!("the disk of {node} cannot be written: {error}");
+        out.share(Entry { reason: error, ..Entry::new(Code::DiskFailed, &node, text) });
     }
 
-    /// Sends the error, if there is one, whenever it or the state of the replica to be `confirmed` has changed.
+    /// Reports the error to the members, if there is one. With a replica, the report also confirms its commits from
+    /// memory. An unchanged report is not sent again.
     pub(super) fn report_failure(&mut self, confirmed: Option<&Replica>, out: &mut Outbox) {
         let Some(trouble) = self.error.clone() else { return };
-        let mut report = Stored { trouble, ..Stored::default() };
-        if let Some(replica) = confirmed {
-            let (era, version) = (replica.mark().era, replica.version().configuration());
-            self.unstored = Some((era, version));
-            let Version { admin_epoch, epoch, .. } = version;
-            report = Stored {
-                admin_epoch,
-                epoch,
-                era: Some(ring_to_wire(era)),
-                in_memory: true,
-                ..report
-            };
-        }
+
+        let report = match confirmed {
+            Some(replica) => {
+                let (era, version) = position_of(replica);
+                self.unstored = Some((era, version));
+                Stored { trouble, in_memory: true, ..report_of(era, version) }
+            }
+            None => Stored { trouble, ..Stored::default() },
+        };
+
         if self.reported.as_ref() != Some(&report) {
             self.reported = Some(report.clone());
             out.send(Body::Stored(report));
         }
     }
 
-    /// The members of a new view know of no earlier report.
+    /// Makes the next report of a failure be sent even if it is unchanged: the members of a new view know of no earlier
+    /// one.
     pub(super) fn repeat_report(&mut self) {
         self.reported = None;
     }
@@ -181,19 +219,24 @@ impl Disk {
         out: &mut Outbox,
     ) {
         let now = env.now;
+
         let is_mark_due = self.mark_at.take_if(|at| is_exiting || *at <= now).is_some();
         // Members that are synchronizing write the mark when they have finished.
         if is_mark_due && env.membership.is_in_sync() && self.error.is_none() {
             // No client waits for this write, so it does not start the timeout.
             out.push(mark_of(replica));
         }
+
         if self.timeout_at().is_some_and(|at| now >= at) {
             self.fail(env, format!("it has not answered for {} s", TIMEOUT.as_secs()), out);
         }
+
         if self.retry_at.is_some_and(|at| now >= at) {
             self.retry_at = Some(now + RETRY_INTERVAL);
-            // The previous attempt may still be outstanding.
-            if self.busy_since.replace(now).is_none() {
+
+            let is_attempt_outstanding = self.is_writing();
+            self.busy_since = Some(now);
+            if !is_attempt_outstanding {
                 out.push(Effect::Snapshot);
             }
         }

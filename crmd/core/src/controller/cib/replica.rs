@@ -1,4 +1,13 @@
 //! The replicated document of one member: configuration, status, and the chain of commits.
+//!
+//! The configuration changes only by commits. Each raises the epoch of the version, extends the hash [`Chain`], and
+//! adds a *revision*, which has the inverse patch and so can reconstruct the configuration before it. A change of the
+//! status raises only `num_updates`. All members apply the same commits, so the checks here must give the same result
+//! on each.
+
+mod chain;
+mod entry;
+mod wire;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Write as _;
@@ -12,144 +21,22 @@ use crm_core::model::status::{self, StatusMut, saved};
 use crm_core::scheduler::model::Release;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer;
-use sha2::{Digest, Sha256};
 
-use crate::controller::wire::{ring_from_wire, ring_to_wire};
-use crate::replication::{Head, Index, Mark, Parting};
-use crate::revisions::{Past, Revisions, version_of};
+use crate::replication::{Head, Mark};
+use crate::revisions::{Past, Revisions};
+pub use chain::{Chain, Link, head, version_at};
+pub use entry::{LogEntry, Note};
+use wire::link_to_wire;
+pub use wire::{links_from_wire, mark_from_wire, mark_to_wire};
 
-/// Links of the chain that are kept to recognise forked histories.
+/// How many links of the chain are kept to recognize forked histories.
 const KEPT_LINKS: usize = 64;
 /// The schema of a new cluster: pcs 0.11 and crmsh 4, which most distributions have, know nothing newer.
-/// `configure upgrade` brings a cluster to the newest one, and to the decisions that go with it. Members begin
-/// with the same document, whichever release they are.
+/// `configure upgrade` brings a cluster to the newest schema, and to the scheduler's rules for it. All members begin
+/// with the same document, whichever release they run.
 const FIRST_SCHEMA: &str = "pacemaker-3.9";
-/// The feature set that goes with it.
+/// The feature set that belongs to [`FIRST_SCHEMA`].
 const FIRST_FEATURE_SET: &str = "3.16.1";
-
-/// Digest of all commits up to one.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Chain(pub [u8; 32]);
-
-impl Chain {
-    /// The digest after a commit.
-    #[must_use]
-    pub fn after(&self, version: Version, patch: &str) -> Chain {
-        let mut hash = Sha256::new();
-        hash.update(self.0);
-        hash.update(version.admin_epoch.to_le_bytes());
-        hash.update(version.epoch.to_le_bytes());
-        hash.update(patch.as_bytes());
-        Chain(hash.finalize().into())
-    }
-
-    /// Reads what [`Display`](std::fmt::Display) wrote.
-    pub fn parse(text: &str) -> Option<Chain> {
-        let mut out = [0; 32];
-        if text.len() != 64 || !text.is_ascii() {
-            return None;
-        }
-        for (i, byte) in out.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(&text[i * 2..i * 2 + 2], 16).ok()?;
-        }
-        Some(Chain(out))
-    }
-
-    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Chain> {
-        bytes.try_into().ok().map(Chain)
-    }
-}
-
-impl std::fmt::Display for Chain {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut halves = self.0.as_chunks().0.iter();
-        halves.try_for_each(|half| write!(f, "{:032x}", u128::from_be_bytes(*half)))
-    }
-}
-
-impl std::fmt::Debug for Chain {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.0[..4].iter().try_for_each(|b| write!(f, "{b:02x}"))
-    }
-}
-
-/// One link: which version had which chain digest.
-pub type Link = (Version, Chain);
-
-/// The metadata that is stored with a commit.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Note {
-    /// The user who made it.
-    pub author: String,
-    /// On which node; empty if a release from before there were notes has made it.
-    pub node: String,
-    /// By which command.
-    pub command: String,
-    /// Why, in the author's words.
-    pub reason: String,
-    /// When, in milliseconds of the epoch.
-    pub time_ms: u64,
-    /// It is reverted after this many seconds unless it is confirmed; 0 if it needs no confirmation.
-    pub trial_s: u32,
-    /// The resources that confirm it by being up when that time ends.
-    pub awaited: Vec<String>,
-    /// The earlier commit that this one confirms or reverts.
-    pub settles: Option<Version>,
-    /// The new IDs of the resources that it has renamed, by their old IDs.
-    pub renames: BTreeMap<String, String>,
-}
-
-impl Note {
-    fn of(commit: &peer::Commit, node: &str) -> Note {
-        Note {
-            author: commit.author.clone(),
-            node: node.to_string(),
-            command: commit.command.clone(),
-            reason: commit.reason.clone(),
-            time_ms: commit.time_ms,
-            trial_s: commit.trial_s,
-            awaited: commit.awaited.clone(),
-            settles: commit.settles.as_ref().map(|link| version_of(Some(link))),
-            renames: commit.renames.clone(),
-        }
-    }
-
-    /// The commit with this note and another patch.
-    fn with(&self, patch: String) -> peer::Commit {
-        let link = |v: Version| peer::Link {
-            admin_epoch: v.admin_epoch,
-            epoch: v.epoch,
-            ..peer::Link::default()
-        };
-        peer::Commit {
-            author: self.author.clone(),
-            command: self.command.clone(),
-            reason: self.reason.clone(),
-            time_ms: self.time_ms,
-            trial_s: self.trial_s,
-            awaited: self.awaited.clone(),
-            settles: self.settles.map(link),
-            renames: self.renames.clone(),
-            patch,
-            ..peer::Commit::default()
-        }
-    }
-}
-
-/// A commit as it is written to disk.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogEntry {
-    /// The configuration version after the commit.
-    pub version: Version,
-    /// The chain after the commit.
-    pub chain: Chain,
-    /// The `<diff format="2">` text.
-    pub patch: String,
-    /// Who made it, when, how and why.
-    pub note: Note,
-    /// The era mark at the time of the commit.
-    pub mark: Mark,
-}
 
 /// Why a commit was refused. The replica is unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -161,7 +48,7 @@ pub enum CommitError {
     Stale {
         /// The base of the change.
         base: Version,
-        /// What it is now.
+        /// The current version of the configuration.
         current: Version,
     },
     /// The change is invalid.
@@ -169,11 +56,16 @@ pub enum CommitError {
     Invalid(String),
 }
 
-/// The document of this member.
+fn invalid(error: impl ToString) -> CommitError {
+    CommitError::Invalid(error.to_string())
+}
+
+/// This member's copy of the CIB, with its recent history.
 #[derive(Clone, Debug)]
 pub struct Replica {
     cib: Element,
     chain: Chain,
+    /// The newest commits, newest first.
     links: VecDeque<Link>,
     mark: Mark,
     revisions: Revisions,
@@ -187,6 +79,7 @@ pub fn empty_cib() -> Element {
         .with("epoch", "0")
         .with("num_updates", "0")
         .with("admin_epoch", "0");
+
     cib.push(empty_configuration());
     status::add_section(&mut cib);
     cib
@@ -197,6 +90,7 @@ impl Replica {
     /// kept.
     pub fn from_disk(mut cib: Element, chain: Chain, links: VecDeque<Link>) -> Replica {
         StatusMut::new(&mut cib).keep_only_restarts();
+
         let revisions = Revisions::default();
         let mut replica = Replica { cib, chain, links, mark: Mark::default(), revisions };
         if replica.links.is_empty() {
@@ -221,7 +115,7 @@ impl Replica {
         self.revisions = revisions;
     }
 
-    /// The newest commits.
+    /// The revisions of the newest commits.
     pub fn revisions(&self) -> &Revisions {
         &self.revisions
     }
@@ -246,7 +140,7 @@ impl Replica {
         &self.cib
     }
 
-    /// Its version.
+    /// The document's version.
     pub fn version(&self) -> Version {
         Version::of(&self.cib)
     }
@@ -261,33 +155,28 @@ impl Replica {
         head((self.version().configuration(), self.chain))
     }
 
-    /// The newest links of the chain, newest first.
+    /// [`Replica::links`] as a field of a message.
     pub fn links_to_wire(&self) -> Vec<peer::Link> {
-        self.links
-            .iter()
-            .map(|(v, c)| peer::Link {
-                admin_epoch: v.admin_epoch,
-                epoch: v.epoch,
-                chain: c.0.to_vec().into(),
-            })
-            .collect()
+        self.links.iter().copied().map(link_to_wire).collect()
     }
 
-    /// The same, for the snapshot on disk.
+    /// The newest links of the chain, newest first.
     pub fn links(&self) -> &VecDeque<Link> {
         &self.links
     }
 
     /// Whether this replica contains a commit. One that is older than the links that are kept is assumed to be there.
     pub fn has(&self, link: Link) -> bool {
-        self.links.contains(&link) || self.links.back().is_some_and(|oldest| link.0 < oldest.0)
+        let (version, _) = link;
+        self.links.contains(&link) || self.links.back().is_some_and(|(oldest, _)| version < *oldest)
     }
 
-    /// Changes the status, and the version with it if anything is different afterwards.
+    /// Changes the status. Returns whether it differs afterwards; only then does the version advance.
     pub fn update_status(&mut self, change: impl FnOnce(&mut StatusMut<'_>)) -> bool {
         self.update(|cib| change(&mut StatusMut::new(cib)))
     }
 
+    /// Like [`Replica::update_status`], with access to the whole document.
     pub(super) fn update(&mut self, change: impl FnOnce(&mut Element)) -> bool {
         let before = self.cib.clone();
         change(&mut self.cib);
@@ -306,7 +195,8 @@ impl Replica {
     }
 
     fn count_update(&mut self) {
-        self.cib.set_attr("num_updates", self.version().next_update().num_updates.to_string());
+        let next = self.version().next_update();
+        self.cib.set_attr("num_updates", next.num_updates.to_string());
     }
 
     /// Raises the count of status updates to at least this number.
@@ -317,31 +207,39 @@ impl Replica {
         }
     }
 
-    /// Applies a commit. Its base must be the current version (C4), unless it may be merged.
+    /// Applies a commit from the node `origin`. One that is based on an old version is rejected (invariant C4), unless
+    /// its `merge` flag allows that.
     ///
     /// # Errors
-    /// The change does not fit; nothing has changed.
+    /// The commit is stale or invalid. The replica is then unchanged.
     pub fn commit(&mut self, commit: &peer::Commit, origin: &str) -> Result<LogEntry, CommitError> {
         let current = self.version().configuration();
         let base = Version { admin_epoch: commit.admin_epoch, epoch: commit.epoch, num_updates: 0 };
-        let stale = CommitError::Stale { base, current };
-        let fits = !commit.merge || (base == current && commit.chain[..] == self.chain.0);
         if base != current && !commit.merge {
-            return Err(stale);
+            return Err(CommitError::Stale { base, current });
         }
-        // A merged change that conflicts with another is not invalid: it has to be rebuilt on the current version.
-        let (new, back) = self.changed(commit).map_err(|why| if fits { why } else { stale })?;
-        let asked = Version::of(&new);
-        let version = if asked.admin_epoch > current.admin_epoch {
-            Version { num_updates: 0, ..asked }
+
+        let is_rebased = commit.merge && (base != current || commit.chain[..] != self.chain.0);
+        let (new, inverse) = match self.apply_patch(commit) {
+            Ok(applied) => applied,
+            // The change conflicts with another one. It is not invalid, but has to be rebuilt on the current version.
+            Err(_) if is_rebased => return Err(CommitError::Stale { base, current }),
+            Err(error) => return Err(error),
+        };
+
+        // A patch chooses its version only by raising `admin_epoch`.
+        let requested = Version::of(&new);
+        let version = if requested.admin_epoch > current.admin_epoch {
+            Version { num_updates: 0, ..requested }
         } else {
             current.next_epoch()
         };
-        Ok(self.append(commit, origin, version, new, &back))
+        Ok(self.append(commit, origin, version, new, &inverse))
     }
 
-    /// Commits a document that takes account of `other`, the replica of another partition. The commit is provisional, and
-    /// its version exceeds those of both. It cannot be replayed from the log, so the replica has to be stored whole.
+    /// Commits a document that takes account of `other`, the replica of another partition. The commit is provisional,
+    /// and its version exceeds those of both. It cannot be replayed from the log, so the replica has to be stored
+    /// whole.
     ///
     /// The document is not validated: whatever one side has accepted must fit into the history, and must be revertible.
     pub(super) fn commit_merged(
@@ -354,27 +252,30 @@ impl Replica {
         let before = self.head();
         let base = self.version().max(other.version()).configuration();
         let patch = Patch::between(&self.cib, &new).to_xml(base, base.next_epoch());
-        let back = Patch::between(&new, &self.cib);
+        let inverse = Patch::between(&new, &self.cib);
         let commit =
             peer::Commit { admin_epoch: base.admin_epoch, epoch: base.epoch, patch, ..note };
 
         base.write(&mut self.cib);
-        self.append(&commit, origin, base.next_epoch(), new, &back);
+        self.append(&commit, origin, base.next_epoch(), new, &inverse);
         self.revisions.note_merged(other.chain);
-        self.mark = self.mark.with_provisional(before, self.head(), false);
+
+        let is_in_era = false;
+        self.mark = self.mark.with_provisional(before, self.head(), is_in_era);
     }
 
-    /// Makes `new`, the result of a commit, the document of this version. `back` is the inverse patch.
+    /// Installs `new`, the result of a commit, under this version, and returns the commit's log entry.
     fn append(
         &mut self,
         commit: &peer::Commit,
         origin: &str,
         version: Version,
         mut new: Element,
-        back: &Patch,
+        inverse: &Patch,
     ) -> LogEntry {
         version.write(&mut new);
         stamp(&mut new, commit, origin);
+
         let entry = LogEntry {
             version,
             chain: self.chain.after(version, &commit.patch),
@@ -382,20 +283,20 @@ impl Replica {
             note: Note::of(commit, origin),
             mark: self.mark,
         };
-        self.advance(&entry, new, back);
+        self.advance(&entry, new, inverse);
         entry
     }
 
-    /// The document with a commit's change, and the inverse patch.
-    fn changed(&self, commit: &peer::Commit) -> Result<(Element, Patch), CommitError> {
+    /// Applies a commit's patch to a copy of the document and validates it. Returns that copy, and the inverse patch.
+    fn apply_patch(&self, commit: &peer::Commit) -> Result<(Element, Patch), CommitError> {
         let diff = parse(&commit.patch)
-            .map_err(|e| CommitError::Invalid(format!("the patch cannot be read: {e}")))?;
-        let patch = Patch::from_xml(&diff).map_err(|e| CommitError::Invalid(e.to_string()))?;
+            .map_err(|error| invalid(format!("the patch cannot be read: {error}")))?;
+        let patch = Patch::from_xml(&diff).map_err(invalid)?;
         check_paths(&patch)?;
-        let (new, back) =
-            patch.apply_reversibly(&self.cib).map_err(|e| CommitError::Invalid(e.to_string()))?;
+
+        let (new, inverse) = patch.apply_reversibly(&self.cib).map_err(invalid)?;
         check_document(&self.cib, &new)?;
-        Ok((new, back))
+        Ok((new, inverse))
     }
 
     /// Whether a document could be committed now.
@@ -403,25 +304,11 @@ impl Replica {
         check_document(&self.cib, new).is_ok()
     }
 
-    /// Advances to the document that a commit has produced. `back` is the inverse patch.
-    fn advance(&mut self, entry: &LogEntry, new: Element, back: &Patch) {
-        let empty = Element::new("configuration");
-        let [before, after] =
-            [&self.cib, &new].map(|cib| cib.child("configuration").unwrap_or(&empty));
-        let objects = changed_objects(before, after);
-        let back = back.to_xml(entry.version, self.version().configuration());
-        self.revisions.add(peer::Revision {
-            made: Some(peer::Link {
-                admin_epoch: entry.version.admin_epoch,
-                epoch: entry.version.epoch,
-                chain: entry.chain.0.to_vec().into(),
-            }),
-            before: self.chain.0.to_vec().into(),
-            node: entry.note.node.clone(),
-            commit: Some(entry.note.with(back)),
-            objects,
-            ..peer::Revision::default()
-        });
+    /// Advances to the document that a commit has produced, and records its revision and its link.
+    fn advance(&mut self, entry: &LogEntry, new: Element, inverse: &Patch) {
+        let revision = self.revision_of(entry, &new, inverse);
+        self.revisions.add(revision);
+
         self.cib = new;
         self.chain = entry.chain;
         self.links.push_front((entry.version, entry.chain));
@@ -429,192 +316,198 @@ impl Replica {
         self.revisions.merge_surplus(&self.cib, self.chain);
     }
 
-    /// Takes another member's replica instead of this one.
+    /// The revision for a commit that leads from the current document to `new`.
+    fn revision_of(&self, entry: &LogEntry, new: &Element, inverse: &Patch) -> peer::Revision {
+        let empty = Element::new("configuration");
+        let before = self.cib.child("configuration").unwrap_or(&empty);
+        let after = new.child("configuration").unwrap_or(&empty);
+        let inverse_xml = inverse.to_xml(entry.version, self.version().configuration());
+
+        peer::Revision {
+            made: Some(link_to_wire((entry.version, entry.chain))),
+            before: self.chain.0.to_vec().into(),
+            node: entry.note.node.clone(),
+            commit: Some(entry.note.to_commit(inverse_xml)),
+            objects: changed_objects(before, after),
+            ..peer::Revision::default()
+        }
+    }
+
+    /// Replaces this replica by that of another member.
     ///
     /// # Errors
     /// The document or its digest cannot be read; this replica is unchanged.
     pub fn adopt(&mut self, state: &peer::State) -> Result<(), String> {
-        let cib = parse(&state.cib).map_err(|e| e.to_string())?;
+        let cib = parse(&state.cib).map_err(|error| error.to_string())?;
         let chain = Chain::from_bytes(&state.chain).ok_or("its digest is malformed")?;
         let links: VecDeque<Link> = links_from_wire(&state.links).take(KEPT_LINKS).collect();
-        let mut revisions = Revisions::from_wire(state.revisions.clone());
-        if state.revisions.is_empty() {
+        let mark = state.copy.as_ref().map_or(self.mark, mark_from_wire);
+
+        let revisions = if state.revisions.is_empty() {
             // The sender's release keeps no revisions, so those of the common history are kept from this replica.
-            let common =
-                self.links.iter().find(|link| links.contains(link)).map(|(_, chain)| *chain);
-            revisions = std::mem::take(&mut self.revisions);
-            revisions.back_to(common.unwrap_or_default());
-        }
-        *self = Replica {
-            cib,
-            chain,
-            links,
-            mark: state.copy.as_ref().map_or(self.mark, mark_from_wire),
-            revisions,
+            self.take_common_revisions(&links)
+        } else {
+            Revisions::from_wire(state.revisions.clone())
         };
+
+        *self = Replica { cib, chain, links, mark, revisions };
         Ok(())
     }
 
-    /// Executes again, from the log, a commit that this member had made before it was restarted.
+    /// Removes the revisions, and returns those up to the newest commit that is also in `other_links`.
+    fn take_common_revisions(&mut self, other_links: &VecDeque<Link>) -> Revisions {
+        let newest_common = self.links.iter().find(|link| other_links.contains(link));
+        // Without a common link, only the empty history is shared.
+        let common_chain = newest_common.map_or(Chain::default(), |(_, chain)| *chain);
+
+        let mut revisions = std::mem::take(&mut self.revisions);
+        revisions.back_to(common_chain);
+        revisions
+    }
+
+    /// Replays a commit from the log on disk, which this member had applied before its restart.
     ///
     /// # Errors
-    /// The entry does not continue what is here: the log is damaged from here on.
+    /// The entry does not continue this replica, so the log is damaged from that entry on.
     pub fn replay(&mut self, entry: &LogEntry) -> Result<(), String> {
         if self.chain.after(entry.version, &entry.patch) != entry.chain {
             return Err("the digest does not continue the chain".into());
         }
-        let diff = parse(&entry.patch).map_err(|e| e.to_string())?;
-        let patch = Patch::from_xml(&diff).map_err(|e| e.to_string())?;
-        let (mut new, back) = patch.apply_reversibly(&self.cib).map_err(|e| e.to_string())?;
+
+        let diff = parse(&entry.patch).map_err(|error| error.to_string())?;
+        let patch = Patch::from_xml(&diff).map_err(|error| error.to_string())?;
+        let (mut new, inverse) =
+            patch.apply_reversibly(&self.cib).map_err(|error| error.to_string())?;
+
         entry.version.write(&mut new);
         // The same stamp as in the original commit, because the next patch may differ in nothing else.
-        stamp(&mut new, &entry.note.with(String::new()), &entry.note.node);
-        self.advance(entry, new, &back);
+        stamp(&mut new, &entry.note.to_commit(String::new()), &entry.note.node);
+
+        self.advance(entry, new, &inverse);
         self.mark = entry.mark;
         Ok(())
     }
 }
 
-/// Reads the links of a message, newest first.
-pub fn links_from_wire(links: &[peer::Link]) -> impl Iterator<Item = Link> + '_ {
-    links.iter().map(|l| {
-        let v = Version { admin_epoch: l.admin_epoch, epoch: l.epoch, num_updates: 0 };
-        // A link without a digest keeps its version, and matches no commit.
-        (v, Chain::from_bytes(&l.chain).unwrap_or_default())
-    })
-}
-
-/// The entry of the replicated log that a link stands for.
-pub fn head((version, chain): Link) -> Head {
-    Head { index: Index(version.admin_epoch, version.epoch), digest: chain.0 }
-}
-
-/// The version of the configuration that ends with this entry.
-pub fn version_at(Index(admin_epoch, epoch): Index) -> Version {
-    Version { admin_epoch, epoch, num_updates: 0 }
-}
-
-/// A mark as a field of a message.
-pub fn mark_to_wire(mark: &Mark) -> peer::Copy {
-    let link = |Head { index: Index(admin_epoch, epoch), digest }| peer::Link {
-        admin_epoch,
-        epoch,
-        chain: digest.to_vec().into(),
-    };
-    peer::Copy {
-        era: Some(ring_to_wire(mark.era)),
-        alone: mark.alone,
-        damaged: !mark.whole,
-        acknowledged: Some(link(mark.acknowledged)),
-        branch: mark.branch.map(link),
-        provisional: mark.provisional.map(link),
-        parting_ring: mark.parting.map(|parting| ring_to_wire(parting.ring)),
-        parting_head: mark.parting.map(|parting| link(parting.head)),
-        served_at_ms: mark.served_at_ms,
-    }
-}
-
-/// The mark of another member's copy.
-pub fn mark_from_wire(copy: &peer::Copy) -> Mark {
-    let read = |link: &Option<peer::Link>| links_from_wire(link.as_slice()).next().map(head);
-    Mark {
-        era: ring_from_wire(copy.era.as_ref()),
-        alone: copy.alone,
-        whole: !copy.damaged,
-        acknowledged: read(&copy.acknowledged).unwrap_or_default(),
-        branch: read(&copy.branch),
-        provisional: read(&copy.provisional),
-        parting: read(&copy.parting_head)
-            .map(|head| Parting { ring: ring_from_wire(copy.parting_ring.as_ref()), head }),
-        served_at_ms: copy.served_at_ms,
-    }
-}
-
-/// A commit touches the configuration and nothing else.
+/// Refuses a patch that changes anything but the configuration and the root element.
 fn check_paths(patch: &Patch) -> Result<(), CommitError> {
-    let allowed =
-        |p: &str| p == "/cib" || p == "/cib/configuration" || p.starts_with("/cib/configuration/");
-    match patch.paths().find(|p| !allowed(p)) {
-        None => Ok(()),
-        Some(p) => Err(CommitError::Invalid(format!(
-            "a commit cannot change '{p}': only the configuration is committed"
-        ))),
+    for path in patch.paths() {
+        let is_allowed = path == "/cib"
+            || path == "/cib/configuration"
+            || path.starts_with("/cib/configuration/");
+        if !is_allowed {
+            return Err(CommitError::Invalid(format!(
+                "a commit cannot change '{path}': only the configuration is committed"
+            )));
+        }
     }
+    Ok(())
 }
 
+/// The schema that a document names. One that names none, an unknown one or no validation counts as the oldest.
 fn schema_of(cib: &Element) -> Schema {
-    let name = cib.attr("validate-with");
-    name.and_then(Schema::named).filter(|s| *s != Schema::Unchecked).unwrap_or(Schema::OLDEST)
+    match cib.attr("validate-with").and_then(Schema::named) {
+        None | Some(Schema::Unchecked) => Schema::OLDEST,
+        Some(schema) => schema,
+    }
 }
 
 /// Why a change cannot be proposed while a member runs an older release, which would refuse or misread it.
 pub(crate) fn too_new(before: &Element, new: &Element) -> Option<String> {
+    const PROBLEM: &str = "a member of the cluster has an older release, which does not know";
+
     if Release::is_known_to_all(before) {
         return None;
     }
-    let upgrade = "a member of the cluster has an older release, which does not know";
+
+    // Every release knows the schemas up to `SECOND`, the newest one of Pacemaker 2.
     let schema = schema_of(new);
     if schema > Schema::SECOND && schema > schema_of(before) {
-        return Some(format!("{upgrade} schema {schema}: upgrade that node first"));
+        return Some(format!("{PROBLEM} schema {schema}: upgrade that node first"));
     }
-    let names = |cib: &Element| -> Vec<&'static str> {
-        written::pairs(cib).filter_map(|(name, _)| older_name(name)).collect()
-    };
-    let known = names(before);
-    let older = names(new).into_iter().find(|name| !known.contains(name))?;
+
+    let already_renamed = renamed_properties(before);
+    let older = renamed_properties(new).into_iter().find(|name| !already_renamed.contains(name))?;
     Some(format!(
-        "{upgrade} the newer name of '{older}': use the older one until that node is upgraded"
+        "{PROBLEM} the newer name of '{older}': use the older one until that node is upgraded"
     ))
 }
 
-/// `new` with the feature set that the cluster takes. Unless it `may_change`, that is the one it has: an older member
-/// would plan by other rules, and its upgrade would then move resources.
+/// The older names of the properties that a document sets under their newer names.
+fn renamed_properties(cib: &Element) -> Vec<&'static str> {
+    written::pairs(cib).filter_map(|(name, _)| older_name(name)).collect()
+}
+
+/// `new` with the feature set that the cluster accepts. Unless it `may_change`, that is the current one: an older
+/// member would plan by other rules, and its upgrade would then move resources.
 pub(crate) fn with_feature_set(before: &Element, mut new: Element, may_change: bool) -> Element {
-    let (old, asked) = (before.attr("crm_feature_set"), new.attr("crm_feature_set"));
-    let taken = match old {
-        None if asked.is_none() => return new,
-        _ if may_change => Release::feature_set_after(before, &new),
-        old => old.unwrap_or(FIRST_FEATURE_SET),
+    let current = before.attr("crm_feature_set");
+    let requested = new.attr("crm_feature_set");
+    if current.is_none() && requested.is_none() {
+        return new;
+    }
+
+    let accepted = if may_change {
+        Release::feature_set_after(before, &new)
+    } else {
+        current.unwrap_or(FIRST_FEATURE_SET)
     };
-    if asked != Some(taken) {
-        let taken = taken.to_owned();
-        new.set_attr("crm_feature_set", taken);
+    if requested != Some(accepted) {
+        let accepted = accepted.to_owned();
+        new.set_attr("crm_feature_set", accepted);
     }
     new
 }
 
 /// The checks that every committed document must pass.
-///
-/// A document that is valid in its schema stays valid; an invalid one may be repaired in steps. Members of an older
-/// release do not know the newest schemas, so no member validates against those while there are any.
-fn check_document(before: &Element, cib: &Element) -> Result<(), CommitError> {
-    if cib.child("configuration").is_some() && stays_valid(before, cib) {
+fn check_document(before: &Element, new: &Element) -> Result<(), CommitError> {
+    // The common case, which needs no validation of the whole document.
+    if new.child("configuration").is_some() && stays_valid(before, new) {
         return Ok(());
     }
-    let is_newer = schema_of(before) > Schema::SECOND && !Release::is_known_to_all(before);
-    let wrong = match validate(cib) {
-        _ if is_newer => None,
+
+    check_schema(before, new)?;
+
+    let Some(configuration) = new.child("configuration") else {
+        return Err(invalid("there is no <configuration> left"));
+    };
+    check_unique_ids(configuration)
+}
+
+/// A document that is valid in its schema must stay valid; an invalid one may be repaired in steps.
+fn check_schema(before: &Element, new: &Element) -> Result<(), CommitError> {
+    // Members of an older release do not know the newest schemas, so no member validates against those while there are
+    // any.
+    if schema_of(before) > Schema::SECOND && !Release::is_known_to_all(before) {
+        return Ok(());
+    }
+
+    let violation = match validate(new) {
         Ok(violations) => violations.first().map(ToString::to_string),
         Err(name) => Some(format!("there is no schema '{name}'")),
     };
-    if let Some(wrong) = wrong
-        && validate(before).is_ok_and(|v| v.is_empty())
-    {
-        return Err(CommitError::Invalid(format!("the schema does not allow this: {wrong}")));
+    let Some(violation) = violation else { return Ok(()) };
+
+    let was_valid = validate(before).is_ok_and(|violations| violations.is_empty());
+    if was_valid {
+        return Err(CommitError::Invalid(format!("the schema does not allow this: {violation}")));
     }
-    let configuration = cib
-        .child("configuration")
-        .ok_or_else(|| CommitError::Invalid("there is no <configuration> left".into()))?;
-    let mut seen = BTreeMap::new();
+    Ok(())
+}
+
+fn check_unique_ids(configuration: &Element) -> Result<(), CommitError> {
+    let mut owners = BTreeMap::new();
+
     for element in configuration.descendants() {
         let Some(id) = element.id() else { continue };
-        // Roles and references name other elements; everything else owns its id.
+        // Roles and references name other elements; everything else owns its ID.
         if matches!(element.name(), "role" | "resource_ref" | "obj_ref") {
             continue;
         }
+
         // The entry of a remote node has the ID of its connection, and is unique among the nodes only.
         let is_remote = element.name() == "node" && element.attr("type") == Some("remote");
-        if let Some(other) = seen.insert((id, is_remote), element.name()) {
+        if let Some(other) = owners.insert((id, is_remote), element.name()) {
             return Err(CommitError::Invalid(format!(
                 "the id '{id}' is used twice, by a <{other}> and by a <{}>: \
                  give one of them another name",
@@ -625,21 +518,26 @@ fn check_document(before: &Element, cib: &Element) -> Result<(), CommitError> {
     Ok(())
 }
 
+/// Records in the root element when, where and by whom the last commit was made.
 fn stamp(cib: &mut Element, commit: &peer::Commit, origin: &str) {
+    let program = commit.command.split_whitespace().next().unwrap_or("crm");
+
     cib.set_attr("cib-last-written", wall_clock(commit.time_ms));
     cib.set_attr("update-origin", origin);
-    cib.set_attr("update-client", commit.command.split_whitespace().next().unwrap_or("crm"));
+    cib.set_attr("update-client", program);
     cib.set_attr("update-user", &commit.author);
 }
 
-/// `Fri Nov 20 23:14:13 2026`, in UTC so that all members write the same.
+/// Formats a time like `Fri Nov 20 23:14:13 2026`, in UTC so that all members write the same. A time that is out of
+/// range is written as the Unix epoch.
 fn wall_clock(time_ms: u64) -> String {
     let seconds = i64::try_from(time_ms / 1000).unwrap_or(0);
-    let time = jiff::Timestamp::from_second(seconds).unwrap_or_default();
-    let mut out = String::new();
+    let time = jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::UNIX_EPOCH);
+
+    let mut text = String::new();
     // Writing to a String cannot fail.
-    let _ = write!(out, "{}", time.strftime(COMMIT_TIME_FORMAT));
-    out
+    let _ = write!(text, "{}", time.strftime(COMMIT_TIME_FORMAT));
+    text
 }
 
 #[cfg(test)]

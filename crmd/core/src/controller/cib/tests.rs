@@ -1,4 +1,5 @@
 use crm_core::cib::Patch;
+use crm_messaging::proto::peer::{Commit, Stored};
 
 use super::*;
 use crate::controller::testing::*;

@@ -1,0 +1,176 @@
+//! Applies the commits that the ring delivers, and decides when they are acknowledged.
+//!
+//! Every member applies a commit on delivery, writes it to disk, and then broadcasts `Stored`. The commit is
+//! *acknowledged*, or durable, when these reports satisfy the [commit rule](crate::replication).
+
+use crm_api::event::Code;
+use crm_api::proto::Event as Entry;
+use crm_core::cib::Version;
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::{Commit, Stored};
+
+use super::replica::{CommitError, Link, LogEntry, head, version_at};
+use super::{CLUSTER_USER, Cib, Env, Rejection};
+use crate::controller::Effect;
+use crate::controller::events::Change;
+use crate::controller::membership::Capability;
+use crate::controller::outbox::Outbox;
+use crate::controller::wire::ring_from_wire;
+use crate::replication::Index;
+use crate::revisions::{self, version_of};
+
+impl Cib {
+    /// Applies a delivered commit and writes it to disk. Returns the new version.
+    pub fn apply_commit(
+        &mut self,
+        env: Env<'_>,
+        from: NodeId,
+        commit: &mut Commit,
+        out: &mut Outbox,
+    ) -> Result<Version, Rejection> {
+        // The commit may have been sent in an earlier view, whose members supported more than the current ones.
+        commit.merge &= env.all_support(Capability::MergedCommits);
+        commit.provisional &= env.all_support(Capability::Release04);
+        self.check_acceptable(env, commit)?;
+
+        let origin = env.roster.name_of(from);
+        let before = self.replica.head();
+        let mut entry = self.replica.commit(commit, &origin).map_err(Rejection::Refused)?;
+        if commit.provisional {
+            let is_in_era = self.protocol.takes_entries();
+            entry.mark = entry.mark.with_provisional(before, self.replica.head(), is_in_era);
+            self.replica.set_mark(entry.mark);
+        }
+
+        let version = entry.version;
+        let event = history_event(&entry, commit, &origin);
+        self.disk.write(env.now, Effect::Store(Box::new(entry)), out);
+        out.record(event);
+        out.changed(Change::Configuration);
+        Ok(version)
+    }
+
+    /// Checks that the view may commit, and that the commit continues this replica's history.
+    fn check_acceptable(&self, env: Env<'_>, commit: &Commit) -> Result<(), Rejection> {
+        if !env.all_support(Capability::Eras) {
+            return if env.membership.has_quorum() { Ok(()) } else { Err(Rejection::ReadOnly) };
+        }
+
+        let may_append = self.protocol.takes_entries()
+            || (commit.provisional && self.protocol.takes_branch_entries());
+        if !may_append {
+            // An era that is open and accepts no entries has a gap in its messages, so a new view follows.
+            let is_view_ending = self.protocol.closed().is_none() || !env.membership.is_in_sync();
+            return Err(if is_view_ending { Rejection::TooLate } else { Rejection::ReadOnly });
+        }
+
+        // Comparing versions is not enough: the base may be a commit that was not kept, whose version another one has
+        // taken.
+        let has_other_base = !commit.chain.is_empty() && commit.chain[..] != self.replica.chain().0;
+        if has_other_base && !commit.merge {
+            let base =
+                Version { admin_epoch: commit.admin_epoch, epoch: commit.epoch, num_updates: 0 };
+            let current = self.replica.version().configuration();
+            return Err(Rejection::Refused(CommitError::Stale { base, current }));
+        }
+        Ok(())
+    }
+
+    /// A member reports what its disk has, or that its disk has failed.
+    pub fn on_stored(&mut self, from: NodeId, stored: &Stored) {
+        let era = ring_from_wire(stored.era.as_ref());
+        let index = Index(stored.admin_epoch, stored.epoch);
+
+        if stored.trouble.is_empty() {
+            self.failed_disks.remove(&from);
+            self.stored.insert(from, version_at(index));
+            self.protocol.stored(from, era, index);
+        } else {
+            self.failed_disks.insert(from, Some(stored.trouble.clone()));
+            if stored.in_memory {
+                self.protocol.confirmed_from_memory(from, era, index);
+            }
+        }
+    }
+
+    /// Returns the newest version that is on enough disks, and records it in the mark.
+    pub fn acknowledge(&mut self, env: Env<'_>) -> Option<Version> {
+        if !env.all_support(Capability::Eras) {
+            return self.durable_without_eras(env);
+        }
+
+        let durable = self.acknowledged()?;
+        let mut mark =
+            self.replica.mark().confirmed_up_to(Index(durable.admin_epoch, durable.epoch));
+        if let Some(link) = self.newest_significant_commit(durable) {
+            mark.acknowledged = head(link);
+        }
+
+        if mark != self.replica.mark() {
+            self.disk.note_acknowledged(env.now);
+            self.replica.set_mark(mark);
+        }
+        Some(durable)
+    }
+
+    /// The newest commit up to `durable`, apart from the cluster's empty ones. Nothing is lost with those, for example
+    /// with the commit of a cold start, so they must not count as a fork.
+    fn newest_significant_commit(&self, durable: Version) -> Option<Link> {
+        let mut links = self.replica.links().iter().copied();
+        links.find(|&(version, _)| version <= durable && !self.is_empty_cluster_commit(version))
+    }
+
+    /// Whether the revisions show that the cluster itself made this commit, and changed no object by it.
+    fn is_empty_cluster_commit(&self, version: Version) -> bool {
+        let mut newest_first = self.replica.revisions().iter();
+        let Some(revision) =
+            newest_first.find(|revision| version_of(revision.made.as_ref()) <= version)
+        else {
+            return false;
+        };
+
+        version_of(revision.made.as_ref()) == version
+            && revision.objects.is_empty()
+            && revision.commit.as_ref().is_some_and(|commit| commit.author == CLUSTER_USER)
+    }
+
+    /// The rule of the release before eras: a commit must be on the disks of a majority of the node list, or of every
+    /// member of a smaller view. If the votes differ from the number of nodes, every member must have it.
+    fn durable_without_eras(&self, env: Env<'_>) -> Option<Version> {
+        let view = env.membership.view()?;
+        let node_count = env.roster.settings().nodes.len();
+        let member_count = view.members.len();
+
+        let has_one_vote_per_node = usize::try_from(view.expected_votes) == Ok(node_count);
+        let disks_needed = if has_one_vote_per_node {
+            (node_count / 2 + 1).min(member_count)
+        } else {
+            member_count
+        };
+
+        // With the newest version first, the one in position n is on at least n disks.
+        let mut versions: Vec<Version> =
+            view.members.iter().filter_map(|member| self.stored.get(member).copied()).collect();
+        versions.sort_unstable_by_key(|version| std::cmp::Reverse(*version));
+        versions.get(disks_needed.checked_sub(1)?).copied()
+    }
+}
+
+/// The entry of the event history for an applied commit.
+fn history_event(entry: &LogEntry, commit: &Commit, origin: &str) -> Entry {
+    let revision = revisions::name(entry.version);
+    let command = &entry.note.command;
+
+    let mut text = format!("configuration revision {revision} by {}: {command}", commit.author);
+    if !commit.reason.is_empty() {
+        text.push_str(&format!(" ({})", commit.reason));
+    }
+
+    Entry {
+        author: commit.author.clone(),
+        reason: commit.reason.clone(),
+        detail: command.clone(),
+        revision,
+        ..Entry::new(Code::Commit, origin, text)
+    }
+}

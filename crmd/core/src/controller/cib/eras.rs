@@ -1,0 +1,217 @@
+//! What the CIB component does when the view or the node list changes.
+//!
+//! A new view ends the *era*, the period in which the previous view could commit. The members then describe their
+//! replicas in a `Hello`, adopt the same replica, and begin a new era if the [commit rule](crate::replication) allows
+//! it. If it does not, an era can still begin later: when an absent node is ruled out, or the node list changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crm_core::cib::Version;
+use crm_messaging::group::{NodeId, View};
+use crm_messaging::invariant;
+use crm_messaging::proto::peer::{Hello, State};
+
+use super::replica::links_from_wire;
+use super::{Cib, Env};
+use crate::controller::events::FencedNode;
+use crate::controller::membership::{Capability, Exchange, Membership, claims};
+use crate::controller::outbox::Outbox;
+use crate::controller::{Effect, Listing};
+use crate::replication::{Electorate, Mark, NO_ERA, Word};
+
+impl Cib {
+    /// Ends the era, because a view begins or a member is readmitted to it. `joined` are the members that were not with
+    /// this node in the previous era.
+    pub fn end_era(&mut self, members: &BTreeSet<NodeId>, joined: &BTreeSet<NodeId>) {
+        self.protocol.enter(members, joined);
+        self.disk.repeat_report();
+    }
+
+    /// A node has departed from the view.
+    pub fn forget_disk_of(&mut self, node: NodeId) {
+        self.stored.remove(&node);
+        self.failed_disks.remove(&node);
+    }
+
+    /// Messages are missing until the next view, so no further commit is accepted.
+    pub fn note_gap(&mut self) {
+        self.protocol.gap();
+    }
+
+    /// Learns what the members report about their replicas and disks.
+    pub fn compare(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        self.protocol.compare(&claims(hellos));
+
+        let failed = hellos.iter().filter(|(_, hello)| !hello.storage_ok);
+        self.failed_disks = failed.map(|(&node, _)| (node, None)).collect();
+    }
+
+    /// Replaces the replica by that of another member. It is unchanged if the state cannot be read.
+    pub fn adopt(&mut self, state: &State) -> Result<(), String> {
+        self.replica.adopt(state)
+    }
+
+    /// Completes the state transfer, after which all members have the same replica.
+    pub fn finish_exchange(&mut self, exchange: &Exchange, membership: &Membership, local: NodeId) {
+        if membership.capabilities().all_support(Capability::UniformStatus) {
+            self.adopt_highest_update_count(&exchange.hellos);
+        }
+        self.adopt_latest_service_time(&exchange.hellos);
+        self.note_stored_versions(exchange, membership, local);
+    }
+
+    /// Continues the count of status updates from the highest that any member has shown for this configuration, so that
+    /// no client sees the version decrease.
+    fn adopt_highest_update_count(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        let current = self.replica.version().configuration();
+        let highest = hellos
+            .values()
+            .filter(|hello| newest_version(hello) == Some(current))
+            .filter_map(|hello| hello.num_updates)
+            .max();
+
+        if let Some(num_updates) = highest {
+            self.replica.count_from(num_updates);
+        }
+    }
+
+    /// Adopts the latest time at which any member has served. The member that serves next then stores a later time than
+    /// all of these, even if its clock is behind.
+    fn adopt_latest_service_time(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        let mut mark = self.replica.mark();
+        for copy in hellos.values().filter_map(|hello| hello.copy.as_ref()) {
+            mark.served_at_ms = mark.served_at_ms.max(copy.served_at_ms);
+        }
+        self.replica.set_mark(mark);
+    }
+
+    /// Records the version on each member's disk, for the members that have kept the replica that their `Hello`
+    /// describes.
+    fn note_stored_versions(
+        &mut self,
+        exchange: &Exchange,
+        membership: &Membership,
+        local: NodeId,
+    ) {
+        for (&node, hello) in &exchange.hellos {
+            if let Some(version) = newest_version(hello)
+                && !exchange.resolution.receivers.contains(&node)
+                && !membership.is_unreached(node)
+            {
+                self.stored.insert(node, version);
+            } else {
+                self.stored.remove(&node);
+            }
+        }
+
+        // A hello has the version in memory. The end of the write will report the one on disk.
+        if self.disk.is_writing() {
+            self.stored.remove(&local);
+        }
+    }
+
+    /// Opens an era if the synchronized view may commit. `is_adopted`: the replica has just come from another member.
+    pub fn begin_era(&mut self, env: Env<'_>, view: &View, is_adopted: bool, out: &mut Outbox) {
+        if !invariant!(env.membership.is_in_sync(), "an era begins before the replicas are equal") {
+            return;
+        }
+
+        let before = self.replica.mark();
+        let mut has_begun = false;
+        if env.all_support(Capability::Eras) {
+            let electorate = self.electorate(env, view);
+            if let Some(mark) = self.protocol.settle(electorate, &before) {
+                self.replica.set_mark(mark);
+                has_begun = true;
+            }
+        } else if view.quorate && before.era != NO_ERA {
+            // This copy continues under the rule without eras, and is newer than those that do not.
+            self.replica.set_mark(Mark { era: view.ring, alone: false, branch: None, ..before });
+        }
+
+        if is_adopted {
+            self.disk.write(env.now, Effect::Snapshot, out);
+        } else if has_begun || self.replica.mark() != before {
+            // Even an unchanged mark is written, so that the disk's content is reported in this era.
+            self.write_mark(env.now, out);
+        }
+    }
+
+    /// Describes a synchronized view for the commit rule.
+    fn electorate(&self, env: Env<'_>, view: &View) -> Electorate {
+        let minorities = env.all_support(Capability::Release02);
+
+        // A quorum device has votes, but no copy of the configuration. Older releases count it as a missing disk.
+        let device_votes = match env.roster.settings().conf.quorum_options.device {
+            Some(device) if minorities => device.votes,
+            _ => 0,
+        };
+        let node_votes = view.expected_votes.saturating_sub(device_votes);
+
+        Electorate {
+            minorities,
+            era: view.ring,
+            members: env.membership.active_members().collect(),
+            quorate: view.quorate,
+            expected: node_votes.max(self.protocol.votes()),
+        }
+    }
+
+    /// An absent node cannot have newer commits, because it has left, was fenced or is confirmed as off.
+    pub fn rule_out(&mut self, now: Duration, node: NodeId, word: Word, out: &mut Outbox) {
+        if let Some(mark) = self.protocol.exclude(node, word, &self.replica.mark()) {
+            self.store_mark(now, mark, out);
+        }
+    }
+
+    /// A fenced member that is outside the view is ruled out.
+    pub fn on_fenced(&mut self, now: Duration, target: &FencedNode, out: &mut Outbox) {
+        if let Some(node) = target.member()
+            && let Some(word) = target.confirmed_down
+        {
+            self.rule_out(now, node, word, out);
+        }
+    }
+
+    /// Whether an operator has just confirmed a node as off, and no other absent node is left unconfirmed.
+    pub fn was_last_unconfirmed(&self, target: &FencedNode) -> bool {
+        target.confirmed_down == Some(Word::Operator) && self.absent_nodes().is_empty()
+    }
+
+    /// Opens an era if the previous node list was the obstacle.
+    pub fn retry_era(&mut self, now: Duration, out: &mut Outbox) {
+        if let Some(mark) = self.protocol.begin(&self.replica.mark()) {
+            self.store_mark(now, mark, out);
+        }
+    }
+
+    /// Registers a node list that is about to take effect. Commits then need a majority of both lists.
+    pub fn add_votes(&mut self, list: &Listing) {
+        self.protocol.add_votes(votes_by_node(list));
+    }
+
+    /// Like [`Cib::add_votes`], for a list that other members had before this view.
+    pub fn catch_up_on_votes(&mut self, list: &Listing) {
+        self.protocol.catch_up_on_votes(votes_by_node(list));
+    }
+
+    /// Adopts a node list that took effect while this node was offline.
+    pub fn adopt_votes(&mut self, list: &Listing) {
+        self.protocol.adopt_votes(votes_by_node(list));
+    }
+
+    /// Puts the registered node list into effect. Commits then need a majority of that list only.
+    pub fn settle_votes(&mut self) {
+        self.protocol.settle_votes();
+    }
+}
+
+/// The version of the configuration that a member has.
+fn newest_version(hello: &Hello) -> Option<Version> {
+    links_from_wire(&hello.links).next().map(|(version, _)| version)
+}
+
+fn votes_by_node(list: &Listing) -> BTreeMap<NodeId, u32> {
+    list.nodes.iter().map(|node| (node.id, node.votes)).collect()
+}

@@ -1,8 +1,9 @@
-//! Versions that this node has shown and that the cluster has not kept (C2).
+//! Skips the versions that this node has shown to clients and that the cluster has not kept.
 //!
 //! A node that is cut off may have applied commits that no other node has, and its clients may have read them. When it
-//! adopts the majority's replica, it makes empty commits until the version exceeds any that it has shown. So no reader
-//! sees the version decrease, and no change that is based on a dropped commit fits another commit with that version.
+//! adopts the majority's replica, it makes empty commits until the version exceeds any that it has shown. That upholds
+//! invariant C2: no reader sees the version decrease, and a version identifies one configuration, so a change that is
+//! based on a dropped commit is never applied to another commit with the same version.
 
 use std::time::Duration;
 
@@ -12,13 +13,16 @@ use crm_messaging::group::RingId;
 use crate::controller::context::Context;
 use crate::controller::replica::{Chain, Replica};
 
-/// More empty commits would push too many revisions out of the history.
+/// The most versions that are skipped. More empty commits would push too many revisions out of the history.
 const MAX_SKIPPED: u64 = 128;
-/// How long readers wait. A view that may not commit keeps the lower version for longer.
+/// How long readers wait for the versions to be skipped. After that they see the lower version, as they do in a view
+/// that may not commit.
 const READER_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The dropped versions that are still to be skipped.
 #[derive(Clone, Debug)]
 pub(super) struct DroppedVersions {
+    /// The highest version that this node has shown.
     highest: Version,
     readers_wait_until: Duration,
     /// The ring and the base of the latest empty commit.
@@ -26,37 +30,50 @@ pub(super) struct DroppedVersions {
 }
 
 impl DroppedVersions {
-    /// The versions to skip, if the replica was `before` and has not moved past it.
+    /// The versions to skip, if the replica `before` was replaced by a different one whose version is not higher.
+    /// `earlier` are those that were already being skipped.
     pub(super) fn detect(
         cx: &Context,
         before: &Replica,
         earlier: Option<&DroppedVersions>,
     ) -> Option<DroppedVersions> {
-        let (had, has) = (before.version().configuration(), cx.replica().version().configuration());
-        let is_near =
-            had.admin_epoch == has.admin_epoch && had.epoch < has.epoch.saturating_add(MAX_SKIPPED);
-        (had >= has && before.chain() != cx.replica().chain() && is_near).then(|| DroppedVersions {
-            highest: earlier.map_or(had, |earlier| earlier.highest.max(had)),
+        let shown = before.version().configuration();
+        let current = cx.replica().version().configuration();
+
+        let has_dropped = shown >= current && before.chain() != cx.replica().chain();
+        let can_skip = shown.admin_epoch == current.admin_epoch
+            && shown.epoch < current.epoch.saturating_add(MAX_SKIPPED);
+        if !has_dropped || !can_skip {
+            return None;
+        }
+
+        Some(DroppedVersions {
+            highest: earlier.map_or(shown, |earlier| earlier.highest.max(shown)),
             readers_wait_until: cx.now.mono + READER_TIMEOUT,
             sent: None,
         })
     }
 
+    /// Whether this node may have shown `version` for a dropped commit.
     pub(super) fn covers(&self, version: Version) -> bool {
         version <= self.highest
     }
 
-    pub(super) fn is_passed(&self, cx: &Context) -> bool {
+    /// Whether the current version exceeds all dropped ones.
+    pub(super) fn are_skipped(&self, cx: &Context) -> bool {
         !self.covers(cx.replica().version().configuration())
     }
 
-    /// Whether an empty commit has to be sent now. It is true once for each ring and base.
-    pub(super) fn take_turn(&mut self, cx: &Context) -> bool {
+    /// Returns whether the caller has to send an empty commit, and records it as sent. It returns true once for each
+    /// ring and base.
+    pub(super) fn claim_next_commit(&mut self, cx: &Context) -> bool {
         let base = (cx.ring(), cx.replica().chain());
-        self.sent.replace(base) != Some(base)
+        let previous = self.sent.replace(base);
+        previous != Some(base)
     }
 
+    /// Until when readers wait. `None` once that time has passed.
     pub(super) fn readers_wait_until(&self, cx: &Context) -> Option<Duration> {
-        Some(self.readers_wait_until).filter(|until| cx.now.mono < *until)
+        (cx.now.mono < self.readers_wait_until).then_some(self.readers_wait_until)
     }
 }

@@ -14,8 +14,15 @@ use crate::controller::replica::{Chain, Replica};
 pub(super) struct Pipeline {
     /// The replica as it will be when all commits in flight have been applied.
     tip: Option<Box<Replica>>,
-    /// Their request numbers, and the chain after each.
-    in_flight: VecDeque<(u64, Chain)>,
+    /// Those commits, oldest first.
+    in_flight: VecDeque<InFlight>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct InFlight {
+    request: u64,
+    /// The chain that the replica is expected to have after this commit.
+    chain: Chain,
 }
 
 impl Pipeline {
@@ -27,22 +34,24 @@ impl Pipeline {
     /// Adds a commit that is based on the tip.
     pub(super) fn push(&mut self, cx: &Context, commit: &Commit) {
         let mut next = self.tip(cx).clone();
+
         // A commit that will be refused changes nothing.
         if next.commit(commit, &cx.local_name()).is_ok() {
-            self.in_flight.push_back((commit.request, next.chain()));
+            self.in_flight.push_back(InFlight { request: commit.request, chain: next.chain() });
             self.tip = Some(Box::new(next));
         }
     }
 
-    /// A commit was delivered. `applied` is its request and the chain after it, if it is a local one and succeeded.
-    pub(super) fn on_delivered(&mut self, applied: Option<(u64, Chain)>) {
-        let expected = self.in_flight.pop_front();
-        if applied != expected || self.in_flight.is_empty() {
+    /// A local commit has been applied, and has led to `chain`. The speculation continues only if it had predicted
+    /// that, and further commits are in flight.
+    pub(super) fn on_own_commit_applied(&mut self, request: u64, chain: Chain) {
+        let was_expected = self.in_flight.pop_front() == Some(InFlight { request, chain });
+        if !was_expected || self.in_flight.is_empty() {
             self.clear();
         }
     }
 
-    /// Ends the speculation.
+    /// Ends the speculation, so that the next commit is based on the real replica.
     pub(super) fn clear(&mut self) {
         *self = Pipeline::default();
     }

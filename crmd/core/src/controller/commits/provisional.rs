@@ -1,45 +1,67 @@
 //! Answers the clients whose commits cannot be acknowledged, but are accepted provisionally.
+//!
+//! A partition that may run resources, but has too few members or working disks to acknowledge a commit, can accept it
+//! as *provisional*. If another replica wins when the nodes meet again, the commit is merged into that replica, or
+//! kept as a revision (invariant C7).
 
 use crm_core::cib::Patch;
 use crm_messaging::proto::peer::Commit;
 use crm_messaging::proto::peer::envelope::Body;
 
-use super::{Commits, Intent, Stage, build, by_cluster, success};
+use super::{Commits, Intent, Pending, Stage, build, by_cluster, success};
 use crate::controller::Reply;
-use crate::controller::authority::Acceptance;
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
 
 impl Commits {
+    /// While commits cannot be acknowledged, answers the clients whose commits are stored provisionally.
     pub(super) fn answer_provisional(&mut self, cx: &Context, out: &mut Outbox) {
         if self.pending.is_empty() || cx.check_writable().is_ok() {
             return;
         }
+
         self.pending.retain(|&request, pending| {
-            let Stage::Applied { link, is_attribute, is_provisional } = pending.stage else {
-                return true;
-            };
-            if !cx.replica().has(link) || cx.accept(&pending.edit) != Ok(Acceptance::Provisional) {
-                return true;
-            }
-            if !is_provisional {
-                // It was applied just before a node or a disk failed. A provisional commit after it keeps it too.
-                let note = by_cluster("crmd: keep a commit that cannot be acknowledged");
-                let empty = build(cx, cx.replica(), &Patch::default(), note);
-                out.send(Body::Commit(Commit { request, merge: true, provisional: true, ..empty }));
-                pending.stage = Stage::Sent { intent: Intent::Pinned, tries: 0 };
-                return true;
-            }
-            if !cx.is_stored_provisionally(link.0) {
-                return true;
-            }
-            let reply = match cx.provisional_notice(&pending.edit) {
-                Some(notice) => Reply::Provisional(link.0, notice),
-                // The client has changed nothing.
-                None => success(link.0, is_attribute),
-            };
+            let Some(reply) = advance_provisionally(cx, request, pending, out) else { return true };
             out.reply(pending.client, reply);
             false
         });
     }
+}
+
+/// Makes an applied commit provisional if it may be, and returns the client's reply once it is stored as such.
+fn advance_provisionally(
+    cx: &Context,
+    request: u64,
+    pending: &mut Pending,
+    out: &mut Outbox,
+) -> Option<Reply> {
+    let Stage::Applied { link, is_attribute, is_provisional } = pending.stage else { return None };
+    if !cx.replica().has(link) || !pending.is_accepted_provisionally(cx) {
+        return None;
+    }
+
+    if !is_provisional {
+        // The commit was applied as a regular one just before a node or a disk failed. A provisional commit preserves
+        // those before it too, so the client waits for an empty one instead.
+        send_empty_provisional(cx, request, out);
+        pending.stage = Stage::Sent { intent: Intent::Pinned, tries: 0 };
+        return None;
+    }
+
+    let (version, _) = link;
+    if !cx.is_stored_provisionally(version) {
+        return None;
+    }
+
+    match cx.provisional_notice(&pending.edit) {
+        Some(notice) => Some(Reply::Provisional(version, notice)),
+        // The client has changed nothing.
+        None => Some(success(version, is_attribute)),
+    }
+}
+
+fn send_empty_provisional(cx: &Context, request: u64, out: &mut Outbox) {
+    let note = by_cluster("crmd: keep a commit that cannot be acknowledged");
+    let empty = build(cx, cx.replica(), &Patch::default(), note);
+    out.send(Body::Commit(Commit { request, merge: true, provisional: true, ..empty }));
 }

@@ -1,4 +1,7 @@
-//! Definitions of remote and guest nodes that cannot be made safe.
+//! Refuses commits that would define or delete a remote or guest node unsafely.
+//!
+//! Such a node is defined by a resource. That resource must not be cloned, the node must not have a member's name, and
+//! the node must not be deleted while it may still have to be fenced.
 
 use std::collections::BTreeSet;
 
@@ -9,18 +12,26 @@ use crate::controller::context::Context;
 
 /// Why the document cannot become `new` yet: the cluster would forget a remote node that it has still to fence.
 pub(super) fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
-    let is_unclean = |state: &RemoteState<'_>| {
-        state.phase().is_accounted_for() == Some(false) && cx.holder_of(*state).is_none()
+    let current = cx.document();
+    let is_deleted = |name: &&str| {
+        remote::connection(new, name).is_none() && remote::connection(current, name).is_some()
     };
-    let is_defined = |cib, name| remote::connection(cib, name).is_some();
-    let mut unclean = remote_state::all(cx.document()).filter(is_unclean).map(RemoteState::name);
-    let name = unclean.find(|name| !is_defined(new, name) && is_defined(cx.document(), name))?;
-    cx.is_fencing_enabled().then(|| {
-        format!(
-            "{name} cannot be removed yet: it is not connected and may still run resources. Wait until it is fenced, or \
-             make sure that it is powered off and confirm that with 'crm node clearstate {name}'"
-        )
-    })
+
+    let unclean = remote_state::all(current).filter(|state| is_unclean(cx, *state));
+    let name = unclean.map(RemoteState::name).find(is_deleted)?;
+    if !cx.is_fencing_enabled() {
+        return None;
+    }
+
+    Some(format!(
+        "{name} cannot be removed yet: it is not connected and may still run resources. Wait until it is fenced, or \
+         make sure that it is powered off and confirm that with 'crm node clearstate {name}'"
+    ))
+}
+
+/// Whether a remote node may run resources that its history lacks, and no member holds its connection.
+fn is_unclean(cx: &Context, state: RemoteState<'_>) -> bool {
+    state.phase().is_accounted_for() == Some(false) && cx.holder_of(state).is_none()
 }
 
 /// Why the change from `before` to `new` is refused. Faults that exist already do not hold up other changes.
@@ -29,28 +40,40 @@ pub(super) fn obstacle(before: &Element, new: &Element, members: &[String]) -> O
     if before.at(RESOURCES) == new.at(RESOURCES) {
         return None;
     }
-    let mut found = faults(new, members);
-    if !found.is_empty() {
-        let known = faults(before, members);
-        found.retain(|fault| !known.contains(fault));
+
+    let mut new_faults = faults(new, members);
+    if !new_faults.is_empty() {
+        let old_faults = faults(before, members);
+        new_faults.retain(|fault| !old_faults.contains(fault));
     }
-    found.into_iter().next()
+    new_faults.into_iter().next()
 }
 
+/// A message for each fault in the definitions of remote and guest nodes.
 fn faults(cib: &Element, members: &[String]) -> Vec<String> {
     let Some(configuration) = cib.child("configuration") else { return Vec::new() };
     let nodes = remote::nodes(configuration);
-    let defining: BTreeSet<&str> = nodes.iter().filter_map(|node| node.resource.id()).collect();
-    let cloned =
-        remote::remote_resources(configuration).into_iter().filter(|id| !defining.contains(id));
-    let cloned = cloned.map(|id| {
-        format!("{id} defines a remote or guest node, so it cannot be in a clone: define one resource for each node")
-    });
-    let is_member = |name: &str| members.iter().any(|member| member.eq_ignore_ascii_case(name));
-    let clashing = nodes.iter().filter(|node| is_member(&node.name)).map(|node| {
-        format!("{} is a cluster member: give the remote or guest node another name", node.name)
-    });
-    cloned.chain(clashing).collect()
+    let mut faults = Vec::new();
+
+    // `nodes` omits the resources in clones, which `remote_resources` includes.
+    let uncloned: BTreeSet<&str> = nodes.iter().filter_map(|node| node.resource.id()).collect();
+    for id in remote::remote_resources(configuration) {
+        if !uncloned.contains(&id) {
+            faults.push(format!(
+                "{id} defines a remote or guest node, so it cannot be in a clone: define one resource for each node"
+            ));
+        }
+    }
+
+    for node in &nodes {
+        let name = &node.name;
+        if members.iter().any(|member| member.eq_ignore_ascii_case(name)) {
+            faults.push(format!(
+                "{name} is a cluster member: give the remote or guest node another name"
+            ));
+        }
+    }
+    faults
 }
 
 #[cfg(test)]

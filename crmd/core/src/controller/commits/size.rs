@@ -15,7 +15,7 @@ use crate::controller::context::Context;
 
 /// The largest CIB, status included.
 const MAX_CIB: usize = 256 << 20;
-/// The same while a member can receive the state only as a single message of the ring.
+/// The largest CIB while a member runs a release that can receive the state only as a single message of the ring.
 const MAX_CIB_MIXED: usize = 48 << 20;
 /// The largest patch of a commit: with its other fields it must fit a message of the ring.
 const MAX_PATCH: usize = 63 << 20;
@@ -23,18 +23,17 @@ const MAX_PATCH: usize = 63 << 20;
 /// promotion scores and a node can still be put in standby.
 const SMALL_CHANGE: usize = 4 << 10;
 /// The CIB is measured again after so many bytes of messages, or after an eighth of its size if that is more.
-const REMEASURE: usize = 1 << 20;
+const REMEASURE_BYTES: usize = 1 << 20;
 /// How often a CIB that is being warned about is measured.
-const WATCH: Duration = Duration::from_secs(30);
-/// Levels of nesting that a patch adds around an element, and so the CIB must leave free.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// The levels of nesting that a patch adds around an element. The CIB must stay that far below the parser's limit.
 const PATCH_LEVELS: usize = 2;
 
 /// What is known about the size of the CIB.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SizeLimit {
-    /// Its bytes, and the version at which they were counted.
-    measured: Option<(usize, Version)>,
-    /// Bytes of messages that were delivered since.
+    measured: Option<Measurement>,
+    /// Bytes of messages that were delivered since that measurement.
     delivered: usize,
     /// Bytes of local requests that were accepted and may not have been delivered yet.
     in_flight: usize,
@@ -44,8 +43,37 @@ pub(super) struct SizeLimit {
     limit: Option<usize>,
 }
 
+/// The length of the CIB as XML, at one version.
+#[derive(Clone, Copy, Debug)]
+struct Measurement {
+    bytes: usize,
+    version: Version,
+}
+
+/// The levels of nesting in an element, including its own.
 fn depth(element: &Element) -> usize {
     1 + element.children().map(depth).max().unwrap_or(0)
+}
+
+/// Refuses a patch that nests elements too deeply. A document that cannot be parsed could be neither transferred nor
+/// read back from disk.
+fn check_depth(patch: &Patch) -> Result<(), String> {
+    let deepest = ParseLimits::default().depth - PATCH_LEVELS;
+
+    for change in patch.changes() {
+        if let Change::Create { path, element, .. } = change
+            && path.depth() + depth(element) > deepest
+        {
+            return Err(format!(
+                "this change would nest elements more than {deepest} deep: use fewer levels of rules"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn configuration_length(cib: &Element) -> usize {
+    cib.child("configuration").map_or(0, xml_length)
 }
 
 fn mebibytes(bytes: usize) -> usize {
@@ -58,38 +86,46 @@ impl SizeLimit {
         SizeLimit { limit: Some(bytes), ..SizeLimit::default() }
     }
 
-    fn bytes(&self) -> usize {
-        self.measured.map_or(0, |(bytes, _)| bytes)
+    /// The size at the last measurement, or 0 before the first one.
+    fn measured_bytes(&self) -> usize {
+        self.measured.map_or(0, |measured| measured.bytes)
+    }
+
+    /// The estimated size after a change of `added` bytes, if every message since the measurement adds its whole
+    /// length.
+    fn estimate_with(&self, added: usize) -> usize {
+        self.measured_bytes() + self.delivered + self.in_flight + added
     }
 
     fn limit(&self, cx: &Context) -> usize {
-        self.limit.unwrap_or(if cx.membership.needs_single_message() {
-            MAX_CIB_MIXED
-        } else {
-            MAX_CIB
-        })
+        let default = if cx.membership.needs_single_message() { MAX_CIB_MIXED } else { MAX_CIB };
+        self.limit.unwrap_or(default)
     }
 
     /// Counts the bytes of the CIB, unless that was done for this version.
     fn measure(&mut self, cx: &Context) {
         let version = cx.replica().version();
-        if self.measured.is_none_or(|(_, at)| at != version) {
-            self.measured = Some((xml_length(cx.document()), version));
+        if self.measured.is_none_or(|measured| measured.version != version) {
+            self.measured = Some(Measurement { bytes: xml_length(cx.document()), version });
         }
         self.delivered = 0;
     }
 
+    /// The replica has been replaced by one whose length is known to be `bytes`.
     pub(super) fn note_replaced(&mut self, cx: &Context, bytes: usize) {
-        self.measured = Some((bytes, cx.replica().version()));
+        self.measured = Some(Measurement { bytes, version: cx.replica().version() });
         self.delivered = 0;
     }
 
+    /// A message of this length has been applied. `is_own`: this node sent it.
     pub(super) fn note_delivered(&mut self, cx: &Context, bytes: usize, is_own: bool) {
         self.delivered += bytes;
         if is_own {
             self.in_flight = self.in_flight.saturating_sub(bytes);
         }
-        if self.measured.is_none() || self.delivered > REMEASURE.max(self.bytes() / 8) {
+
+        let threshold = REMEASURE_BYTES.max(self.measured_bytes() / 8);
+        if self.measured.is_none() || self.delivered > threshold {
             self.measure(cx);
         }
     }
@@ -100,23 +136,28 @@ impl SizeLimit {
         if is_quiet {
             self.in_flight = 0;
         }
+
         let limit = self.limit(cx);
         let allowed = if bytes <= SMALL_CHANGE { limit + limit / 8 } else { limit };
-        let expected = |size: &SizeLimit| size.bytes() + size.delivered + size.in_flight + bytes;
-        if expected(self) > allowed {
+        if self.estimate_with(bytes) > allowed {
+            // Many messages replace or delete something, so the estimate may be too high.
             self.measure(cx);
         }
-        if expected(self) > allowed {
+
+        let expected = self.estimate_with(bytes);
+        if expected > allowed {
             return Err(format!(
                 "this change would make the CIB about {} MiB large, {}",
-                mebibytes(expected(self)),
+                mebibytes(expected),
                 self.limit_and_remedy(cx)
             ));
         }
+
         self.in_flight += bytes;
         Ok(())
     }
 
+    /// The common end of the refusal and the warning.
     fn limit_and_remedy(&self, cx: &Context) -> String {
         let condition =
             if cx.membership.needs_single_message() { " until all nodes are upgraded" } else { "" };
@@ -134,10 +175,10 @@ impl SizeLimit {
         request: &Request,
     ) -> Result<(), String> {
         let bytes = match request {
-            Request::UpdateAttribute(u)
-                if u.transient && (u.value.is_some() || u.delta.is_some()) =>
+            Request::UpdateAttribute(update)
+                if update.transient && (update.value.is_some() || update.delta.is_some()) =>
             {
-                u.encoded_len()
+                update.encoded_len()
             }
             Request::UpdateTicket(update) if !update.set.is_empty() => update.encoded_len(),
             _ => return Ok(()),
@@ -162,45 +203,39 @@ impl SizeLimit {
                 mebibytes(MAX_PATCH)
             ));
         }
-        // A document that cannot be parsed could be neither transferred nor read back from disk.
-        let deepest = ParseLimits::default().depth - PATCH_LEVELS;
-        for change in patch.changes() {
-            if let Change::Create { path, element, .. } = change
-                && path.depth() + depth(element) > deepest
-            {
-                return Err(format!(
-                    "this change would nest elements more than {deepest} deep: use fewer levels of rules"
-                ));
-            }
+        check_depth(patch)?;
+
+        if self.admit(cx, is_quiet, bytes).is_ok() {
+            return Ok(());
         }
-        let configuration = |cib: &Element| cib.child("configuration").map_or(0, xml_length);
-        self.admit(cx, is_quiet, bytes).or_else(|_| {
-            match configuration(new).saturating_sub(configuration(cx.document())) {
-                0 => Ok(()),
-                growth => self.admit(cx, is_quiet, growth),
-            }
-        })
+
+        // The length of the patch overstates the growth, which is costlier to compute.
+        let growth = configuration_length(new).saturating_sub(configuration_length(cx.document()));
+        if growth == 0 {
+            return Ok(());
+        }
+        self.admit(cx, is_quiet, growth)
     }
 
+    /// Whether the CIB exceeds three quarters of its limit, which causes a warning.
     fn is_near_limit(&self, cx: &Context) -> bool {
-        self.bytes() > self.limit(cx) / 4 * 3
+        self.measured_bytes() > self.limit(cx) / 4 * 3
     }
 
     /// Measures a CIB that is being warned about, so that the warning ends when it has been made smaller.
     pub(super) fn recheck(&mut self, cx: &Context) {
         if self.delivered > 0 && cx.now.mono >= self.recheck_at && self.is_near_limit(cx) {
-            self.recheck_at = cx.now.mono + WATCH;
+            self.recheck_at = cx.now.mono + RECHECK_INTERVAL;
             self.measure(cx);
         }
     }
 
     pub(super) fn warning(&self, cx: &Context) -> Option<String> {
-        self.is_near_limit(cx).then(|| {
-            format!(
-                "the CIB is {} MiB large, {}",
-                mebibytes(self.bytes()),
-                self.limit_and_remedy(cx)
-            )
-        })
+        if !self.is_near_limit(cx) {
+            return None;
+        }
+
+        let size = mebibytes(self.measured_bytes());
+        Some(format!("the CIB is {size} MiB large, {}", self.limit_and_remedy(cx)))
     }
 }

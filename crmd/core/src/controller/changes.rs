@@ -1,6 +1,9 @@
-//! Carries out what a commit means for running resources: removals, renames, and the end of the failures that a reverted
-//! commit has caused. Every member does this when it applies the commit, so it needs neither the client nor a particular
-//! coordinator. docs/design/changes.md has the design.
+//! Carries out what a commit means for running resources: removals, renames, and the end of the failures that a
+//! reverted commit has caused. Every member does this when it applies the commit, so it needs neither the client nor a
+//! particular coordinator. docs/design/changes.md has the design.
+//!
+//! An *orderly* commit records its removals and renames in the status section. A *removal* stays there until its
+//! resources have stopped. The *former IDs* are those that resources had before a rename.
 
 use std::collections::BTreeSet;
 
@@ -20,10 +23,12 @@ use super::membership::Capability;
 use super::outbox::Outbox;
 use super::{lineage, operations};
 
-/// How far the clock of a node may be behind that of the one that has made a commit.
+/// How far the clock of a node may be behind the clock of the node that made a commit.
 const CLOCK_TOLERANCE_MS: u64 = 500;
+/// The sender of a cleanup that no node has requested.
+const NO_SENDER: NodeId = NodeId(0);
 
-/// A commit has been applied to the document `before`. Returns what it has renamed.
+/// Carries out a commit that has been applied to the document `before`. Returns what it has renamed.
 pub fn on_commit(
     cx: &mut StatusWriter<'_>,
     before: &Element,
@@ -31,74 +36,114 @@ pub fn on_commit(
     out: &mut Outbox,
 ) -> Renames {
     let mut renames = Renames::default();
-    if let Some(old) =
-        before.child("configuration").filter(|_| cx.all_support(Capability::Release04))
+    if let Some(old) = before.child("configuration")
+        && cx.all_support(Capability::Release04)
     {
-        let are_stated = cx.all_support(Capability::Release05);
-        cx.update(|status| {
-            if are_stated {
-                status.note_reused_ids();
-            }
-            status.forget_outdated_changes();
-            renames = match (commit.orderly, are_stated) {
-                (true, true) => change::carry_out(status, old, &commit.renames.iter().collect()),
-                (true, false) => release_04::carry_out(status, old),
-                (false, _) => Renames::default(),
-            };
-        });
-        if commit.reverts_since_ms > 0 {
+        renames = record_changes(cx, old, commit);
+
+        let is_revert = commit.reverts_since_ms > 0;
+        if is_revert {
             clear_failures(cx, old, commit, out);
         }
     }
 
-    let recorded = match cx.all_support(Capability::Release05) {
-        true => renames.clone(),
-        false => lineage::with_services(before, cx.document(), &renames),
-    };
-    for event in lineage::events(before, cx.document(), &recorded) {
-        out.record(event);
-    }
+    log_lineage(cx, before, &renames, out);
     renames
 }
 
-/// The revert of an older commit spares the resources that it does not concern: they may have failed for any reason since.
-fn clear_failures(cx: &mut StatusWriter<'_>, old: &Element, commit: &Commit, out: &mut Outbox) {
+/// Records the removals and renames of a commit in the status. `old` is the configuration before it.
+fn record_changes(cx: &mut StatusWriter<'_>, old: &Element, commit: &Commit) -> Renames {
+    // Since release 0.5, a commit states its renames. Release 0.4 infers them from the two configurations.
+    let are_renames_stated = cx.all_support(Capability::Release05);
+
+    let mut renames = Renames::default();
+    cx.update(|status| {
+        if are_renames_stated {
+            status.note_reused_ids();
+        }
+        status.forget_outdated_changes();
+
+        if commit.orderly {
+            renames = if are_renames_stated {
+                change::carry_out(status, old, &commit.renames.iter().collect())
+            } else {
+                release_04::carry_out(status, old)
+            };
+        }
+    });
+    renames
+}
+
+/// Adds the [`lineage`] events of a commit to the event history.
+fn log_lineage(cx: &Context, before: &Element, renames: &Renames, out: &mut Outbox) {
+    let logged_renames = if cx.all_support(Capability::Release05) {
+        renames.clone()
+    } else {
+        lineage::with_services(before, cx.document(), renames)
+    };
+
+    for event in lineage::events(before, cx.document(), &logged_renames) {
+        out.record(event);
+    }
+}
+
+/// Cleans up the failures since the commit that `revert` reverts. `old` is the configuration before the revert.
+///
+/// The revert of an older commit spares the resources that it does not concern: they may have failed for any reason
+/// since.
+fn clear_failures(cx: &mut StatusWriter<'_>, old: &Element, revert: &Commit, out: &mut Outbox) {
+    // A copy, because the cleanups change the status while it is being read.
     let cib = &cx.document().clone();
     let Some(new) = cib.child("configuration") else { return };
-    let changed: BTreeSet<String> =
-        changed_objects(old, new).iter().filter_map(|it| it.get(1..)).map(String::from).collect();
-    let constraints =
-        [old, new].into_iter().filter_map(|it| it.child("constraints")).flat_map(Element::children);
-    let parts = constraints
-        .filter(|it| it.id().is_some_and(|id| changed.contains(id)))
-        .flat_map(Element::descendants);
-    let constrained = parts
-        .flat_map(|it| ["id", "rsc", "then"].map(|name| it.attr(name)))
-        .flatten()
-        .map(String::from);
-    let related = Related::new(cib, &constrained.chain(changed.iter().cloned()).collect());
+
+    let related = Related::new(cib, &affected_ids(old, new));
     let concerns_all =
-        commit.settles.is_some() || old.child("op_defaults") != new.child("op_defaults");
+        revert.settles.is_some() || old.child("op_defaults") != new.child("op_defaults");
     let configured = change::resources(new);
+    let since_s = revert.reverts_since_ms.saturating_sub(CLOCK_TOLERANCE_MS) / 1000;
+
     for state in status::node_states(cib) {
-        for resource in failures::since(
-            state,
-            commit.reverts_since_ms.saturating_sub(CLOCK_TOLERANCE_MS) / 1000,
-        ) {
-            let is_concerned = configured.contains_key(base(resource))
-                && (concerns_all || related.has(base(resource)));
-            if let Some(node) = state.name().filter(|_| {
-                is_concerned && !state.resource(resource).is_some_and(ResourceHistory::is_busy)
-            }) {
-                let forget =
-                    Forget { resource: resource.into(), node: node.into(), ..Forget::default() };
-                operations::on_cleanup(cx, NodeId(0), &forget, Vec::new(), out);
+        let Some(node) = state.name() else { continue };
+
+        for resource in failures::since(state, since_s) {
+            let id = base(resource);
+            let is_concerned = configured.contains_key(id) && (concerns_all || related.has(id));
+            if !is_concerned || state.resource(resource).is_some_and(ResourceHistory::is_busy) {
+                continue;
             }
+
+            let forget =
+                Forget { resource: resource.into(), node: node.into(), ..Forget::default() };
+            operations::on_cleanup(cx, NO_SENDER, &forget, Vec::new(), out);
         }
     }
 }
 
-/// Ends the removals that are complete, after an ordered message or a view. Returns the IDs that renames have left unused.
+/// The IDs of the objects that differ between two configurations, and those that a changed constraint names.
+fn affected_ids(old: &Element, new: &Element) -> BTreeSet<String> {
+    // Each name has a prefix of one character: `+`, `~` or `-`.
+    let changed: BTreeSet<String> = changed_objects(old, new)
+        .iter()
+        .filter_map(|name| name.get(1..))
+        .map(String::from)
+        .collect();
+
+    let changed_constraints = [old, new]
+        .into_iter()
+        .filter_map(|configuration| configuration.child("constraints"))
+        .flat_map(Element::children)
+        .filter(|constraint| constraint.id().is_some_and(|id| changed.contains(id)));
+
+    let mut affected = changed.clone();
+    for element in changed_constraints.flat_map(Element::descendants) {
+        let named_ids = ["id", "rsc", "then"].into_iter().filter_map(|name| element.attr(name));
+        affected.extend(named_ids.map(String::from));
+    }
+    affected
+}
+
+/// Ends the removals that are complete, after an ordered message or a view. Returns the IDs that renames have left
+/// unused.
 pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) -> Vec<String> {
     let removals = || changes::removals(cx.document());
     let complete = Vec::from_iter(removals().filter(|removal| removal.is_complete()));
@@ -109,6 +154,7 @@ pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) -> Vec<String> {
     if !complete.is_empty() || removals().any(Recorded::has_released_successor) {
         out.replan("the removed resources have stopped");
     }
+
     let former_ids = complete.into_iter().flat_map(Recorded::former_ids);
     let former_ids = Vec::from_iter(former_ids.map(String::from));
 
@@ -116,27 +162,33 @@ pub fn follow(cx: &mut StatusWriter<'_>, out: &mut Outbox) -> Vec<String> {
     unused(cx, former_ids.iter().map(String::as_str))
 }
 
-/// Those of the former IDs of renamed resources that nothing is configured with, and nothing has to be stopped under.
+/// The former IDs that are unused: no configured resource has them, and no removal still has to stop a resource under
+/// them.
 pub fn unused<'a>(cx: &Context, former_ids: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut ids = Vec::from_iter(former_ids);
-    // The resources on a member of release 0.4, and without orderly removals, stop as orphans.
-    let is_tracked = || {
-        cx.all_support(Capability::Release05)
-            && Properties::in_force(cx.document()).stops_removed_resources()
-    };
-    if ids.is_empty() || !is_tracked() {
+    if ids.is_empty() || !are_removals_tracked(cx) {
         return Vec::new();
     }
 
+    // A document without a configuration has no resources.
     let configured =
         cx.document().child("configuration").map(change::resources).unwrap_or_default();
     let stopping =
         BTreeSet::from_iter(changes::removals(cx.document()).flat_map(Recorded::resources));
+
     ids.retain(|id| !configured.contains_key(id) && !stopping.contains(id));
     ids.into_iter().map(String::from).collect()
 }
 
-/// The members have announced their releases. An older one would let the section go stale, and show it to its clients.
+/// Whether removals show which resources still have to stop. With a member of release 0.4, or without orderly removals,
+/// they stop as orphans instead.
+fn are_removals_tracked(cx: &Context) -> bool {
+    cx.all_support(Capability::Release05)
+        && Properties::in_force(cx.document()).stops_removed_resources()
+}
+
+/// Drops the recorded changes if a member has announced a release before 0.4. That member would let them go stale, and
+/// show them to its clients.
 pub fn on_releases_known(cx: &mut StatusWriter<'_>) {
     if changes::are_recorded(cx.document()) && !cx.all_support(Capability::Release04) {
         cx.change(|status| status.forget_changes());
@@ -144,13 +196,14 @@ pub fn on_releases_known(cx: &mut StatusWriter<'_>) {
 }
 
 /// Whether a cleanup has ended the removal of an instance on this node, so that it is left running.
-pub fn is_released(cx: &Context, name: &str) -> bool {
-    let mut own =
-        changes::removals(cx.document()).filter(|removal| removal.resources().contains(base(name)));
-    let is_here = |(state, other): (NodeState<'_>, &str)| {
-        other == name && state.number() == Some(cx.local().0)
+pub fn is_released(cx: &Context, instance: &str) -> bool {
+    let is_this_instance = |(state, name): (NodeState<'_>, &str)| {
+        name == instance && state.number() == Some(cx.local().0)
     };
-    own.any(|removal| !removal.remainder().any(is_here))
+
+    changes::removals(cx.document())
+        .filter(|removal| removal.resources().contains(base(instance)))
+        .any(|removal| !removal.remainder().any(is_this_instance))
 }
 
 /// Whether an order was planned before its resource was renamed.

@@ -3,6 +3,10 @@
 //! Components get `&Context`, so they cannot change it. Those that apply ordered messages get a [`StatusWriter`], which
 //! adds write access to the CIB's status section and nothing else. Reconfiguration gets a [`ListWriter`]. Only
 //! the router holds `&mut Context`.
+//!
+//! A *node* is any machine in the node list, and a *member* is a node in the current *view*, which is the membership
+//! that the ring has agreed on. Remote and guest nodes are never members. Their orders go through a *holder*, the
+//! member that has the connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
@@ -33,21 +37,29 @@ pub struct Context {
     pub now: Now,
     /// Seconds east of UTC.
     pub utc_offset_s: i32,
+    /// The node list, and the settings of this daemon.
     pub roster: Roster,
+    /// The view, and whether its members are synchronized.
     pub membership: Membership,
+    /// The replicated document, and which commits are durable.
     pub cib: Cib,
+    /// What this partition may do.
     pub authority: Authority,
 }
 
 impl Context {
+    /// The context with the replica that was on disk, before the first view.
     pub fn new(settings: Settings, mut replica: Replica) -> Context {
-        // The peer may have returned and committed changes that this disk has not stored.
+        // After an announced restart, this node must not count as the last member: the peer may have returned and
+        // committed changes that this disk has not stored.
         if settings.last_run == LastRun::Restarting {
             replica.set_mark(Mark { alone: false, ..replica.mark() });
         }
+
         let roster = Roster::new(settings);
         let cib = Cib::new(&roster, replica);
         let authority = Authority::new(roster.settings(), cib.replica().cib());
+
         Context {
             now: Now::default(),
             utc_offset_s: roster.settings().utc_offset_s,
@@ -91,6 +103,7 @@ impl Context {
         self.roster.settings()
     }
 
+    /// The number of this node.
     pub fn local(&self) -> NodeId {
         self.roster.local()
     }
@@ -123,11 +136,13 @@ impl Context {
 
     /// The member with this name or number, or else the remote node that has a state under this name.
     pub fn host_named(&self, name: &str) -> Option<Host> {
-        let remote = || {
-            remote_state::find(self.document(), name).filter(|_| self.supports_remote_nodes())?;
-            Some(Host::Remote(name.into()))
-        };
-        self.node_named(name).map(Host::Member).or_else(remote)
+        if let Some(node) = self.node_named(name) {
+            return Some(Host::Member(node));
+        }
+
+        let is_remote =
+            remote_state::find(self.document(), name).is_some() && self.supports_remote_nodes();
+        is_remote.then(|| Host::Remote(name.into()))
     }
 
     /// Whether the status or the configuration has a remote or guest node of this name that the members can run.
@@ -139,10 +154,11 @@ impl Context {
 
     /// The member of the view through which orders reach a remote node.
     pub fn holder_of(&self, state: RemoteState<'_>) -> Option<NodeId> {
-        self.node_named(state.holder()?).filter(|holder| self.is_member(*holder))
+        let holder = self.node_named(state.holder()?)?;
+        self.is_member(holder).then_some(holder)
     }
 
-    /// The same, by the node's name.
+    /// Like [`Context::holder_of`], by the remote node's name.
     pub fn holder_of_node(&self, name: &str) -> Option<NodeId> {
         self.holder_of(remote_state::find(self.document(), name)?)
     }
@@ -151,7 +167,7 @@ impl Context {
         self.all_support(Capability::RemoteNodes)
     }
 
-    /// How all members record a result.
+    /// The releases that all members have reached, which decide how a result is recorded.
     pub fn releases(&self) -> Releases {
         Releases {
             is_release_03: self.all_support(Capability::Release03),
@@ -159,6 +175,7 @@ impl Context {
         }
     }
 
+    /// The current view. `None` before the first one.
     pub fn view(&self) -> Option<&View> {
         self.membership.view()
     }
@@ -186,6 +203,7 @@ impl Context {
         self.node_named(name).is_some_and(|node| self.is_member(node))
     }
 
+    /// Whether this member is synchronized with the other members of its view.
     pub fn is_in_sync(&self) -> bool {
         self.membership.is_in_sync()
     }
@@ -199,7 +217,8 @@ impl Context {
         self.membership.coordinator() == Some(self.local())
     }
 
-    /// Whether a message comes from the coordinator of the current ring. Orders from anyone else are ignored (D1).
+    /// Whether a message comes from the coordinator of the current ring. Invariant D1 allows only one coordinator at a
+    /// time, so orders from another node or ring are ignored.
     pub fn is_from_coordinator(&self, from: NodeId, ring: Option<&Ring>) -> bool {
         self.membership.coordinator() == Some(from) && ring_from_wire(ring) == self.ring()
     }
@@ -223,6 +242,7 @@ impl Context {
         Properties::in_force(self.document())
     }
 
+    /// The state of a node, as the status section records it.
     pub fn standing(&self, node: NodeId) -> Option<Standing> {
         status::standing(self.document(), node)
     }
@@ -282,22 +302,22 @@ impl ListWriter<'_> {
         &mut self.0.roster
     }
 
-    /// Commits need a majority of the newest list too from now on.
+    /// Registers the newest node list, which is about to take effect. Commits then need a majority of both lists.
     pub fn add_votes(&mut self) {
         self.0.cib.add_votes(self.0.roster.newest());
     }
 
-    /// The same for a list that other members had before this view.
+    /// Like [`ListWriter::add_votes`], for a list that other members had before this view.
     pub fn catch_up_on_votes(&mut self) {
         self.0.cib.catch_up_on_votes(self.0.roster.newest());
     }
 
-    /// The newest list took effect without this node.
+    /// Adopts the votes of the newest list, which took effect while this node was offline.
     pub fn adopt_votes(&mut self) {
         self.0.cib.adopt_votes(self.0.roster.newest());
     }
 
-    /// Only the newest list counts for commits from now on.
+    /// Puts the newest list into effect. Commits then need a majority of that list only.
     pub fn settle_votes(&mut self) {
         self.0.cib.settle_votes();
     }
@@ -306,7 +326,7 @@ impl ListWriter<'_> {
         self.0.membership.set_expected_votes(votes);
     }
 
-    /// Opens an era if the previous list was the obstacle.
+    /// Opens an era, so that commits are possible, if only the previous node list prevented that.
     pub fn retry_era(&mut self, out: &mut Outbox) {
         self.0.cib.retry_era(self.0.now.mono, out);
     }

@@ -1,8 +1,8 @@
 //! The events by which components reach each other.
 //!
 //! A component raises an event in the [`Outbox`](super::outbox::Outbox), and does not know its receivers. The router
-//! dispatches events in order, each with all that it causes before the next. They never leave the controller; the
-//! event history that users see is [`Effect::Event`](super::Effect::Event).
+//! dispatches events depth first: those that an event causes are handled before the next one. They never leave the
+//! controller; the event history that users see is [`Effect::Event`](super::Effect::Event).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ pub enum Event {
     // Any component.
     /// The cluster has changed in a way that matters to plans or transitions.
     Changed(Change),
-    /// The cluster commits a change of the current configuration by itself.
+    /// The cluster commits a change of the current configuration by itself. `note` has the author and the command.
     ClusterCommit { patch: Patch, note: Box<Commit> },
     /// This node confirms one of its own messages.
     OwnReceipt(Receipt),
@@ -31,11 +31,12 @@ pub enum Event {
     // Membership.
     /// This member has to send its `Hello`.
     HelloDue,
-    /// This member is the first of the `holders`, and has received the configurations that it has to merge.
+    /// This member is the first of the `holders` of the winning replica, and has received the diverged configurations
+    /// that it has to merge into that replica.
     BranchesComplete { holders: BTreeSet<NodeId>, branches: BTreeMap<NodeId, Branch> },
     /// The local disk can be written again.
     DiskRecovered,
-    /// A member that was excluded for its silence has spoken, so all synchronize again.
+    /// A member that was excluded for not responding has sent a message, so all members synchronize again.
     Readmitted(NodeId),
     /// All members that are waited for have sent their `Hello`.
     HellosComplete(BTreeMap<NodeId, Hello>),
@@ -63,7 +64,7 @@ pub enum Event {
     FailureRecorded { request: u64, outcome: Result<(), String> },
 
     // Execution.
-    /// Nothing holds an order for this node back any more.
+    /// An order for this node is no longer held back, and has to be run.
     OrderDue(Box<Order>),
     /// Something has happened to a resource on this node.
     Resource(ResourceEvent),
@@ -79,7 +80,7 @@ pub enum Event {
     // Coordinator.
     /// A lost node can be fenced ahead of the plan.
     FencingNeeded(Box<Action>),
-    /// A new plan needs these fencing actions, as target and action, and no others.
+    /// A new plan needs exactly these fencing actions, as pairs of target and action.
     FencingPlanned(Vec<(String, String)>),
 
     // Fencing.
@@ -95,7 +96,7 @@ pub enum Event {
     StopDue(Box<Operation>),
 }
 
-/// What the coordinator has to know. Other members ignore it.
+/// A change that the coordinator has to react to. Other members ignore it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Change {
     /// The current plan may be wrong.
@@ -124,7 +125,7 @@ pub enum Change {
     FencingAbandoned { target: String, action: String, reason: String },
 }
 
-/// What the lease has to know about the resources on this node.
+/// A change of the resources on this node, for the component that enforces the lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ResourceEvent {
     /// Some resource has started, stopped or changed its role.
@@ -142,11 +143,11 @@ pub enum ResourceEvent {
 pub struct FencedNode {
     pub host: Host,
     pub name: String,
-    /// It has been powered off or reset. A member may have returned since.
+    /// The target has been powered off or reset. A member may have returned since.
     pub is_off: bool,
-    /// A member is off and outside the view, on this evidence.
+    /// The evidence that the target is off, if it is a cluster node that has left the view.
     pub confirmed_down: Option<Word>,
-    /// A member is off, and the ring has not missed it yet.
+    /// The target is off, but still in the view, because the ring has not detected its loss yet.
     pub is_off_in_view: bool,
     /// The device relies on the node to reset itself, which it may not have done.
     pub may_keep_running: bool,
@@ -155,7 +156,7 @@ pub struct FencedNode {
 }
 
 impl FencedNode {
-    /// None for a remote node.
+    /// The target's node number, or `None` if it is a remote node.
     pub fn member(&self) -> Option<NodeId> {
         match self.host {
             Host::Member(node) => Some(node),

@@ -6,11 +6,13 @@
 //! facts from the `Context`, and puts effects and typed `Event`s into the `Outbox`. [`Controller`] owns the components
 //! and only routes: `routing.rs` has inputs, messages and events, and `view_change.rs` the steps of a view change.
 //!
-//! Invariants: synchronized members that have applied the same messages have equal documents (C3); only the
-//! coordinator of the current ring gives orders, and orders from another ring are ignored (D1); a start is ordered only
-//! by a plan that was made after the fencing it needs was confirmed (R2).
+//! It upholds these invariants of docs/design/invariants.md:
+//!
+//! - C3: synchronized members that have applied the same messages have equal documents.
+//! - D1: only the coordinator of the current ring gives orders, and orders from another ring are ignored.
+//! - R2: a start is ordered only by a plan that was made after the fencing it needs was confirmed.
 
-// Components whose state everyone may read.
+// Components whose state all components may read.
 mod authority;
 pub(crate) mod cib;
 mod membership;
@@ -93,7 +95,7 @@ use replica::Replica;
 
 /// The state machine.
 ///
-/// It has more fields than a struct should, because it has one for each component. It has no state of its own.
+/// It has one field for each component, and no state of its own.
 #[derive(Clone, Debug)]
 pub struct Controller {
     context: Context,
@@ -196,9 +198,12 @@ impl Controller {
     pub fn with_saved(mut self, read: impl Fn(&str) -> Option<Saved>) -> Controller {
         let status = read(saved_status::FILE);
         self.saved_status.restore(&mut self.context.status(), status.as_ref(), &self.execution);
-        self.serving
-            .set_announced_restart(status.as_ref().and_then(saved_status::announced_restart));
-        self.leases.restore_stop_rules(read(crate::stops::FILE).as_ref(), &self.execution);
+
+        let announced_restart = status.as_ref().and_then(saved_status::announced_restart);
+        self.serving.set_announced_restart(announced_restart);
+
+        let stop_rules = read(crate::stops::FILE);
+        self.leases.restore_stop_rules(stop_rules.as_ref(), &self.execution);
         self
     }
 
@@ -231,10 +236,14 @@ impl Controller {
     /// Handles inputs that arrived together, and evaluates their consequences once.
     pub fn handle_all(&mut self, now: Now, inputs: impl IntoIterator<Item = Input>) -> Vec<Effect> {
         self.context.now = now;
-        inputs.into_iter().for_each(|input| self.route_input(input));
+        for input in inputs {
+            self.route_input(input);
+        }
+
         self.begin_local();
         self.advance();
-        self.step(|c| c.start_state.run(&c.context, &mut c.out));
+        self.step(|this| this.start_state.run(&this.context, &mut this.out));
+
         self.out.take_effects()
     }
 
@@ -246,7 +255,8 @@ impl Controller {
     /// When [`Input::Tick`] is needed, unless another input comes first.
     pub fn wake_at(&self) -> Option<Duration> {
         let cx = &self.context;
-        let readers_wait = self.commits.readers_wait_until(cx);
+        let readers_wait_until = self.commits.readers_wait_until(cx);
+
         let timers = [
             cx.membership.wake_at(),
             cx.cib.wake_at(),
@@ -258,7 +268,7 @@ impl Controller {
             self.leases.wake_at(),
             self.lifecycle.wake_at(cx),
             self.remotes.wake_at(),
-            self.requests.wake_at(cx, readers_wait),
+            self.requests.wake_at(cx, readers_wait_until),
             self.saved_status.wake_at(),
             self.serving.wake_at(cx),
             self.suspicions.wake_at(),
@@ -324,14 +334,15 @@ impl Controller {
         self.watchdogs.health(&self.context, &self.execution, is_fence_target)
     }
 
-    /// The same while the engine may be holding back a view. This node has then lost a peer, which may be fencing it
-    /// if it is one of two or ignores quorum.
+    /// Like [`Controller::health`], for an engine that can withhold a view. While it does, this node has lost a peer.
+    /// That peer may be fencing this node if the cluster has two nodes or ignores quorum.
     pub fn health_with(&self, is_view_withheld: bool) -> Health {
         let health = self.health();
-        let has_lost_peer = is_view_withheld
+        let peer_may_fence = is_view_withheld
             && health.quorate
             && (self.context.is_two_node() || self.context.ignores_quorum());
-        Health { contested: health.contested || has_lost_peer, ..health }
+
+        Health { contested: health.contested || peer_may_fence, ..health }
     }
 
     /// Whether a node that no device can fence is reset by its own watchdog.
@@ -345,7 +356,7 @@ impl Controller {
         nodes.filter(|name| self.watchdogs.ignores_sbd(&self.context, name)).cloned().collect()
     }
 
-    /// The time within which this daemon has announced to be back, if it is restarting.
+    /// If this daemon is restarting, the time within which it has announced that it will return.
     pub fn back_within(&self) -> Option<Duration> {
         self.lifecycle.restart_timeout()
     }
@@ -360,14 +371,16 @@ impl Controller {
         self.suspicions.sightings(&self.context)
     }
 
-    /// The ID of each device that is known to watch another machine, with the node that it would be used for.
+    /// The fence devices that are known to control another machine than their target, as pairs of device ID and target
+    /// name.
     pub fn refused_devices(&self) -> Vec<(String, String)> {
-        let cx = &self.context;
-        let of_node = |(node, name): (&NodeId, &String)| {
-            let devices = suspicions::refused(cx, *node);
-            Vec::from_iter(devices.map(|device| (device.id, name.clone())))
-        };
-        cx.nodes().iter().flat_map(of_node).collect()
+        let mut refused = Vec::new();
+        for (node, name) in self.context.nodes() {
+            for device in suspicions::refused(&self.context, *node) {
+                refused.push((device.id, name.clone()));
+            }
+        }
+        refused
     }
 
     /// Whether this member coordinates.

@@ -1,4 +1,8 @@
-//! Where components put their output.
+//! Collects the output of the components.
+//!
+//! An [`Effect`] leaves the controller, and the driver (the daemon's main loop) performs it. An [`Event`] stays inside,
+//! and the router passes it to other components. An entry of the *event history*, which users see, is a
+//! [`proto::Event`], and leaves as an effect.
 
 use crm_api::proto;
 use crm_messaging::proto::peer::Note;
@@ -14,12 +18,14 @@ use super::{Effect, Refusal, Reply, RequestId, wire};
 pub struct Outbox {
     effects: Vec<Effect>,
     events: Vec<Event>,
+    /// The number that [`Outbox::next_request`] returned last.
     last_request: u64,
+    /// Completes the entries of the event history, for example with their IDs.
     pub recorder: Recorder,
 }
 
-/// An entry of the history that has no code.
-fn minor(kind: &str, node: &str, resource: &str, text: String) -> proto::Event {
+/// An entry of the event history that has no code by which programs could recognize it.
+fn minor_entry(kind: &str, node: &str, resource: &str, text: String) -> proto::Event {
     proto::Event {
         kind: kind.into(),
         node: node.into(),
@@ -30,6 +36,7 @@ fn minor(kind: &str, node: &str, resource: &str, text: String) -> proto::Event {
 }
 
 impl Outbox {
+    /// Adds an effect. Effects are performed in the order in which they are added.
     pub fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
     }
@@ -49,6 +56,7 @@ impl Outbox {
         self.push(Effect::Reply(client, reply));
     }
 
+    /// Replies to a client that its request is refused. `text` explains that to the user.
     pub fn refuse(&mut self, client: RequestId, why: Refusal, text: impl Into<String>) {
         self.reply(client, Reply::Refused(why, text.into()));
     }
@@ -61,7 +69,8 @@ impl Outbox {
         id
     }
 
-    /// Like [`Outbox::record`], for what the other members cannot see themselves, but should remember if this node fails.
+    /// Like [`Outbox::record`], and also broadcasts the entry. It is for what only this node can observe, and the other
+    /// members should still have on record if this node fails.
     pub fn share(&mut self, mut event: proto::Event) {
         self.recorder.complete(&mut event);
         self.send(Body::Note(Note { event: event.encode_to_vec().into() }));
@@ -78,12 +87,12 @@ impl Outbox {
 
     /// Records a minor event, which only people read.
     pub fn log(&mut self, kind: &'static str, node: &str, resource: &str, text: String) {
-        self.record(minor(kind, node, resource, text));
+        self.record(minor_entry(kind, node, resource, text));
     }
 
     /// Like [`Outbox::log`], for a failure.
     pub fn log_failure(&mut self, kind: &'static str, node: &str, resource: &str, text: String) {
-        self.record(proto::Event { failed: true, ..minor(kind, node, resource, text) });
+        self.record(proto::Event { failed: true, ..minor_entry(kind, node, resource, text) });
     }
 
     /// Like [`Outbox::log`], for an event about a node that clients recognize by its action.
@@ -95,7 +104,11 @@ impl Outbox {
         text: String,
         failed: bool,
     ) {
-        self.record(proto::Event { action: action.into(), failed, ..minor(kind, node, "", text) });
+        self.record(proto::Event {
+            action: action.into(),
+            failed,
+            ..minor_entry(kind, node, "", text)
+        });
     }
 
     /// Writes a warning to the daemon's log only.
@@ -118,12 +131,12 @@ impl Outbox {
         self.changed(Change::Urgent { reason: reason.into() });
     }
 
-    /// For the router.
+    /// Removes the events that have been raised, for the router to dispatch.
     pub fn take_events(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.events)
     }
 
-    /// For the router, once it has dispatched all events.
+    /// Removes the effects. The router calls it once it has dispatched all events.
     pub fn take_effects(&mut self) -> Vec<Effect> {
         debug_assert!(self.events.is_empty(), "not dispatched: {:?}", self.events);
         std::mem::take(&mut self.effects)

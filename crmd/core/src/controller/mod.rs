@@ -4,7 +4,7 @@
 //!
 //! The work is done by components, one per folder, whose fields are private to that folder. A component reads shared
 //! facts from the `Context`, and puts effects and typed `Event`s into the `Outbox`. [`Controller`] owns the components
-//! and only routes: `routing.rs` has inputs, messages and events, and `view_change.rs` the steps of a view change.
+//! and only routes: `routing` has inputs, messages and events, and `view_change` the steps of a view change.
 //!
 //! It upholds these invariants of docs/design/invariants.md:
 //!

@@ -15,8 +15,8 @@ use crate::controller::replica::{Chain, Replica};
 
 /// The most versions that are skipped. More empty commits would push too many revisions out of the history.
 const MAX_SKIPPED: u64 = 128;
-/// How long readers wait for the versions to be skipped. After that they see the lower version, as they do in a view
-/// that may not commit.
+/// How long readers wait for the versions to be skipped. A view that may not commit keeps the lower version for longer,
+/// and readers then see that version.
 const READER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The dropped versions that are still to be skipped.

@@ -215,13 +215,13 @@ impl Commits {
     pub fn on_durable(&mut self, cx: &Context, durable: Version, out: &mut Outbox) {
         self.pending.retain(|_, pending| {
             let Stage::Applied { link, is_attribute, .. } = pending.stage else { return true };
-let (version, _) = link;
-if version > durable {
-return true;
-}
+            let (version, _) = link;
+            if version > durable {
+                return true;
+            }
 
-if cx.replica().has(link) {
-out.reply(pending.client, success(version, is_attribute));
+            if cx.replica().has(link) {
+                out.reply(pending.client, success(version, is_attribute));
             } else {
                 let text = "the change was not kept: this node was cut off before it was replicated. Repeat the \
                         change";

@@ -1,7 +1,8 @@
-//! The coordinator's fencing jobs.
+//! The coordinator's fencing jobs. A job fences or unfences one target.
 //!
-//! A job tries the attempts that [`devices`](super::devices) lists until one succeeds. If all fail, it is retried with
-//! exponential backoff for as long as the plan needs it.
+//! An *attempt* is one way to fence the target: a list of *steps*, each of which runs a device. In a [`Round`], the job
+//! tries its attempts until one succeeds. If all fail, it begins another round after an exponential backoff, for as
+//! long as the plan needs it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,6 +25,8 @@ const MAX_DEVICE_TIMEOUT_MS: u64 = 24 * 3600 * 1000;
 /// The wait after the first failure of a job. It doubles up to the maximum.
 const BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// After this many doublings, the backoff has reached its maximum.
+const MAX_DOUBLINGS: u32 = 6;
 /// The pause after `stonith-max-attempts` failures.
 const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
 
@@ -39,6 +42,12 @@ pub(super) enum State {
     Ended,
 }
 
+/// Whether `order` is for the last required step of `attempt`.
+fn ends_with_order(attempt: &[Step], order: &Order) -> bool {
+    let last_required = attempt.iter().rfind(|step| !step.optional);
+    last_required.is_some_and(|step| step.device.id == order.device && step.action == order.action)
+}
+
 /// Fencing or unfencing one node.
 #[derive(Clone, Debug)]
 pub(super) struct Job {
@@ -46,6 +55,7 @@ pub(super) struct Job {
     pub(super) target: String,
     pub(super) action: String,
     client: String,
+    /// The requests of clients that wait for the result.
     pub(super) askers: Vec<Asker>,
     /// The plan needs it, not only a client.
     pub(super) is_planned: bool,
@@ -62,8 +72,9 @@ pub(super) struct Job {
     pub(super) is_other_host: bool,
     /// The current round, or the last one.
     pub(super) round: Round,
+    /// `round` is the current round. Otherwise the next order begins a new one.
     is_in_round: bool,
-    /// The round consists of an order that the job has inherited.
+    /// The round consists of an order that was given before the job was created: see [`Job::adopt`].
     pub(super) is_adopted: bool,
     pub(super) state: State,
     /// Consecutive rounds in which all attempts have failed.
@@ -102,17 +113,19 @@ impl Job {
         }
     }
 
-    /// The job that waits for the outcome of an order, and then powers the target on if its level has several devices.
+    /// Creates a job for an order that has none. The job waits for the order's outcome, and then powers the target on
+    /// again if the order's level has several devices.
     pub(super) fn adopt(cx: &Context, watchdogs: &Watchdogs, id: u64, order: &Order) -> Job {
         let mut job = Job::new(id, &order.target, &order.purpose, &order.client, None);
+
         let device = Device::running_on(&order.device, order.executor);
         let mut steps = vec![Step { device, action: order.action.clone(), optional: false }];
-        let ends_with_order = |level: &Vec<Step>| {
-            let last = level.iter().rfind(|step| !step.optional);
-            last.is_some_and(|step| step.device.id == order.device && step.action == order.action)
-        };
-        let level = job.current_attempts(cx, watchdogs).into_iter().find(ends_with_order);
-        steps.extend(level.into_iter().flatten().filter(|step| step.optional));
+        let attempts = job.current_attempts(cx, watchdogs);
+        if let Some(attempt) = attempts.into_iter().find(|attempt| ends_with_order(attempt, order))
+        {
+            steps.extend(attempt.into_iter().filter(|step| step.optional));
+        }
+
         job.round = Round::new(vec![steps]);
         Job { is_in_round: true, is_adopted: true, state: State::Running(order.deadline), ..job }
     }
@@ -122,21 +135,29 @@ impl Job {
         Job { is_planned: true, ..Job::new(id, &self.target, &self.action, SCHEDULER, self.delay) }
     }
 
+    /// Whether this job satisfies a request for `action` on `target`.
     pub(super) fn serves(&self, target: &str, action: &str) -> bool {
         self.target == target && same_purpose(&self.action, action)
     }
 
-    /// A client does not wait for the backoff. It repeats its request after a view change.
+    /// Adds a client's request, which may be a repetition after a view change. A client does not wait for the backoff.
     pub(super) fn add_asker(&mut self, asker: Asker, ask: &AskFence) {
-        self.device_timeout_ms = match (self.device_timeout_ms, ask.device_timeout_ms) {
-            (_, asked) if self.askers.is_empty() => asked,
-            (0, _) | (_, 0) => 0,
-            (before, asked) => before.max(asked),
-        };
-        let (automatic, on_target) = (ask.automatic_devices.clone(), ask.on_target_devices.clone());
-        if self.action == "on" && !(automatic.is_empty() && on_target.is_empty()) {
-            self.unfencing = Unfencing { automatic, on_target };
+        if self.askers.is_empty() {
+            self.device_timeout_ms = ask.device_timeout_ms;
+        } else if self.device_timeout_ms == 0 || ask.device_timeout_ms == 0 {
+            self.device_timeout_ms = 0;
+        } else {
+            self.device_timeout_ms = self.device_timeout_ms.max(ask.device_timeout_ms);
         }
+
+        let names_devices = !ask.automatic_devices.is_empty() || !ask.on_target_devices.is_empty();
+        if self.action == "on" && names_devices {
+            self.unfencing = Unfencing {
+                automatic: ask.automatic_devices.clone(),
+                on_target: ask.on_target_devices.clone(),
+            };
+        }
+
         if !self.askers.contains(&asker) {
             self.askers.push(asker);
         }
@@ -173,7 +194,7 @@ impl Job {
         self.has_started() && self.action != "on" && !self.round.is_powering_on()
     }
 
-    /// A partition without quorum fences no node outside it.
+    /// Whether this partition may run the job. A partition without quorum fences no node outside it.
     pub(super) fn is_permitted(&self, cx: &Context) -> bool {
         let is_outside = match cx.node_named(&self.target) {
             Some(node) => !cx.is_member(node),
@@ -191,17 +212,30 @@ impl Job {
 
     /// What clients see of a started job. Powering the target on again does not count as fencing.
     pub(super) fn progress(&self) -> Option<FencingUnderWay> {
-        let executor =
-            self.round.executor().filter(|_| self.has_started() && !self.round.is_powering_on())?;
-        let (target, action, client) =
-            (self.target.clone(), self.action.clone(), self.client.clone());
-        Some(FencingUnderWay { target, action, client, executor: executor.0 })
+        if !self.has_started() || self.round.is_powering_on() {
+            return None;
+        }
+
+        let executor = self.round.executor()?;
+        Some(FencingUnderWay {
+            target: self.target.clone(),
+            action: self.action.clone(),
+            client: self.client.clone(),
+            executor: executor.0,
+        })
     }
 
+    /// The warning in the cluster's status while a device is running.
     pub(super) fn warning(&self) -> Option<Trouble> {
+        if !matches!(self.state, State::Running(_)) {
+            return None;
+        }
+
         let node = self.target.clone();
-        matches!(self.state, State::Running(_)).then(|| match &self.round.slow_error {
-            _ if self.round.is_powering_on() => Trouble::SwitchedOn { node },
+        if self.round.is_powering_on() {
+            return Some(Trouble::SwitchedOn { node });
+        }
+        Some(match &self.round.slow_error {
             Some(error) => Trouble::FencingContinues { node, error: error.clone() },
             None => Trouble::BeingFenced { node, action: self.action.clone() },
         })
@@ -213,26 +247,36 @@ impl Job {
         if !self.round.is_powering_on() {
             return order.outcome == Outcome::Pending && stays(&order.executor);
         }
+
         // The order may not have reached anyone, and powering on twice does no harm.
         self.state = State::Due;
         self.round.retain_executors(stays);
         true
     }
 
-    /// The attempts with the devices and members that there are now.
-    fn current_attempts(&self, cx: &Context, watchdogs: &Watchdogs) -> Vec<Vec<Step>> {
+    fn target_kind(&self, cx: &Context) -> TargetKind {
         let is_alone = cx.members().len() == 1 && cx.is_member_named(&self.target);
-        let kind = match self.is_other_host {
-            true => TargetKind::OtherHost,
-            // Without quorum, fencing it is up to the majority.
-            false if is_alone && (cx.has_quorum() || cx.ignores_quorum()) => TargetKind::OnlyMember,
-            false => TargetKind::Node,
-        };
+        // Without quorum, fencing the only member is left to the majority.
+        let may_fence_itself = is_alone && (cx.has_quorum() || cx.ignores_quorum());
+
+        if self.is_other_host {
+            TargetKind::OtherHost
+        } else if may_fence_itself {
+            TargetKind::OnlyMember
+        } else {
+            TargetKind::Node
+        }
+    }
+
+    /// The attempts that are possible with the current devices and members.
+    fn current_attempts(&self, cx: &Context, watchdogs: &Watchdogs) -> Vec<Vec<Step>> {
+        let kind = self.target_kind(cx);
         let members: BTreeMap<NodeId, String> =
             cx.membership.active_members().map(|node| (node, cx.name_of(node))).collect();
         let has_lowest_node = cx
             .node_named(&self.target)
             .is_none_or(|target| members.keys().any(|node| *node <= target));
+
         let wanted = Wanted {
             target: &self.target,
             kind,
@@ -240,7 +284,8 @@ impl Job {
             unfencing: &self.unfencing,
             members: &members,
             local: cx.local(),
-            // The side that `priority-fencing-delay` holds back also waits `pcmk_delay_max`, or the two could cancel out.
+            // The side that `priority-fencing-delay` holds back also waits `pcmk_delay_max`, or the two delays could
+            // cancel out.
             is_first: has_lowest_node && self.delay.is_none_or(|delay| delay.is_zero()),
             now: cx.moment(),
             watchdog: watchdogs.reset_time(cx, &self.target),
@@ -249,60 +294,79 @@ impl Job {
     }
 
     pub(super) fn begin_round_if_due(&mut self, cx: &Context, watchdogs: &Watchdogs) {
-        if !std::mem::replace(&mut self.is_in_round, true) {
-            self.round = Round::new(self.current_attempts(cx, watchdogs));
-            (self.is_outdated, self.is_adopted) = (false, false);
+        if self.is_in_round {
+            return;
         }
+
+        self.is_in_round = true;
+        self.round = Round::new(self.current_attempts(cx, watchdogs));
+        self.is_outdated = false;
+        self.is_adopted = false;
     }
 
     pub(super) fn end_round(&mut self, next: State) {
-        (self.is_in_round, self.state) = (false, next);
+        self.is_in_round = false;
+        self.state = next;
     }
 
-    /// For how long the target may still have quorum, because a false power status has ended its failure timeout early.
-    /// Until then it feeds its watchdog.
+    /// For how long the target may still have quorum, and feed its watchdog. A device that falsely reports it as off
+    /// makes this partition exclude it before its failure timeout has expired.
     fn quorum_left(&self, cx: &Context) -> Duration {
-        let may_be_early = self
-            .round
-            .attempts
-            .iter()
-            .flatten()
-            .any(|step| step.device.reports_power_of(&self.target));
-        let node = cx.node_named(&self.target).filter(|_| may_be_early);
-        node.map_or(Duration::ZERO, |node| cx.membership.timeout_left(node, cx.now.mono))
+        let mut steps = self.round.attempts.iter().flatten();
+        let may_be_excluded_early = steps.any(|step| step.device.reports_power_of(&self.target));
+
+        match cx.node_named(&self.target) {
+            Some(node) if may_be_excluded_early => cx.membership.timeout_left(node, cx.now.mono),
+            _ => Duration::ZERO,
+        }
     }
 
-    /// Marks a step as running, and returns the order for it. A target that `is_off` cannot race, so it gets no delay.
-    /// Self-fencing counts only from the end of [`Job::quorum_left`].
+    /// The delay before `device` runs. A target that is reported as off cannot race, so it gets no delay.
+    fn take_delay(&mut self, cx: &Context, device: &Device, is_target_off: bool) -> Duration {
+        let skips_delays = is_target_off || self.round.is_second_pass();
+        let delay = match self.delay {
+            None => Duration::ZERO,
+            Some(_) if skips_delays => Duration::ZERO,
+            // The job's own delay applies once per round.
+            Some(_) if self.round.has_delayed => device.delay,
+            Some(job_delay) => device.delay + job_delay,
+        };
+        self.round.has_delayed = true;
+
+        match self.delay_ends.take() {
+            Some(end) => delay.min(end.saturating_sub(cx.now.mono)),
+            None => delay,
+        }
+    }
+
+    fn timeout_ms(&self, cx: &Context) -> u64 {
+        // A client must not cut short a device that the plan depends on.
+        if self.device_timeout_ms > 0 && !self.is_planned {
+            return self.device_timeout_ms.min(MAX_DEVICE_TIMEOUT_MS);
+        }
+        u64::try_from(cx.properties().fencing_timeout().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Marks a step as running, and returns the order for it.
     pub(super) fn start_step(
         &mut self,
         cx: &Context,
         step: Step,
         executor: NodeId,
-        is_off: bool,
+        is_target_off: bool,
     ) -> FenceOrder {
         let Step { device, action, optional } = step;
         let mut device = device.on(executor);
-        // The job's own delay applies once per round.
-        let has_delayed = std::mem::replace(&mut self.round.has_delayed, true);
-        let mut delay = match self.delay {
-            _ if is_off || self.round.is_second_pass() => Duration::ZERO,
-            None => Duration::ZERO,
-            Some(_) if has_delayed => device.delay,
-            Some(own) => device.delay + own,
-        };
-        if let Some(end) = self.delay_ends.take() {
-            delay = delay.min(end.saturating_sub(cx.now.mono));
-        }
+        let mut delay = self.take_delay(cx, &device, is_target_off);
+
+        // Self-fencing counts only from the time at which the target has lost quorum. If the device cannot wait that
+        // much longer, it starts later instead.
         let quorum_left = self.quorum_left(cx);
         if device.is_self_fencing() && !device.wait_longer(quorum_left) {
             delay = delay.max(quorum_left);
         }
-        // A client must not cut short a device that the plan depends on.
-        let timeout_ms = match self.device_timeout_ms {
-            asked if asked > 0 && !self.is_planned => asked.min(MAX_DEVICE_TIMEOUT_MS),
-            _ => u64::try_from(cx.properties().fencing_timeout().as_millis()).unwrap_or(u64::MAX),
-        };
+
+        let timeout_ms = self.timeout_ms(cx);
         let order = FenceOrder {
             ring: cx.wire_ring(),
             job: self.id,
@@ -328,12 +392,36 @@ impl Job {
         order
     }
 
-    /// All attempts have failed. Schedules the next round, and returns the reason.
+    /// All attempts have failed. Schedules the next round, and returns the reason for the record.
     pub(super) fn back_off(&mut self, cx: &Context) -> String {
+        let mut message = self.failure_message();
+        let mut wait =
+            BACKOFF.saturating_mul(1 << self.failures.min(MAX_DOUBLINGS)).min(MAX_BACKOFF);
+        self.failures += 1;
+        self.has_failed = true;
+
         let limit = cx.properties().max_fencing_attempts();
-        let (target, errors) = (&self.target, self.round.errors.join("; "));
-        // `legacy::fence_refusal` gives clients the cause by these beginnings.
-        let mut message = if self.round.has_acted || (self.is_planned && !errors.is_empty()) {
+        if self.failures >= limit {
+            self.failures = 0;
+            wait = LONG_PAUSE;
+            let minutes = LONG_PAUSE.as_secs() / 60;
+            message.push_str(&format!(
+                "; retries are suspended for {minutes} minutes after {limit} attempts, 'crm node fence {}' retries \
+                 immediately",
+                self.target
+            ));
+        }
+
+        self.end_round(State::Waiting(cx.now.mono + wait));
+        message
+    }
+
+    /// Why the round has failed. `legacy::fence_refusal` derives the cause for clients from how these messages begin.
+    fn failure_message(&self) -> String {
+        let target = &self.target;
+        let errors = self.round.errors.join("; ");
+
+        if self.round.has_acted || (self.is_planned && !errors.is_empty()) {
             errors
         } else if self.is_other_host {
             let details = if errors.is_empty() { errors } else { format!(" ({errors})") };
@@ -344,21 +432,7 @@ impl Job {
             format!("no fencing device is configured that could fence {target}")
         } else {
             format!("no fencing device can be used for {target}: {errors}")
-        };
-        let mut wait = BACKOFF.saturating_mul(1 << self.failures.min(6)).min(MAX_BACKOFF);
-        self.failures += 1;
-        self.has_failed = true;
-        if self.failures >= limit {
-            (self.failures, wait) = (0, LONG_PAUSE);
-            let minutes = LONG_PAUSE.as_secs() / 60;
-            message.push_str(&format!(
-                "; retries are suspended for {minutes} minutes after {limit} attempts, 'crm node fence {}' retries \
-                 immediately",
-                self.target
-            ));
         }
-        self.end_round(State::Waiting(cx.now.mono + wait));
-        message
     }
 
     pub(super) fn record(&self, cx: &Context, orders: &Orders, success: bool) -> Fenced {

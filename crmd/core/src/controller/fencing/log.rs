@@ -1,4 +1,5 @@
-//! The events and alerts of fencing. Those of unfencing are minor, because no node is lost through it.
+//! The events and alerts of fencing. Unfencing (the action `on`) gets only minor log entries, because it takes no node
+//! down.
 
 use std::time::Duration;
 
@@ -13,22 +14,25 @@ use crate::controller::alerts;
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
 
-/// Tells all members why a plan fences a node. The target may be the coordinator, which cannot be asked afterwards.
+/// Broadcasts why a plan fences a node. The target may be the coordinator, whose log cannot be read afterwards.
 pub fn log_need(action: &Action, causes: Vec<u64>, out: &mut Outbox) {
     let Some(target) = action.node.as_ref().map(|node| node.name.as_str()) else { return };
-    let what = action.meta("stonith_action").unwrap_or("reboot");
-    let reason = action.reason.as_ref().map(ToString::to_string).unwrap_or_default();
-    let text = match reason.is_empty() {
-        true => format!("{target} must be fenced ({what})"),
-        false => format!("{target} must be fenced ({what}): {reason}"),
-    };
-    match what {
-        "on" => out.log("fencing", target, "", text),
-        _ => out.share(Event { reason, causes, ..Event::new(Code::FencingNeeded, target, text) }),
+    let fence_action = action.meta("stonith_action").unwrap_or("reboot");
+    let reason = action.reason.as_ref().map_or_else(String::new, ToString::to_string);
+
+    let mut text = format!("{target} must be fenced ({fence_action})");
+    if !reason.is_empty() {
+        text += &format!(": {reason}");
+    }
+
+    if fence_action == "on" {
+        out.log("fencing", target, "", text);
+    } else {
+        out.share(Event { reason, causes, ..Event::new(Code::FencingNeeded, target, text) });
     }
 }
 
-/// Tells all members who has asked for a fencing.
+/// Broadcasts which client has asked for a fencing.
 pub(super) fn log_request(target: &str, action: &str, client: &str, out: &mut Outbox) {
     if action != "on" {
         let text = format!("{client} has asked to fence {target} ({action})");
@@ -45,6 +49,7 @@ pub(super) fn log_order(cx: &Context, order: &FenceOrder, out: &mut Outbox) {
     if order.delay_ms > 0 {
         text += &format!(" after a delay of {:?}", Duration::from_millis(order.delay_ms));
     }
+
     if order.action == "on" {
         return out.log("fencing", &order.target, &order.device, text);
     }
@@ -54,25 +59,38 @@ pub(super) fn log_order(cx: &Context, order: &FenceOrder, out: &mut Outbox) {
 
 /// Logs a record, and raises the alert.
 pub fn log_record(cx: &Context, name: &str, fenced: &Fenced, out: &mut Outbox) {
-    let text = match fenced.success {
-        true => format!("{} of {name} confirmed by {}", fenced.action, fenced.device),
-        false => format!("{} of {name} failed: {}", fenced.action, fenced.message),
+    let text = if fenced.success {
+        format!("{} of {name} confirmed by {}", fenced.action, fenced.device)
+    } else {
+        format!("{} of {name} failed: {}", fenced.action, fenced.message)
     };
+
     if fenced.action == "on" {
         out.log_action("fencing", &fenced.action, name, text, !fenced.success);
     } else {
-        let (code, reason) = match fenced.success {
-            true if fenced.device == OPERATOR => (Code::ConfirmedOff, String::new()),
-            true => (Code::Fenced, String::new()),
-            false => (Code::FencingFailed, fenced.message.clone()),
-        };
-        let (action, author) = (fenced.action.clone(), fenced.client.clone());
-        out.record(Event { action, author, reason, ..Event::new(code, name, text) });
+        let reason = if fenced.success { String::new() } else { fenced.message.clone() };
+        out.record(Event {
+            action: fenced.action.clone(),
+            author: fenced.client.clone(),
+            reason,
+            ..Event::new(code_of(fenced), name, text)
+        });
     }
+
     alerts::fencing(cx, fenced, out);
 }
 
-/// Tells all members that a job was dropped.
+fn code_of(fenced: &Fenced) -> Code {
+    if !fenced.success {
+        Code::FencingFailed
+    } else if fenced.device == OPERATOR {
+        Code::ConfirmedOff
+    } else {
+        Code::Fenced
+    }
+}
+
+/// Broadcasts that a job was abandoned.
 pub(super) fn log_abandoned(target: &str, reason: &str, out: &mut Outbox) {
     out.share(Event {
         reason: reason.into(),

@@ -1,14 +1,15 @@
 //! The orders to devices that are not recorded yet, and what their outcomes prove. Every member tracks them, so that a
 //! new coordinator can complete what its predecessor began.
 //!
-//! An order is for one boot of its target: the one in the status when the order is delivered, which is the same on all members.
-//! An agent's success also covers a later boot that began before the agent started.
+//! An order is for one boot of its target: the boot that the status shows when the order is delivered, which is the
+//! same on all members. A success *covers* a boot if it proves that this boot has ended. It covers the order's boot,
+//! and also a later boot that began before the agent started. If the target has rejoined with a boot that may not be
+//! covered, the order is *superseded*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_core::devices::is_sbd;
-use crm_core::devices::is_self_fencing;
+use crm_core::devices::{is_sbd, is_self_fencing};
 use crm_core::model::status;
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
@@ -24,41 +25,47 @@ const OUTCOME_MARGIN: Duration = Duration::from_secs(5);
 
 /// The longest time from an order to its outcome.
 pub(super) fn time_allowed(order: &FenceOrder) -> Duration {
-    let configured = |action: &str| {
-        order.params.get(&format!("pcmk_{action}_timeout")).and_then(|text| milliseconds(text))
-    };
-    // A device that cannot reboot powers off, with its timeout for that.
-    let fallback = if order.action == "reboot" { "off" } else { &order.action };
-    let timeouts = [configured(&order.action), configured(fallback)].into_iter().flatten();
-    Duration::from_millis(order.delay_ms)
-        + Duration::from_millis(timeouts.fold(order.timeout_ms, u64::max))
-        + OUTCOME_MARGIN
+    // A device that cannot reboot powers off instead, with its timeout for `off`.
+    let fallback_action = if order.action == "reboot" { "off" } else { &order.action };
+    let timeout_ms = [order.action.as_str(), fallback_action]
+        .into_iter()
+        .filter_map(|action| configured_timeout_ms(order, action))
+        .fold(order.timeout_ms, u64::max);
+
+    Duration::from_millis(order.delay_ms) + Duration::from_millis(timeout_ms) + OUTCOME_MARGIN
+}
+
+/// The timeout that the parameters of the order's device set for an action.
+fn configured_timeout_ms(order: &FenceOrder, action: &str) -> Option<u64> {
+    milliseconds(order.params.get(&format!("pcmk_{action}_timeout"))?)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Pending,
     Succeeded,
-    /// Or its executor has rejoined, and will not report it.
+    /// The device has failed, or the executor has rejoined and will not report the outcome.
     Failed,
 }
 
-/// As what the target of an order has last joined a view.
+/// Whether the target of an order has joined a view since the order, and with which boot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Return {
-    /// It has not.
+    /// The target has not joined.
     Never,
-    /// It has not reported its boot yet.
+    /// The target has joined, but has not reported its boot yet.
     Unidentified,
-    /// A boot that is older than the agent. The device had not cut the power by then, so its success still ends that boot.
+    /// A boot that is older than the agent. The device had not cut the power when the target joined, so its success
+    /// still ends that boot.
     Covered,
-    /// Another boot, or one that the device's success does not cover for another reason. Only the outcome can revise this.
-    Other,
+    /// A later boot, or a boot that a success does not cover for another reason. Only the outcome can revise this.
+    Uncovered,
 }
 
 /// The last time that the target of an order has joined a view.
 #[derive(Clone, Copy, Debug)]
 struct Join {
+    /// The sequence number of the ring that it has joined.
     ring: u64,
     /// The latest time at which it can have booted, if it has reported another boot than the order's.
     booted_by: Option<Duration>,
@@ -70,7 +77,7 @@ pub(super) struct Order {
     /// The same on all members, so that records of one order can be recognized as duplicates.
     pub(super) id: String,
     pub(super) target: String,
-    /// What the job is to do: `reboot` where several devices do `off`.
+    /// The action of the job. It can differ from `action`: for a `reboot`, several devices each do `off`.
     pub(super) purpose: String,
     pub(super) action: String,
     pub(super) device: String,
@@ -85,9 +92,10 @@ pub(super) struct Order {
     boot: Option<String>,
     returned: Return,
     join: Option<Join>,
-    /// Only a reboot undoes what the device does. That excludes sbd, whose message a new daemon erases, and unfenced nodes.
+    /// Only a reboot undoes what the device does. False for SBD, whose message a new daemon erases, and for a target
+    /// that has been unfenced.
     lasts_for_boot: bool,
-    /// The device leaves a message on an sbd disk.
+    /// The device leaves a message on an SBD disk.
     is_sbd: bool,
     /// No further device has to succeed.
     is_last: bool,
@@ -95,7 +103,7 @@ pub(super) struct Order {
     was_member: bool,
     /// The target has acknowledged that its watchdog will reset it.
     is_acknowledged: bool,
-    /// The target has been outside a view without quorum since, and may be in the partition that has it.
+    /// Since the order, there has been a view without quorum and without the target, which may be in the majority.
     is_forbidden: bool,
     /// Its agent is being killed, because the target has rejoined.
     is_withdrawn: bool,
@@ -109,22 +117,68 @@ impl Order {
         cx.membership.coordinator().is_some_and(|node| self.newcomers.contains(&node))
     }
 
+    /// Whether the target has joined a view, or has been connected, since the order.
     pub(super) fn has_returned(&self) -> bool {
         self.returned != Return::Never
     }
 
-    /// Whether the device's success may say nothing about the incarnation of the target that was seen last (R3).
+    /// Whether the device's success may not cover the incarnation of the target that was seen last. That incarnation
+    /// must not count as fenced without a device's confirmation (invariant R3).
     pub(super) fn is_superseded(&self) -> bool {
-        matches!(self.returned, Return::Unidentified | Return::Other)
+        matches!(self.returned, Return::Unidentified | Return::Uncovered)
     }
 
-    /// Whether such an incarnation has departed, and needs a fencing of its own.
+    /// Whether the order is superseded and the target has departed again, so that it needs another fencing.
     pub(super) fn is_lost_again(&self, cx: &Context) -> bool {
         self.is_superseded() && !is_present(cx, &self.target)
     }
 
     fn is_running(&self, cx: &Context) -> bool {
         self.outcome == Outcome::Pending && cx.is_member(self.executor)
+    }
+
+    /// Whether this order has completed its job, or still can.
+    fn is_decisive(&self, cx: &Context) -> bool {
+        // A later boot may already run resources, and waiting for the order would move them away for nothing.
+        let is_awaited = self.is_running(cx)
+            && cx.now.mono < self.deadline
+            && self.returned != Return::Uncovered;
+        self.is_last && (is_awaited || self.outcome == Outcome::Succeeded)
+    }
+
+    fn will_be_recorded(&self, cx: &Context) -> bool {
+        match self.outcome {
+            Outcome::Succeeded => !self.is_unknown_to_coordinator(cx),
+            Outcome::Pending | Outcome::Failed => self.is_running(cx),
+        }
+    }
+
+    /// The target joins `view`.
+    fn note_join(&mut self, view: &View) {
+        self.join = Some(Join { ring: view.ring.seq, booted_by: None });
+
+        let may_be_covered = self.returned != Return::Uncovered
+            && self.lasts_for_boot
+            && self.outcome != Outcome::Succeeded;
+        self.returned = if may_be_covered { Return::Unidentified } else { Return::Uncovered };
+    }
+
+    /// The target has reported its boot.
+    fn identify_target(&mut self, hello: &Hello, now: Duration) {
+        let Some(join) = &mut self.join else { return };
+        let has_same_id = self.boot.as_ref() == Some(&hello.boot);
+        join.booted_by = match hello.uptime_ms {
+            Some(uptime_ms) if !has_same_id => {
+                Some(now.saturating_sub(Duration::from_millis(uptime_ms)))
+            }
+            _ => None,
+        };
+
+        if self.returned == Return::Unidentified {
+            // A container can keep its boot ID, but not its runtime directory, without which it is a newcomer.
+            let is_same_boot = has_same_id && !hello.is_newcomer;
+            self.returned = if is_same_boot { Return::Covered } else { Return::Uncovered };
+        }
     }
 }
 
@@ -142,30 +196,29 @@ fn boot_of<'a>(cx: &'a Context, name: &str) -> Option<&'a str> {
 pub(super) struct Orders(BTreeMap<u64, Order>);
 
 impl Orders {
+    /// Tracks a delivered order, in place of any earlier order of its job.
     pub(super) fn add(&mut self, cx: &Context, order: &FenceOrder) {
         // Powering the target on again does not change that it was off.
         if order.spare {
             return;
         }
         if order.purpose == "on" {
-            for undone in self.0.values_mut().filter(|it| it.target == order.target) {
-                undone.lasts_for_boot = false;
-                if undone.has_returned() {
-                    undone.returned = Return::Other;
-                }
-            }
+            self.note_unfencing(&order.target);
         }
+
         let ring = cx.ring();
         let kind = order.agent.as_ref().map_or("", |agent| &agent.kind);
         let is_unfencing =
-            self.0.values().any(|it| it.target == order.target && it.purpose == "on");
-        let or = |text: &str, older: &str| if text.is_empty() { older } else { text }.to_string();
+            self.0.values().any(|other| other.target == order.target && other.purpose == "on");
+        // An older coordinator sends neither the purpose nor the client.
+        let purpose = if order.purpose.is_empty() { &order.action } else { &order.purpose };
+        let client = if order.client.is_empty() { "human" } else { &order.client };
+
         let tracked = Order {
             id: format!("{}.{}.{}", ring.seq, ring.representative, order.job),
             target: order.target.clone(),
-            // An older coordinator names neither.
-            purpose: or(&order.purpose, &order.action),
-            client: or(&order.client, "human"),
+            purpose: purpose.clone(),
+            client: client.to_string(),
             action: order.action.clone(),
             device: order.device.clone(),
             executor: NodeId(order.executor),
@@ -187,18 +240,31 @@ impl Orders {
         self.0.insert(order.job, tracked);
     }
 
+    /// Unfencing a target undoes the earlier orders for it, without a reboot.
+    fn note_unfencing(&mut self, target: &str) {
+        for undone in self.0.values_mut().filter(|order| order.target == target) {
+            undone.lasts_for_boot = false;
+            if undone.has_returned() {
+                undone.returned = Return::Uncovered;
+            }
+        }
+    }
+
+    /// An outcome has been delivered: from the executor, or from a target that acknowledges its watchdog's reset.
     pub(super) fn note_outcome(&mut self, cx: &Context, from: NodeId, outcome: &FenceOutcome) {
         let Some(order) = self.0.get_mut(&outcome.job) else { return };
         order.is_acknowledged |= order.device == WATCHDOG && order.target == cx.name_of(from);
-        if order.device == outcome.device
-            && order.executor == from
-            && order.outcome != Outcome::Succeeded
-        {
-            order.outcome = if outcome.success { Outcome::Succeeded } else { Outcome::Failed };
-            let is_covered = order.join.is_some_and(|join| outcome.covers_join == Some(join.ring));
-            if outcome.success && is_covered && order.lasts_for_boot {
-                order.returned = Return::Covered;
-            }
+
+        let answers_order = order.device == outcome.device && order.executor == from;
+        if !answers_order || order.outcome == Outcome::Succeeded {
+            return;
+        }
+
+        order.outcome = if outcome.success { Outcome::Succeeded } else { Outcome::Failed };
+        let covers_last_join =
+            order.join.is_some_and(|join| outcome.covers_join == Some(join.ring));
+        if outcome.success && covers_last_join && order.lasts_for_boot {
+            order.returned = Return::Covered;
         }
     }
 
@@ -206,14 +272,11 @@ impl Orders {
     pub(super) fn begin_view(&mut self, cx: &Context, view: &View) {
         for order in self.0.values_mut() {
             let target = cx.node_named(&order.target);
-            let is_in = |nodes: &BTreeSet<NodeId>| target.is_some_and(|node| nodes.contains(&node));
-            order.is_forbidden |= !view.quorate && !cx.ignores_quorum() && !is_in(&view.members);
-            if is_in(&view.joined) {
-                order.join = Some(Join { ring: view.ring.seq, booted_by: None });
-            }
-            if is_in(&view.joined) && order.returned != Return::Other {
-                let may_be_covered = order.lasts_for_boot && order.outcome != Outcome::Succeeded;
-                order.returned = if may_be_covered { Return::Unidentified } else { Return::Other };
+            let is_target_member = target.is_some_and(|node| view.members.contains(&node));
+            order.is_forbidden |= !view.quorate && !cx.ignores_quorum() && !is_target_member;
+
+            if target.is_some_and(|node| view.joined.contains(&node)) {
+                order.note_join(view);
             }
             if order.outcome == Outcome::Pending && view.joined.contains(&order.executor) {
                 order.outcome = Outcome::Failed;
@@ -222,29 +285,25 @@ impl Orders {
         }
     }
 
-    /// A member has connected to a remote node. It reports no boot, so the device may have reset it already.
+    /// A member has connected to a remote node. Such a node reports no boot, so the device may have reset it already.
     pub(super) fn note_connection(&mut self, node: &str) {
-        for order in self.0.values_mut().filter(|it| it.target == node && it.purpose != "on") {
-            order.returned = Return::Other;
+        for order in self.0.values_mut() {
+            if order.target == node && order.purpose != "on" {
+                order.returned = Return::Uncovered;
+            }
         }
     }
 
     /// The members have reported their boots.
     pub(super) fn identify_targets(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>) {
         for order in self.0.values_mut() {
-            let hello = cx.node_named(&order.target).and_then(|node| hellos.get(&node));
-            let (Some(hello), Some(join)) = (hello, &mut order.join) else { continue };
-            let has_same_id = order.boot.as_ref() == Some(&hello.boot);
-            let uptime = hello.uptime_ms.filter(|_| !has_same_id).map(Duration::from_millis);
-            join.booted_by = uptime.map(|uptime| cx.now.mono.saturating_sub(uptime));
-            if order.returned == Return::Unidentified {
-                // A container can keep its boot ID, but not its runtime directory, without which it is a newcomer.
-                let is_same = has_same_id && !hello.is_newcomer;
-                order.returned = if is_same { Return::Covered } else { Return::Other };
+            if let Some(hello) = cx.node_named(&order.target).and_then(|node| hellos.get(&node)) {
+                order.identify_target(hello, cx.now.mono);
             }
         }
     }
 
+    /// Notes that the agents for `target` are being killed.
     pub(super) fn withdraw(&mut self, target: &str) {
         for order in self.0.values_mut().filter(|order| order.target == target) {
             order.is_withdrawn = true;
@@ -265,22 +324,25 @@ impl Orders {
     pub(super) fn is_needed(&self, job: u64) -> bool {
         // Every record closes the orders for its target, also an operator's confirmation.
         let Some(order) = self.0.get(&job) else { return false };
-        // A failed stop or a client's request outlasts a return of the same boot. The loss of a node does not.
+
+        // A fencing for a failed stop or for a client is still needed if the same boot returns. A fencing for the loss
+        // of the node is not.
         let is_for_loss = order.client == SCHEDULER && !order.was_member;
-        let is_resolved = order.returned == Return::Other || (is_for_loss && order.has_returned());
+        let is_resolved =
+            order.returned == Return::Uncovered || (is_for_loss && order.has_returned());
         !is_resolved && !order.is_forbidden
     }
 
-    /// Forgets the orders for remote nodes that the coordinator does not know. It will not record them, and no view
-    /// would show that the target has been connected again.
+    /// Forgets the orders for remote nodes that the coordinator does not know of. The coordinator will not record them,
+    /// and no view would show that the target has been connected again.
     pub(super) fn drop_unknown_to_coordinator(&mut self, cx: &Context) {
         self.0.retain(|_, order| {
             !(order.is_unknown_to_coordinator(cx) && cx.is_remote_node(&order.target))
         });
     }
 
-    /// Forgets the orders that a record answers. Returns the jobs of those that remain for its target: the end of an earlier
-    /// boot does not answer another order, whose agent may yet end the present one.
+    /// Forgets the orders that a record answers, and returns the jobs whose orders remain for its target. If the record
+    /// only proves the end of an earlier boot, it does not answer another order, whose agent may end the present boot.
     pub(super) fn close(&mut self, cx: &Context, fenced: &Fenced) -> BTreeSet<u64> {
         let has_ended_earlier_boot = fenced.success && fenced.returned;
         let mut continuing = BTreeSet::new();
@@ -294,7 +356,9 @@ impl Orders {
             let continues = has_ended_earlier_boot
                 && *job != fenced.job
                 && (order.is_running(cx) || has_ended_present_boot);
-            continuing.extend(continues.then_some(*job));
+            if continues {
+                continuing.insert(*job);
+            }
             continues
         });
         continuing
@@ -310,14 +374,7 @@ impl Orders {
 
     /// The jobs whose order has completed them, or still can.
     pub(super) fn decisive(&self, cx: &Context) -> impl Iterator<Item = u64> {
-        let is_decisive = move |order: &Order| {
-            // A later boot may have resources by now, which waiting for the order would move away for nothing.
-            let is_awaited = order.is_running(cx)
-                && cx.now.mono < order.deadline
-                && order.returned != Return::Other;
-            order.is_last && (is_awaited || order.outcome == Outcome::Succeeded)
-        };
-        self.0.iter().filter(move |(_, order)| is_decisive(order)).map(|(job, _)| *job)
+        self.0.iter().filter(move |(_, order)| order.is_decisive(cx)).map(|(job, _)| *job)
     }
 
     pub(super) fn awaits_outcome(&self, cx: &Context) -> bool {
@@ -328,18 +385,15 @@ impl Orders {
         self.0.values().map(|order| order.target.as_str())
     }
 
-    fn fencing(&self) -> impl Iterator<Item = &Order> {
+    /// The orders that take a node down, as opposed to unfencing it.
+    fn takedowns(&self) -> impl Iterator<Item = &Order> {
         self.0.values().filter(|order| order.purpose != "on")
     }
 
     pub(super) fn is_being_fenced(&self, cx: &Context, node: &str) -> bool {
         let target = find_node(cx, node).map_or_else(|| node.to_string(), |(_, name)| name);
-        let will_be_recorded = |order: &Order| match order.outcome {
-            Outcome::Succeeded => !order.is_unknown_to_coordinator(cx),
-            Outcome::Pending | Outcome::Failed => order.is_running(cx),
-        };
-        self.fencing()
-            .any(|order| order.target == target && order.is_last && will_be_recorded(order))
+        self.takedowns()
+            .any(|order| order.target == target && order.is_last && order.will_be_recorded(cx))
     }
 
     /// Whether some member is running a device, or is about to. An order that is still in its delay does not count.
@@ -350,20 +404,20 @@ impl Orders {
 
     pub(super) fn targets_this_node(&self, cx: &Context) -> bool {
         let is_local = |order: &Order| cx.node_named(&order.target) == Some(cx.local());
-        self.fencing().any(|order| order.outcome != Outcome::Failed && is_local(order))
+        self.takedowns().any(|order| order.outcome != Outcome::Failed && is_local(order))
     }
 
     /// Whether a member is the incarnation that a device was ordered to fence.
     pub(super) fn is_same_incarnation(&self, target: &str) -> bool {
-        self.fencing().any(|order| order.target == target && !order.is_superseded())
+        self.takedowns().any(|order| order.target == target && !order.is_superseded())
     }
 
-    /// Whether the target of a job is in the cluster again, so the loss for which it is being fenced is over.
+    /// Whether the target of a job has returned since the order, and is still in the cluster.
     pub(super) fn has_rejoined(&self, cx: &Context, job: u64) -> bool {
         self.get(job).is_some_and(|order| order.has_returned() && is_present(cx, &order.target))
     }
 
-    /// Why a node may not have been reset although its message has been on the sbd disk for long enough.
+    /// Why a node may not have been reset although its message has been on the SBD disk for long enough.
     pub(super) fn doubt_sbd(
         &self,
         cx: &Context,
@@ -374,11 +428,15 @@ impl Orders {
         if ignores_sbd(&order.target) {
             return Some("the target does not watch its SBD slot");
         }
+
         // A node clears its slot when it first reads the disk.
         let has_rebooted =
             order.boot.as_deref().is_some_and(|boot| Some(boot) != boot_of(cx, &order.target));
         let is_back = order.has_returned() && cx.is_member_named(&order.target);
-        (is_back && !has_rebooted).then_some("it has joined, and is not known to have been reset")
+        if is_back && !has_rebooted {
+            return Some("it has joined, and is not known to have been reset");
+        }
+        None
     }
 
     /// Why a node may not have been reset although its watchdog was waited for; none if it has been.
@@ -390,15 +448,19 @@ impl Orders {
         if cx.holder_of_node(&order.target).is_some() {
             return Some("it is still connected, so its watchdog has not reset it");
         }
-        match cx.is_member_named(&order.target) {
-            // It may have regained quorum in time.
-            true if order.has_returned() => Some("it came back before its watchdog had reset it"),
-            true => Some("its watchdog has not reset it"),
-            // Its timeout counts from its loss, which came after the order.
-            false if order.was_member && !order.is_acknowledged => {
-                Some("it was lost before it got the order to reset itself")
+
+        if cx.is_member_named(&order.target) {
+            if order.has_returned() {
+                // The target may have regained quorum in time.
+                return Some("it came back before its watchdog had reset it");
             }
-            false => None,
+            return Some("its watchdog has not reset it");
         }
+
+        // The target's timeout counts from its loss, which came after the order.
+        if order.was_member && !order.is_acknowledged {
+            return Some("it was lost before it got the order to reset itself");
+        }
+        None
     }
 }

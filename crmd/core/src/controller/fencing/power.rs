@@ -1,5 +1,5 @@
-//! The absent nodes that their devices have just reported as off. A delay decides a race between running nodes, so these
-//! are fenced without one.
+//! The absent nodes that their devices have just reported as off. They are fenced without a delay, because a delay only
+//! serves to decide a race between running nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::controller::context::Context;
 /// How long a report counts. No machine boots and fences a peer in less time.
 const VALID_FOR: Duration = Duration::from_secs(10);
 
-/// Each with the time of its report.
+/// The time at which each node was reported as off.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ReportedOff(BTreeMap<NodeId, Duration>);
 
@@ -20,12 +20,15 @@ impl ReportedOff {
         self.0.insert(node, now);
     }
 
+    /// Discards the reports about nodes that are members again.
     pub(super) fn forget(&mut self, members: &BTreeSet<NodeId>) {
         self.0.retain(|node, _| !members.contains(node));
     }
 
+    /// Whether the node is absent, and has a report that is still valid.
     pub(super) fn contains(&self, cx: &Context, name: &str) -> bool {
-        let node = cx.node_named(name).filter(|node| !cx.is_member(*node));
-        node.and_then(|node| self.0.get(&node)).is_some_and(|at| cx.now.mono < *at + VALID_FOR)
+        let Some(node) = cx.node_named(name) else { return false };
+        let Some(&reported_at) = self.0.get(&node) else { return false };
+        !cx.is_member(node) && cx.now.mono < reported_at + VALID_FOR
     }
 }

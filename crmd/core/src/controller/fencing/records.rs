@@ -1,8 +1,9 @@
 //! The record of a fencing (`Fenced`), and what every member writes into the status for it.
+//!
+//! A fencing is *unnoticed* if the device was faster than the ring, so that the target is off but still a member.
 
 use crm_core::cib::Element;
-use crm_core::devices::Devices;
-use crm_core::devices::is_self_fencing;
+use crm_core::devices::{Devices, is_self_fencing};
 pub(super) use crm_core::model::status::fencing::OPERATOR;
 use crm_core::model::status::fencing::{Attempt, State, attempts};
 use crm_core::model::status::{self, Standing};
@@ -29,6 +30,7 @@ pub enum Recorded {
     Duplicate,
     /// There is no node state to write, but the job has ended.
     UnknownNode,
+    /// The state of a member or a remote node has been updated.
     Node(FencedNode),
 }
 
@@ -44,6 +46,7 @@ pub(super) fn new_record(
         && action != "on"
         && cx.is_member_named(target)
         && orders.is_same_incarnation(target);
+
     Fenced {
         target: target.to_string(),
         action: action.to_string(),
@@ -55,50 +58,71 @@ pub(super) fn new_record(
     }
 }
 
+/// Writes a delivered record into the state of its target, and into the fencing history.
 pub(super) fn write(cx: &mut StatusWriter<'_>, orders: &Orders, fenced: &Fenced) -> Recorded {
     if cx.is_remote_node(&fenced.target) {
         return write_remote(cx, fenced);
     }
-    let Some((node, name)) = find_node(cx, &fenced.target) else {
-        // A failure is only reported to the client: most are mistyped names.
-        if fenced.success
-            && cx.all_support(Capability::Release03)
-            && !is_recorded(cx.document(), &fenced.order)
-        {
-            cx.update(|status| status.record_fencing(attempt(fenced)));
-        }
-        return Recorded::UnknownNode;
-    };
+    match find_node(cx, &fenced.target) {
+        Some((node, name)) => write_member(cx, orders, fenced, node, name),
+        None => write_other_host(cx, fenced),
+    }
+}
+
+fn write_other_host(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
+    // A failure is only reported to the client: most are mistyped names.
+    if fenced.success
+        && cx.all_support(Capability::Release03)
+        && !is_recorded(cx.document(), &fenced.order)
+    {
+        cx.update(|status| status.record_fencing(attempt(fenced)));
+    }
+    Recorded::UnknownNode
+}
+
+fn write_member(
+    cx: &mut StatusWriter<'_>,
+    orders: &Orders,
+    fenced: &Fenced,
+    node: NodeId,
+    name: String,
+) -> Recorded {
     if cx.all_support(Capability::Eras) && is_recorded(cx.document(), &fenced.order) {
         return Recorded::Duplicate;
     }
+
     let is_off = fenced.success && fenced.action != "on";
     let is_present = fenced.returned || cx.is_member(node);
-    let clears_error =
-        fenced.action != "on" || !cx.all_support(Capability::Release02) || is_present;
-    // The device was faster than the ring. The node must not be fenced again when the ring misses it.
+    let is_down = is_off && !is_present;
+    // The device was faster than the ring. The node must not be fenced again when the ring excludes it.
     let is_unnoticed =
         fenced.unnoticed_in.is_some() && ring_from_wire(fenced.unnoticed_in.as_ref()) == cx.ring();
+    let is_off_in_view = is_off && is_present && is_unnoticed;
+    let success_clears_error =
+        fenced.action != "on" || !cx.all_support(Capability::Release02) || is_present;
     let may_keep_running = may_outlive_fencing(cx, node, &fenced.device);
+
     cx.update(|status| {
-        if is_off && (!is_present || is_unnoticed) {
+        if is_down || is_off_in_view {
             status.set_standing(node, &name, Standing::Fenced);
         }
         let mut state = status.node(node, &name);
-        if !fenced.success || clears_error {
+        if !fenced.success || success_clears_error {
             state.set_fence_error(error_of(fenced));
         }
         status.record_fencing(attempt(fenced));
     });
-    let word = if fenced.device == OPERATOR { Word::Operator } else { Word::Ended };
+
+    let evidence = if fenced.device == OPERATOR { Word::Operator } else { Word::Ended };
+    let is_dead = is_off && !fenced.returned && (!is_present || orders.is_same_incarnation(&name));
     Recorded::Node(FencedNode {
         host: Host::Member(node),
-        is_off,
-        confirmed_down: (is_off && !is_present).then_some(word),
-        is_off_in_view: is_off && is_present && is_unnoticed,
-        may_keep_running,
-        is_dead: is_off && !fenced.returned && (!is_present || orders.is_same_incarnation(&name)),
         name,
+        is_off,
+        confirmed_down: is_down.then_some(evidence),
+        is_off_in_view,
+        may_keep_running,
+        is_dead,
     })
 }
 
@@ -106,10 +130,12 @@ fn write_remote(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
     if is_recorded(cx.document(), &fenced.order) {
         return Recorded::Duplicate;
     }
+
     cx.update(|status| {
         status.remote(&fenced.target).node().set_fence_error(error_of(fenced));
         status.record_fencing(attempt(fenced));
     });
+
     Recorded::Node(FencedNode {
         host: Host::Remote(fenced.target.clone()),
         name: fenced.target.clone(),
@@ -125,25 +151,32 @@ fn error_of(fenced: &Fenced) -> Option<&str> {
     (!fenced.success).then_some(&fenced.message)
 }
 
-/// Tells the ring not to wait for a member that is dead.
+/// Notifies the ring that it need not wait for a member that is dead.
 pub fn declare_dead(target: &FencedNode, out: &mut Outbox) {
-    if let Some(node) = target.member().filter(|_| target.is_dead) {
+    if target.is_dead
+        && let Some(node) = target.member()
+    {
         out.push(Effect::DeclareDead(node));
     }
 }
 
-/// Whether a node may still be running after this device has reported it fenced. sbd and watchdogs rely on the node to
+/// Whether a node may still be running after this device has reported it fenced. SBD and watchdogs rely on the node to
 /// reset itself, and a daemon that stops cleanly disarms the watchdog.
 fn may_outlive_fencing(cx: &Context, node: NodeId, device: &str) -> bool {
-    !status::is_expected(cx.document(), node)
-        && (device == WATCHDOG
-            || Devices::new(cx.document(), cx.moment())
-                .find(device)
-                .is_some_and(|d| is_self_fencing(d.kind())))
+    !status::is_expected(cx.document(), node) && relies_on_self_reset(cx, device)
 }
 
-/// The failure that replaces the success of a client's fencing, if the target has disarmed its watchdog and is known to have
-/// left resources running (R3). A plan can go on instead, because it holds those resources.
+fn relies_on_self_reset(cx: &Context, device_id: &str) -> bool {
+    if device_id == WATCHDOG {
+        return true;
+    }
+    let devices = Devices::new(cx.document(), cx.moment());
+    devices.find(device_id).is_some_and(|device| is_self_fencing(device.kind()))
+}
+
+/// The failure that replaces the success of a client's fencing, if the target has disarmed its watchdog and is known to
+/// have left resources running. This is the SBD exception of invariant R3 (only a confirmed fencing counts). A plan's
+/// fencing keeps its success, because the plan holds those resources.
 pub fn as_ineffective(cx: &Context, fenced: &Fenced) -> Option<Fenced> {
     let (node, name) = find_node(cx, &fenced.target)?;
     let is_ineffective = attempt(fenced).has_fenced()
@@ -152,16 +185,18 @@ pub fn as_ineffective(cx: &Context, fenced: &Fenced) -> Option<Fenced> {
         && !cx.is_member(node)
         && may_outlive_fencing(cx, node, &fenced.device)
         && status::holds::on_member(cx.document(), node).next().is_some();
-    is_ineffective.then(|| {
-        let message = format!(
-            "{name} was not reset: its cluster is stopped, so it has no armed watchdog, and unmanaged resources \
-             may still run there. Power it off, and run 'crm node clearstate {name}'"
-        );
-        Fenced { success: false, unnoticed_in: None, message, ..fenced.clone() }
-    })
+    if !is_ineffective {
+        return None;
+    }
+
+    let message = format!(
+        "{name} was not reset: its cluster is stopped, so it has no armed watchdog, and unmanaged resources \
+         may still run there. Power it off, and run 'crm node clearstate {name}'"
+    );
+    Some(Fenced { success: false, unnoticed_in: None, message, ..fenced.clone() })
 }
 
-/// Erases fencing history. No plan depends on it.
+/// Erases the fencing history of one node, or of all nodes if the request names none. No plan depends on it.
 pub fn clean_up_history(
     cx: &mut StatusWriter<'_>,
     from: NodeId,
@@ -171,6 +206,7 @@ pub fn clean_up_history(
     let node = Some(forget.node.as_str()).filter(|node| !node.is_empty());
     let mut cleaned = Vec::new();
     cx.update(|status| cleaned = status.forget_fencing(node));
+
     if from == cx.local() {
         out.raise(Event::CleanedUp { request: forget.request, cleaned });
     }
@@ -181,6 +217,7 @@ fn is_recorded(cib: &Element, order: &str) -> bool {
     !order.is_empty() && attempts(cib).any(|attempt| attempt.order == order)
 }
 
+/// A record as an entry of the fencing history.
 fn attempt(fenced: &Fenced) -> Attempt<'_> {
     Attempt {
         target: &fenced.target,

@@ -1,17 +1,29 @@
-//! One pass of a job through its attempts: which device is tried next, and from which member.
+//! A round of a fencing job: which device is tried next, and from which member.
+//!
+//! A round has *attempts*, of which one has to succeed. An attempt has *steps*, each of which runs a device on one of
+//! that device's *executors*. All steps must succeed, except the optional ones, which power the target on again.
+//!
+//! The *first pass* tries each attempt in turn. After a slow failure, further tries of that attempt are postponed to a
+//! *second pass*, so that they do not delay the other attempts.
 
 use std::collections::VecDeque;
 
 use crm_messaging::group::NodeId;
 use crm_rules::fencing::{Step, is_for_other_nodes};
 
-/// Where a round is in its attempts.
+/// Where a round is in its attempts, as indices.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Cursor {
     attempt: usize,
     step: usize,
     /// Among the members that may run the step's device.
     executor: usize,
+}
+
+impl Cursor {
+    fn start_of(attempt: usize) -> Cursor {
+        Cursor { attempt, step: 0, executor: 0 }
+    }
 }
 
 /// How a step has failed.
@@ -21,7 +33,7 @@ pub(super) enum Failure {
     Here,
     /// No member can use the device for this target.
     Everywhere,
-    /// The failure took long, as with a BMC that has lost power with its host. Further tries come after the other attempts.
+    /// The failure took long, as with a BMC that has lost power with its host. Further tries wait for the second pass.
     Slow {
         /// Enough of the timeout is left for another try from the same member.
         may_repeat: bool,
@@ -31,11 +43,11 @@ pub(super) enum Failure {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Round {
     pub(super) attempts: Vec<Vec<Step>>,
-    at: Cursor,
+    cursor: Cursor,
     /// The tries that follow slow failures, once all attempts have had their first.
     postponed: VecDeque<Cursor>,
     is_second_pass: bool,
-    /// A device has been ordered, so the job's own delay is over.
+    /// A device has been ordered, so the job's own delay has been applied.
     pub(super) has_delayed: bool,
     /// A device has been asked to act.
     pub(super) has_acted: bool,
@@ -53,21 +65,21 @@ impl Round {
 
     /// The steps of the current attempt.
     pub(super) fn steps(&self) -> &[Step] {
-        self.attempts.get(self.at.attempt).map_or(&[], Vec::as_slice)
+        self.attempts.get(self.cursor.attempt).map_or(&[], Vec::as_slice)
     }
 
-    /// None if no attempt is left.
+    /// The current step; none if no attempt is left.
     pub(super) fn step(&self) -> Option<&Step> {
-        self.steps().get(self.at.step)
+        self.steps().get(self.cursor.step)
     }
 
     pub(super) fn executor(&self) -> Option<NodeId> {
-        self.step()?.device.executors.get(self.at.executor).copied()
+        self.step()?.device.executors.get(self.cursor.executor).copied()
     }
 
     /// Whether no later device of this attempt has to succeed.
     pub(super) fn is_last(&self) -> bool {
-        self.steps().iter().skip(self.at.step + 1).all(|step| step.optional)
+        self.steps().iter().skip(self.cursor.step + 1).all(|step| step.optional)
     }
 
     /// Whether the target is already off, whatever the outcome of the current step.
@@ -82,59 +94,88 @@ impl Round {
 
     /// Begins the current step again, with those of its executors that are left.
     pub(super) fn retain_executors(&mut self, stays: impl Fn(&NodeId) -> bool) {
-        let steps = self.attempts.get_mut(self.at.attempt);
-        if let Some(step) = steps.and_then(|steps| steps.get_mut(self.at.step)) {
+        let steps = self.attempts.get_mut(self.cursor.attempt);
+        if let Some(step) = steps.and_then(|steps| steps.get_mut(self.cursor.step)) {
             step.device.executors.retain(stays);
         }
-        self.at.executor = 0;
+        self.cursor.executor = 0;
     }
 
     /// Moves to the next step of the attempt. Returns false if there is none.
     pub(super) fn next_step(&mut self) -> bool {
-        let has_next = self.at.step + 1 < self.steps().len();
+        let has_next = self.cursor.step + 1 < self.steps().len();
         if has_next {
-            self.at = Cursor { step: self.at.step + 1, executor: 0, ..self.at };
+            self.cursor = Cursor { step: self.cursor.step + 1, executor: 0, ..self.cursor };
         }
         has_next
     }
 
-    /// Moves to the next executor or attempt.
+    /// Notes the failure of the current step, and moves to the next executor or attempt.
     pub(super) fn fail(&mut self, target: &str, error: String, failure: Failure) {
-        let at = self.at;
-        let executors = self.step().map_or(0, |step| step.device.executors.len());
-        let next_executor = Some(at.executor + 1).filter(|next| *next < executors);
+        self.note_error(target, error, failure);
+
+        self.cursor = match failure {
+            Failure::Slow { may_repeat } if !self.is_second_pass => {
+                self.postpone_retry(may_repeat);
+                self.next_attempt()
+            }
+            Failure::Here | Failure::Slow { .. } => match self.next_executor() {
+                Some(executor) => Cursor { executor, ..self.cursor },
+                None => self.next_attempt(),
+            },
+            Failure::Everywhere => self.next_attempt(),
+        };
+
+        if self.cursor.step == 0 {
+            self.has_progress = false;
+        }
+    }
+
+    fn note_error(&mut self, target: &str, error: String, failure: Failure) {
         if matches!(failure, Failure::Slow { .. }) {
             self.slow_error = Some(error.clone());
         }
-        // That a device is meant for other nodes would only distract from the failure of the right one.
+
+        // The error of a device that is meant for other nodes would only distract from the failure of the right one.
         let is_foreign =
-            self.step().is_some_and(|it| is_for_other_nodes(&it.device.params, target));
-        if !(self.errors.contains(&error) || is_foreign && self.slow_error.is_some()) {
+            self.step().is_some_and(|step| is_for_other_nodes(&step.device.params, target));
+        let is_distracting = is_foreign && self.slow_error.is_some();
+        if !is_distracting && !self.errors.contains(&error) {
             self.errors.push(error);
         }
-        self.at = match (failure, next_executor) {
-            (Failure::Slow { may_repeat }, _) if !self.is_second_pass => {
-                let executor = next_executor.or(may_repeat.then_some(at.executor));
-                // All devices of a level must succeed together, so it is repeated from its first one.
-                let again = |executor| match at.step {
-                    0 => Cursor { executor, ..at },
-                    _ => Cursor { attempt: at.attempt, ..Cursor::default() },
-                };
-                self.postponed.extend(executor.map(again));
-                self.next_attempt()
-            }
-            (Failure::Here | Failure::Slow { .. }, Some(executor)) => Cursor { executor, ..at },
-            _ => self.next_attempt(),
-        };
-        self.has_progress &= self.at.step > 0;
     }
 
+    /// The index of the next member that may run the current step's device.
+    fn next_executor(&self) -> Option<usize> {
+        let next = self.cursor.executor + 1;
+        (next < self.step()?.device.executors.len()).then_some(next)
+    }
+
+    /// Queues another try for the second pass: from the next member, or else from the same one if it `may_repeat`.
+    fn postpone_retry(&mut self, may_repeat: bool) {
+        let executor = match self.next_executor() {
+            Some(next) => next,
+            None if may_repeat => self.cursor.executor,
+            None => return,
+        };
+
+        // All devices of a level must succeed together, so the level is repeated from its first device.
+        let retry = if self.cursor.step == 0 {
+            Cursor { executor, ..self.cursor }
+        } else {
+            Cursor::start_of(self.cursor.attempt)
+        };
+        self.postponed.push_back(retry);
+    }
+
+    /// The next attempt of the first pass, or else the next postponed try, or else the position after the last attempt.
     fn next_attempt(&mut self) -> Cursor {
-        let first_of = |attempt| Cursor { attempt, ..Cursor::default() };
-        if !self.is_second_pass && self.at.attempt + 1 < self.attempts.len() {
-            return first_of(self.at.attempt + 1);
+        let next = self.cursor.attempt + 1;
+        if !self.is_second_pass && next < self.attempts.len() {
+            return Cursor::start_of(next);
         }
+
         self.is_second_pass = true;
-        self.postponed.pop_front().unwrap_or(first_of(self.attempts.len()))
+        self.postponed.pop_front().unwrap_or(Cursor::start_of(self.attempts.len()))
     }
 }

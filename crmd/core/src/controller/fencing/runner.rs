@@ -1,4 +1,5 @@
-//! Moves the coordinator's jobs from one device to the next.
+//! Moves the coordinator's jobs from one device to the next: sends their orders, handles outcomes and timeouts, and
+//! sends the record when a round has ended.
 
 use crm_api::legacy;
 use crm_messaging::group::NodeId;
@@ -17,10 +18,31 @@ use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::watchdogs::Watchdogs;
 
-fn find(jobs: &mut [Job], id: u64) -> Option<&mut Job> {
+fn find_job(jobs: &mut [Job], id: u64) -> Option<&mut Job> {
     jobs.iter_mut().find(|job| job.id == id)
 }
 
+/// The record of a job that has succeeded. `order` is that of the last device that powered the target off, not of a
+/// device that powered it on again.
+fn success_record(cx: &Context, job: &Job, orders: &Orders, order: &Order) -> Fenced {
+    let mut record = job.record(cx, orders, true);
+    record.device = order.device.clone();
+    record.executor = cx.name_of(order.executor);
+
+    record.returned = job.action != "on" && order.is_superseded();
+    if record.returned {
+        // Another order may be for the boot that is a member at present, but this success is not.
+        record.unnoticed_in = None;
+    }
+
+    // Members without this capability do not keep the ID of the order.
+    if cx.all_support(Capability::Eras) {
+        record.order = order.id.clone();
+    }
+    record
+}
+
+/// The parts of [`Fencing`](super::Fencing) and of the controller that advancing a job needs.
 pub(super) struct Runner<'a> {
     pub(super) jobs: &'a mut Vec<Job>,
     pub(super) orders: &'a mut Orders,
@@ -35,31 +57,36 @@ impl Runner<'_> {
     /// Fails the steps that have timed out, and starts those that are due.
     pub(super) fn run(&mut self) {
         let now = self.cx.now.mono;
-        let mut late = Vec::new();
+        let mut timed_out = Vec::new();
         for job in self.jobs.iter_mut() {
             match job.state {
                 State::Waiting(at) if now >= at => job.state = State::Due,
                 State::Running(at) if now >= at => {
                     job.round.has_acted = true;
-                    late.push(job.id);
+                    timed_out.push(job.id);
                 }
                 _ => {}
             }
         }
-        for id in late {
+
+        for id in timed_out {
             self.step_failed(id, "no answer in time".into(), Failure::Slow { may_repeat: false });
         }
+
         let due: Vec<u64> =
             self.jobs.iter().filter(|job| job.state == State::Due).map(|job| job.id).collect();
-        due.into_iter().for_each(|id| self.order_step(id));
+        for id in due {
+            self.order_step(id);
+        }
     }
 
-    /// Creates a job for each order that can complete a fencing and has none, because its coordinator was the target, was
-    /// lost, or has started afresh. Plans and clients then join that job instead of running a device again.
+    /// Creates a job for each order that can complete a fencing but has no job, because its coordinator was the target,
+    /// was lost, or has started afresh. Plans and clients then join that job instead of running a device again.
     pub(super) fn adopt_orders(&mut self) {
         let cx = self.cx;
         let is_orphan = |id: &u64| !self.jobs.iter().any(|job| job.id == *id);
         let orphans: Vec<u64> = self.orders.decisive(cx).filter(is_orphan).collect();
+
         for id in orphans {
             let Some(order) = self.orders.get(id) else { continue };
             let has_succeeded = order.outcome == Outcome::Succeeded;
@@ -70,88 +97,101 @@ impl Runner<'_> {
         }
     }
 
-    /// Sends the order for the current step, or ends the round if no attempt is left.
+    /// Sends the order for the current step, or ends the round with a failure if no attempt is left.
     fn order_step(&mut self, id: u64) {
-        let Some(job) = find(self.jobs, id) else { return };
-        job.begin_round_if_due(self.cx, self.watchdogs);
-        match (job.round.step().cloned(), job.round.executor()) {
-            (Some(step), Some(executor)) => {
-                // A node cannot confirm its own fencing.
-                let is_target = self.cx.node_named(&job.target) == Some(executor);
-                let may_run = !is_target || job.action == "on" || self.cx.members().len() == 1;
-                if !invariant!(may_run, "{} is ordered to fence itself", job.target) {
-                    let error = format!("{} cannot be run on its target", step.device.id);
-                    return self.step_failed(id, error, Failure::Here);
-                }
-                let is_off = self.reported_off.contains(self.cx, &job.target);
-                self.out.send(Body::FenceOrder(job.start_step(self.cx, step, executor, is_off)))
-            }
-            (Some(step), None) => {
-                let error = format!("{} cannot be run on any member", step.device.id);
-                self.step_failed(id, error, Failure::Everywhere)
-            }
-            (None, _) => {
-                let message = job.back_off(self.cx);
-                self.out.send(Body::Fenced(Fenced {
-                    message,
-                    ..job.record(self.cx, self.orders, false)
-                }));
-            }
+        let cx = self.cx;
+        let Some(job) = find_job(self.jobs, id) else { return };
+        job.begin_round_if_due(cx, self.watchdogs);
+
+        let Some(step) = job.round.step().cloned() else {
+            let message = job.back_off(cx);
+            let record = Fenced { message, ..job.record(cx, self.orders, false) };
+            return self.out.send(Body::Fenced(record));
+        };
+        let Some(executor) = job.round.executor() else {
+            let error = format!("{} cannot be run on any member", step.device.id);
+            return self.step_failed(id, error, Failure::Everywhere);
+        };
+
+        // A node cannot confirm its own fencing.
+        let is_target = cx.node_named(&job.target) == Some(executor);
+        let may_run = !is_target || job.action == "on" || cx.members().len() == 1;
+        if !invariant!(may_run, "{} is ordered to fence itself", job.target) {
+            let error = format!("{} cannot be run on its target", step.device.id);
+            return self.step_failed(id, error, Failure::Here);
         }
+
+        let is_target_off = self.reported_off.contains(cx, &job.target);
+        let order = job.start_step(cx, step, executor, is_target_off);
+        self.out.send(Body::FenceOrder(order));
     }
 
-    /// Begins a new round, if the job is still wanted. The last order is forgotten at once, or a plan that is made before
-    /// the next one is delivered would take the job for outdated, and have the target fenced once more.
+    /// Begins a new round, if the job is still wanted.
+    ///
+    /// The last order is forgotten at once. Otherwise a plan that is made before the next order is delivered would
+    /// consider the job outdated, and have the target fenced once more.
     pub(super) fn start_over(&mut self, id: u64) {
         self.orders.remove(id);
-        let Some(job) = find(self.jobs, id) else { return };
+        let Some(job) = find_job(self.jobs, id) else { return };
         if !job.is_permitted(self.cx) {
             return self.abandon(id, "this partition has lost quorum".into());
         }
         if !job.is_planned && job.askers.is_empty() {
             return self.remove(id, "a fencing order has ended without a result".into());
         }
+
         job.end_round(State::Due);
         self.order_step(id);
     }
 
+    /// Advances a job, if `outcome` is that of its current step.
     pub(super) fn on_outcome(&mut self, from: NodeId, outcome: &FenceOutcome) {
         let id = outcome.job;
-        let Some(job) = find(self.jobs, id) else { return };
-        let is_expected =
-            matches!(job.state, State::Running(_)) && job.round.executor() == Some(from);
-        let Some(step) =
-            job.round.step().filter(|it| is_expected && it.device.id == outcome.device)
-        else {
+        let Some(job) = find_job(self.jobs, id) else { return };
+        let Some(step) = job.round.step() else { return };
+        let is_expected = matches!(job.state, State::Running(_))
+            && job.round.executor() == Some(from)
+            && step.device.id == outcome.device;
+        if !is_expected {
             return;
-        };
-        // DRBD and the lock manager need the node fenced even if it is back. A node that is lost again needs it, too.
-        if (outcome.canceled || outcome.message == legacy::FENCING_CANCELED)
-            && job.is_permitted(self.cx)
-            && !(job.askers.is_empty() && self.orders.has_rejoined(self.cx, id))
-        {
-            // Unless the target has been back, this is still the same race.
-            let order = self.orders.get(id).filter(|order| !order.has_returned());
-            job.delay_ends = order.map(|order| order.begins);
-            return self.start_over(id);
         }
-        // An unfencing device that does not know the target has nothing to do.
+
+        // A canceled order is repeated if the fencing is still needed. Clients such as DRBD and the lock manager need
+        // it even if the node is back, and so does a node that is lost again.
+        let is_canceled = outcome.canceled || outcome.message == legacy::FENCING_CANCELED;
+        if is_canceled && job.is_permitted(self.cx) {
+            let is_still_needed = !job.askers.is_empty() || !self.orders.has_rejoined(self.cx, id);
+            if is_still_needed {
+                // Unless the target has been back, this is still the same race, so the delay does not start again.
+                let order = self.orders.get(id).filter(|order| !order.has_returned());
+                job.delay_ends = order.map(|order| order.begins);
+                return self.start_over(id);
+            }
+        }
+
+        // An unfencing device that does not know the target has nothing to do. It is skipped, unless it is the last
+        // device of an attempt in which none has succeeded.
         let is_unconcerned = outcome.not_mine && job.action == "on" && step.device.unfences;
+        let is_skipped = is_unconcerned && (job.round.has_progress || !job.round.is_last());
+
         if outcome.covers_join.is_some() {
             job.is_outdated &= self.orders.get(id).is_none_or(Order::is_superseded);
         }
         job.round.has_progress |= outcome.success;
         job.round.has_acted |= !outcome.not_mine && !outcome.unusable;
-        if outcome.success || (is_unconcerned && (job.round.has_progress || !job.round.is_last())) {
+
+        if outcome.success || is_skipped {
             return self.step_done(id);
         }
         if outcome.not_mine {
             let error = format!("{} does not know {}", outcome.device, job.target);
             return self.step_failed(id, error, Failure::Everywhere);
         }
-        let failure = match outcome.slow {
-            true => Failure::Slow { may_repeat: outcome.may_repeat },
-            false => Failure::Here,
+
+        let failure = if outcome.slow {
+            Failure::Slow { may_repeat: outcome.may_repeat }
+        } else {
+            Failure::Here
         };
         let error = format!("{} on {}: {}", outcome.device, self.cx.name_of(from), outcome.message);
         self.step_failed(id, error, failure);
@@ -160,8 +200,10 @@ impl Runner<'_> {
     /// Continues with the next step, or sends the record of success.
     fn step_done(&mut self, id: u64) {
         let cx = self.cx;
-        let Some(job) = find(self.jobs, id) else { return };
-        // Without its order, nothing shows which boot of the target the device has ended (R3).
+        let Some(job) = find_job(self.jobs, id) else { return };
+
+        // A node counts as fenced only if a device has confirmed it (invariant R3). Without the order, nothing shows
+        // which boot the device has ended. If a later boot has been lost since, that one has to be fenced.
         let Some(order) = self.orders.get(id).filter(|order| !order.is_lost_again(cx)) else {
             return self.start_over(id);
         };
@@ -169,41 +211,32 @@ impl Runner<'_> {
         if !invariant!(is_confirmed, "no device has confirmed the fencing of {}", job.target) {
             return self.start_over(id);
         }
+
         if job.round.next_step() {
             if !job.round.is_powering_on() && !job.is_permitted(cx) {
                 return self.abandon(id, "this partition has lost quorum".into());
             }
             return self.order_step(id);
         }
-        job.state = State::Ended;
 
-        let returned = job.action != "on" && order.is_superseded();
-        let record = job.record(cx, self.orders, true);
-        // The order is that of the last device that powered off, not of one that powered on again.
-        let record = Fenced {
-            device: order.device.clone(),
-            executor: cx.name_of(order.executor),
-            returned,
-            // Another order may be for the boot that is a member now, but this success is not.
-            unnoticed_in: record.unnoticed_in.filter(|_| !returned),
-            // Members from before eras do not keep it.
-            order: if cx.all_support(Capability::Eras) { order.id.clone() } else { String::new() },
-            ..record
-        };
-        match job.action.as_str() {
-            "on" => self.out.raise(Event::Unfenced(Box::new(record))),
-            _ => self.out.send(Body::Fenced(record)),
+        job.state = State::Ended;
+        let record = success_record(cx, job, self.orders, order);
+        if job.action == "on" {
+            self.out.raise(Event::Unfenced(Box::new(record)));
+        } else {
+            self.out.send(Body::Fenced(record));
         }
     }
 
     /// Continues with the next executor or attempt, if the fencing is still needed.
     fn step_failed(&mut self, id: u64, error: String, failure: Failure) {
-        let Some(job) = find(self.jobs, id) else { return };
+        let Some(job) = find_job(self.jobs, id) else { return };
         if let Some(step) = job.round.step().filter(|step| step.optional) {
             let text = format!("{} is off, but could not be powered on again: {error}", job.target);
             self.out.log("fencing", &job.target, &step.device.id, text);
             return self.step_done(id);
         }
+
         if self.orders.has_rejoined(self.cx, id) {
             let reason =
                 format!("{error}; {} has rejoined, so this attempt is not repeated", job.target);
@@ -212,6 +245,7 @@ impl Runner<'_> {
         if !job.is_permitted(self.cx) {
             return self.abandon(id, format!("{error}; this partition has lost quorum"));
         }
+
         if job.is_adopted {
             let text = format!("the order of an earlier coordinator has failed: {error}");
             self.out.log("fencing", &job.target, "", text);
@@ -223,6 +257,7 @@ impl Runner<'_> {
             self.out.log("fencing", &job.target, "", text);
             return self.start_over(id);
         }
+
         if matches!(failure, Failure::Slow { .. }) {
             self.out.log("fencing", &job.target, "", error.clone());
         }
@@ -232,7 +267,7 @@ impl Runner<'_> {
 
     /// Drops a job whose device has failed, and reports that.
     fn abandon(&mut self, id: u64, reason: String) {
-        if let Some(job) = find(self.jobs, id) {
+        if let Some(job) = find_job(self.jobs, id) {
             super::log::log_abandoned(&job.target, &reason, self.out);
         }
         self.remove(id, reason);
@@ -240,9 +275,10 @@ impl Runner<'_> {
 
     /// Drops a job. The next plan decides whether it is still needed.
     fn remove(&mut self, id: u64, reason: String) {
-        let Some(at) = self.jobs.iter().position(|job| job.id == id) else { return };
-        let Job { target, action, askers, .. } = self.jobs.remove(at);
+        let Some(index) = self.jobs.iter().position(|job| job.id == id) else { return };
+        let Job { target, action, askers, .. } = self.jobs.remove(index);
         self.orders.remove(id);
+
         self.answered.answer(askers, false, &reason, self.out);
         self.out.changed(Change::FencingAbandoned { target, action, reason });
     }

@@ -1,7 +1,7 @@
-//! The fence agents that this member has been ordered to run, and the check before each of their starts.
+//! Tasks: the runs of fence agents that this member has been ordered to do.
 //!
-//! The executor starts an agent, or retries it, only while its task is not canceled. [`Tasks::check`] runs after every
-//! input, so that is always the current answer to whether the fencing is still needed.
+//! The executor starts or retries an agent only while its task is not canceled. [`Tasks::check`] runs after every
+//! input, and cancels a task as soon as its fencing is no longer needed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -32,38 +32,65 @@ struct Task {
     /// The earliest time at which the agent starts.
     starts_at: Duration,
     is_canceled: bool,
-    /// Killing the agent prevents what it has not done yet. That does not hold for a message on an sbd disk.
+    /// Killing the agent prevents what it has not done yet. That does not hold for a message on an SBD disk.
     is_interruptible: bool,
 }
 
 impl Task {
+    /// The task that tracks a run of an agent.
+    fn new(cx: &Context, run: &FenceTask) -> Task {
+        let starts_at = cx.now.mono + run.delay;
+        // The delay of SBD includes the time for which the target may still feed its watchdog.
+        let may_end_delay_early = !run.delay.is_zero() && !is_self_fencing(&run.kind);
+
+        Task {
+            job: run.job,
+            device: run.device.clone(),
+            target: run.target.clone(),
+            configured: configured_device(cx, &run.device),
+            delayed_until: may_end_delay_early.then_some(starts_at),
+            starts_at,
+            is_canceled: false,
+            is_interruptible: !is_self_fencing(&run.kind),
+        }
+    }
+
+    fn is_for(&self, job: u64, device: &str) -> bool {
+        self.job == job && self.device == device
+    }
+
     fn cancel(&mut self, out: &mut Outbox) {
-        if !std::mem::replace(&mut self.is_canceled, true) {
+        if !self.is_canceled {
+            self.is_canceled = true;
             out.push(Effect::CancelFence(self.job));
         }
         self.delayed_until = None;
     }
 }
 
-fn configured(cx: &Context, id: &str) -> Option<FenceDevice> {
+/// How a device is configured for this member; none if this member may not run it.
+fn configured_device(cx: &Context, id: &str) -> Option<FenceDevice> {
     local_devices(cx).into_iter().find(|device| device.id == id)
 }
 
-/// Oldest first. Powering on and waiting for a watchdog need no check, and are not listed.
+/// The tasks, oldest first. Powering on and waiting for a watchdog need no check, and are not listed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tasks(Vec<Task>);
 
 impl Tasks {
     /// An order has been delivered. It replaces any earlier one of its job, and the member that it names runs it.
     pub(super) fn on_order(&mut self, cx: &Context, order: FenceOrder, out: &mut Outbox) {
-        self.0.iter_mut().filter(|task| task.job == order.job).for_each(|task| task.cancel(out));
+        for replaced in self.0.iter_mut().filter(|task| task.job == order.job) {
+            replaced.cancel(out);
+        }
         if order.executor != cx.local().0 {
             return;
         }
-        let task = FenceTask {
+
+        let run = FenceTask {
             job: order.job,
             device: order.device,
-            kind: order.agent.map(|agent| agent.kind).unwrap_or_default(),
+            kind: order.agent.map_or_else(String::new, |agent| agent.kind),
             params: order.params,
             own: cx.node_named(&order.target) == Some(cx.local()),
             ends_reboot: order.spare,
@@ -73,27 +100,19 @@ impl Tasks {
             delay: Duration::from_millis(order.delay_ms),
             timeout: Duration::from_millis(order.timeout_ms),
         };
-        if task.action != "on" && task.device != WATCHDOG {
-            // The delay of sbd includes the time for which the target may still feed its watchdog.
-            let may_end_early = !task.delay.is_zero() && !is_self_fencing(&task.kind);
-            self.0.push(Task {
-                job: task.job,
-                device: task.device.clone(),
-                target: task.target.clone(),
-                configured: configured(cx, &task.device),
-                delayed_until: may_end_early.then(|| cx.now.mono + task.delay),
-                starts_at: cx.now.mono + task.delay,
-                is_canceled: false,
-                is_interruptible: !is_self_fencing(&task.kind),
-            });
+
+        if run.action != "on" && run.device != WATCHDOG {
+            self.0.push(Task::new(cx, &run));
         }
-        out.push(Effect::Fence(task));
+        out.push(Effect::Fence(run));
     }
 
-    /// Cancels the tasks whose device has been changed, so that it is ordered again as it is now.
+    /// Cancels the tasks whose device has been changed, so that it is ordered again with its new configuration.
     pub(super) fn on_commit(&mut self, cx: &Context, out: &mut Outbox) {
-        for task in self.0.iter_mut().filter(|it| it.configured != configured(cx, &it.device)) {
-            task.cancel(out);
+        for task in &mut self.0 {
+            if task.configured != configured_device(cx, &task.device) {
+                task.cancel(out);
+            }
         }
     }
 
@@ -104,10 +123,12 @@ impl Tasks {
         running.filter_map(|task| cx.node_named(&task.target)).collect()
     }
 
-    /// Kills the agents for a target, where a reset would be worse than the session that a killed agent leaves open.
+    /// Kills the agents for a target. A killed agent may leave a session open on its device, so this is only for cases
+    /// in which a reset would be worse.
     pub(super) fn kill(&mut self, target: &str, out: &mut Outbox) {
         for task in self.0.iter_mut().filter(|task| task.target == target) {
-            (task.is_canceled, task.delayed_until) = (true, None);
+            task.is_canceled = true;
+            task.delayed_until = None;
             out.push(Effect::KillFence(task.job));
         }
     }
@@ -124,9 +145,12 @@ impl Tasks {
             if !orders.is_needed(task.job) {
                 task.cancel(out);
             }
+
             let is_delayed = task.delayed_until.is_some_and(|until| cx.now.mono < until);
             if is_delayed && reported_off.contains(cx, &task.target) {
-                (task.delayed_until, task.starts_at) = (None, cx.now.mono);
+                task.delayed_until = None;
+                task.starts_at = cx.now.mono;
+
                 let text = format!("{} is off, so the fencing delay ends early", task.target);
                 out.log("fencing", &task.target, &task.device, text);
                 out.push(Effect::EndFenceDelay(task.job));
@@ -136,29 +160,40 @@ impl Tasks {
 
     /// The absent nodes whose fencing is in its delay, and until when.
     pub(super) fn delayed(&self, cx: &Context) -> BTreeMap<NodeId, Duration> {
-        let delayed = |task: &Task| {
-            let until = task.delayed_until.filter(|until| cx.now.mono < *until)?;
-            Some((cx.node_named(&task.target).filter(|node| !cx.is_member(*node))?, until))
-        };
-        self.0.iter().filter_map(delayed).collect()
+        let mut delayed = BTreeMap::new();
+        for task in &self.0 {
+            if let Some(until) = task.delayed_until
+                && cx.now.mono < until
+                && let Some(node) = cx.node_named(&task.target)
+                && !cx.is_member(node)
+            {
+                delayed.insert(node, until);
+            }
+        }
+        delayed
     }
 
     /// The earliest time at which an agent of this job and device has started.
     pub(super) fn earliest_start(&self, job: u64, device: &str) -> Option<Duration> {
-        let tasks = self.0.iter().filter(|task| task.job == job && task.device == device);
+        let tasks = self.0.iter().filter(|task| task.is_for(job, device));
         tasks.map(|task| task.starts_at).min()
     }
 
-    /// A task has ended. Returns false if its verdict must not be sent, because it would be taken for that of the task
-    /// which has replaced it.
+    /// A task has ended. Returns whether its verdict must be reported. The cancellation of a task that has been
+    /// replaced is not reported, because it would be mistaken for the verdict of the replacement.
     pub(super) fn finish(&mut self, job: u64, device: &str, verdict: &FenceVerdict) -> bool {
-        let is_it = |task: &Task| task.job == job && task.device == device;
-        let Some(at) = self.0.iter().position(is_it) else { return true };
-        let finished = self.0.remove(at);
+        let Some(oldest) = self.0.iter().position(|task| task.is_for(job, device)) else {
+            return true;
+        };
+        let finished = self.0.remove(oldest);
+
         // The verdict may be that of a later task, so the first agent may still be running.
-        for task in self.0.iter_mut().filter(|task| is_it(task)) {
-            task.starts_at = task.starts_at.min(finished.starts_at);
+        let mut is_replaced = false;
+        for later in self.0.iter_mut().filter(|task| task.is_for(job, device)) {
+            later.starts_at = later.starts_at.min(finished.starts_at);
+            is_replaced = true;
         }
-        *verdict != FenceVerdict::Canceled || !self.0.iter().any(is_it)
+
+        *verdict != FenceVerdict::Canceled || !is_replaced
     }
 }

@@ -1,10 +1,13 @@
 use crm_core::cib::Element;
-use crm_core::model::status::Standing;
 use crm_core::model::status::remote_state::Phase;
+use crm_core::model::status::{self, Standing};
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{AskFence, FenceOrder, FenceOutcome, Fenced};
 
+use super::records::{OPERATOR, new_record};
 use super::*;
-use crate::controller::Effect;
 use crate::controller::testing::*;
+use crate::controller::{Effect, FenceVerdict};
 
 /// n3 is lost, and the order to fence it with the only device has been delivered.
 fn ordered() -> (Context, Fencing, FenceOrder) {
@@ -228,7 +231,7 @@ fn lost_nodes_may_return_unfenced_only_if_the_quorum_depends_on_newcomers() {
         let (members, joined) = (members.into(), joined.iter().copied().collect());
         let mut fencing = Fencing::new("test");
         fencing.begin_view(&cx, &View { members, joined, ..view(3, 2) });
-        fencing.grace.map(|(_, nodes)| nodes)
+        fencing.grace.map(|grace| grace.absent)
     };
     assert_eq!(spared([N1, N3], &[N3]), Some([N2].into()));
     assert_eq!(spared([N1, N2], &[]), None);

@@ -1,0 +1,209 @@
+//! What every member does when an order, an outcome or a record is delivered, and when one of its fence agents ends.
+
+use crm_messaging::group::NodeId;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Fenced};
+use crm_rules::fencing::{WATCHDOG, is_for_other_nodes};
+
+use super::jobs::State;
+use super::records::{self, OPERATOR, Recorded};
+use super::{Fencing, log};
+use crate::controller::FenceVerdict;
+use crate::controller::context::{Context, StatusWriter};
+use crate::controller::events::{Change, Event};
+use crate::controller::outbox::Outbox;
+use crate::controller::watchdogs::Watchdogs;
+
+impl Fencing {
+    /// An order to run a device has been delivered. The member that it names runs the device.
+    pub fn on_order(&mut self, cx: &Context, from: NodeId, order: FenceOrder, out: &mut Outbox) {
+        if !cx.is_from_coordinator(from, order.ring.as_ref()) {
+            return;
+        }
+
+        self.orders.add(cx, &order);
+        // A device for other nodes declines at once. Logging its order would look like a wiring error.
+        if !is_for_other_nodes(&order.params, &order.target) {
+            log::log_order(cx, &order, out);
+        }
+
+        if order.device == WATCHDOG && cx.node_named(&order.target) == Some(cx.local()) {
+            out.raise(Event::SelfFencingOrdered { job: order.job });
+        }
+        self.tasks.on_order(cx, order, out);
+    }
+
+    /// An order has been delivered that names this member, which must not run it. Reports the device as unusable.
+    pub fn refuse_order(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        order: &FenceOrder,
+        message: String,
+        out: &mut Outbox,
+    ) {
+        if !cx.is_from_coordinator(from, order.ring.as_ref()) {
+            return;
+        }
+
+        self.orders.add(cx, order);
+        let outcome = outcome_of(order.job, order.device.clone(), FenceVerdict::Unusable(message));
+        out.send(Body::FenceOutcome(outcome));
+    }
+
+    /// Decides whether the agents that this member is about to start or to retry are still needed.
+    pub fn check_tasks(&mut self, cx: &Context, out: &mut Outbox) {
+        self.tasks.check(cx, &self.orders, &self.reported_off, out);
+    }
+
+    /// A device on this node has finished. Broadcasts the outcome.
+    pub fn on_device_result(
+        &mut self,
+        cx: &Context,
+        watchdogs: &Watchdogs,
+        job: u64,
+        device: String,
+        mut verdict: FenceVerdict,
+        out: &mut Outbox,
+    ) {
+        let agent_start = self.tasks.earliest_start(job, &device);
+        let covers_join = agent_start.and_then(|start| self.orders.covered_join(job, start));
+        let must_report = self.tasks.finish(job, &device, &verdict);
+        if !must_report {
+            return;
+        }
+
+        // A watchdog and SBD rely on the target to reset itself, so they fail if there is a sign that it has not.
+        if device == WATCHDOG
+            && let Some(reason) = self.orders.doubt_watchdog(cx, job)
+        {
+            verdict = FenceVerdict::Failed(reason.into());
+        } else if verdict == FenceVerdict::Done
+            && let Some(reason) =
+                self.orders.doubt_sbd(cx, job, |node| watchdogs.ignores_sbd(cx, node))
+        {
+            verdict = FenceVerdict::Failed(reason.into());
+        }
+
+        let mut outcome = outcome_of(job, device, verdict);
+        if outcome.success {
+            outcome.covers_join = covers_join;
+        }
+        out.send(Body::FenceOutcome(outcome));
+    }
+
+    /// The outcome of an order has been delivered. The coordinator advances its job.
+    pub fn on_outcome(
+        &mut self,
+        cx: &Context,
+        watchdogs: &Watchdogs,
+        from: NodeId,
+        outcome: &FenceOutcome,
+        out: &mut Outbox,
+    ) {
+        self.orders.note_outcome(cx, from, outcome);
+
+        if self.is_coordinator {
+            let mut runner = self.runner(cx, watchdogs, out);
+            runner.on_outcome(from, outcome);
+            // A success counts even if its job has been abandoned.
+            runner.adopt_orders();
+        }
+    }
+
+    /// A record has been delivered whose order is already in the history. If a job of this member has sent it, the job
+    /// starts over: the first record was written in another partition, and proves nothing about the target's state.
+    pub fn on_duplicate(
+        &mut self,
+        cx: &Context,
+        watchdogs: &Watchdogs,
+        fenced: &Fenced,
+        out: &mut Outbox,
+    ) {
+        let is_from_own_job =
+            self.jobs.iter().any(|job| job.id == fenced.job && job.state == State::Ended);
+        if is_from_own_job {
+            self.runner(cx, watchdogs, out).start_over(fenced.job);
+        } else if self.orders.get(fenced.job).is_some_and(|order| order.id == fenced.order) {
+            self.orders.remove(fenced.job);
+        }
+    }
+
+    /// Writes a delivered record into the status.
+    pub fn record(&self, cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
+        records::write(cx, &self.orders, fenced)
+    }
+
+    /// Ends the orders and jobs that a record answers. A failed job stays if the plan needs it.
+    pub fn close_jobs(&mut self, cx: &Context, fenced: &Fenced, out: &mut Outbox) {
+        let Fenced { target, action, success, .. } = fenced;
+        let continuing_jobs = self.orders.close(cx, fenced);
+        if fenced.device == OPERATOR {
+            // The operator may power the target on at any time, and no order would account for a reset after that.
+            self.tasks.kill(target, out);
+        }
+        if !self.is_coordinator {
+            return;
+        }
+
+        let mut askers = Vec::new();
+        let mut plan_keeps_waiting = false;
+        self.jobs.retain_mut(|job| {
+            if !job.serves(target, action) {
+                return true;
+            }
+            if continuing_jobs.contains(&job.id) {
+                plan_keeps_waiting |= job.is_planned;
+                return true;
+            }
+
+            askers.append(&mut job.askers);
+            if !job.is_planned {
+                return false;
+            }
+            if !success {
+                return true;
+            }
+
+            // The end of an earlier incarnation proves nothing about what runs on the target at present.
+            let is_for_later_boot = job.is_outdated || (fenced.returned && job.id != fenced.job);
+            if action == "on" || !is_for_later_boot {
+                return false;
+            }
+
+            if job.is_outdated {
+                self.last_job += 1;
+                *job = job.renewed(self.last_job);
+            }
+            plan_keeps_waiting = true;
+            true
+        });
+
+        self.answered.answer(askers, *success, &fenced.message, out);
+        if !plan_keeps_waiting {
+            out.changed(Change::FencingRecorded {
+                target: target.clone(),
+                action: action.clone(),
+                success: *success,
+            });
+        }
+    }
+}
+
+/// The message that reports the verdict of a device.
+fn outcome_of(job: u64, device: String, verdict: FenceVerdict) -> FenceOutcome {
+    let failed = FenceOutcome { job, device, ..FenceOutcome::default() };
+    match verdict {
+        FenceVerdict::Done => FenceOutcome { success: true, ..failed },
+        FenceVerdict::NotMine => FenceOutcome { not_mine: true, ..failed },
+        FenceVerdict::Failed(message) => FenceOutcome { message, ..failed },
+        FenceVerdict::FailedSlowly { reason, may_repeat } => {
+            FenceOutcome { message: reason, slow: true, may_repeat, ..failed }
+        }
+        FenceVerdict::Unusable(message) => FenceOutcome { message, unusable: true, ..failed },
+        FenceVerdict::Canceled => {
+            let message = crm_api::legacy::FENCING_CANCELED.into();
+            FenceOutcome { message, canceled: true, ..failed }
+        }
+    }
+}

@@ -1,8 +1,8 @@
-//! Holds back a live migration until its target knows of it.
+//! Holds back a live migration until its target has confirmed the order with a receipt.
 //!
-//! The delivery of an order does not prove that any other node has it: this one may have been cut off a moment before,
-//! while the hypervisors still reach each other. The others would then fence this node, and start a second copy beside the
-//! one that has arrived (R1).
+//! The delivery of an order does not prove that any other node has it: this node may have been cut off a moment before,
+//! while the hypervisors still reach each other. The other nodes would then fence this one, and start a second copy
+//! beside the migrated one. That would violate invariant R1: a resource is active on at most one node.
 
 use std::collections::BTreeMap;
 
@@ -22,12 +22,15 @@ pub struct HeldMigrations(BTreeMap<String, Order>);
 impl HeldMigrations {
     /// Passes an order on, unless it has to wait for a receipt.
     pub fn admit(&mut self, cx: &Context, order: Box<Order>, out: &mut Outbox) {
-        match order.node == cx.local().0 && confirming_member(cx, &order).is_some() {
-            true => _ = self.0.insert(order.key.clone(), *order),
-            false => out.raise(Event::OrderDue(order)),
+        let awaits_receipt = order.node == cx.local().0 && confirming_member(cx, &order).is_some();
+        if awaits_receipt {
+            self.0.insert(order.key.clone(), *order);
+        } else {
+            out.raise(Event::OrderDue(order));
         }
     }
 
+    /// Passes on the order that a receipt confirms.
     pub fn on_receipt(&mut self, receipt: &Receipt, out: &mut Outbox) {
         if let Some(order) = self.0.remove(&receipt.order) {
             out.raise(Event::OrderDue(Box::new(order)));
@@ -37,7 +40,8 @@ impl HeldMigrations {
     /// A view has ended, and its receipts may never come. The resources stay where they are until the next plan.
     pub fn abandon(&mut self, cx: &Context, out: &mut Outbox) {
         for order in std::mem::take(&mut self.0).into_values() {
-            let (resource, source) = (order.resource, Host::of(cx.local(), &order.remote));
+            let resource = order.resource;
+            let source = Host::of(cx.local(), &order.remote);
             let reason = format!(
                 "the migration of {resource} was not begun, because the membership has changed"
             );

@@ -1,4 +1,8 @@
 //! Local execution: turns orders for this node into operations, tracks what runs here, and reports results.
+//!
+//! For each resource that may be running, this node keeps a [`Service`]: the agent and parameters that the resource
+//! *runs with*. They can differ from the configuration, which may have changed since the start. A *probe* is a single
+//! monitor that finds out whether a resource runs.
 
 pub(super) mod migrations;
 pub(super) mod orders;
@@ -22,6 +26,7 @@ use orders::{
     operation_of, result_message, service_of,
 };
 
+/// The timeout of the operation that gives a systemd unit its own settings back.
 const RELEASE_TIMEOUT_MS: u64 = 100_000;
 
 /// How a loss of quorum changes the handling of results.
@@ -33,20 +38,26 @@ pub struct StopPolicy<'a> {
     pub retried: &'a BTreeSet<String>,
 }
 
+/// A probe that has not found its resource with the configured agent and parameters.
+#[derive(Clone, Debug)]
+struct FirstProbe {
+    order: Order,
+    result: OperationResult,
+}
+
 /// The operations and resources on this node.
 #[derive(Clone, Debug, Default)]
 pub struct Execution {
     /// Orders in progress, by transition key.
     orders: BTreeMap<String, Order>,
-    /// What each resource runs with: the agent and parameters of its last start, reload or migration, or of the probe that found
-    /// it. It is stopped with these, because its configuration may have changed or been deleted by then.
+    /// What each resource runs with: the agent and parameters of its last start, reload or migration, or of the probe
+    /// that found it. It is stopped with these, because its configuration may have changed or been deleted by then.
     running: BTreeMap<String, Service>,
-    /// Resources whose parameters come from an earlier daemon. Their first probe uses those: with a configuration that
-    /// has changed meanwhile, it would not find them.
+    /// Resources whose parameters come from an earlier daemon. Their first probe uses those parameters, because it
+    /// would miss them if the configuration has changed meanwhile.
     inherited: BTreeSet<String>,
-    /// Probes that found nothing with the configured parameters, and are being repeated with those of the last start.
-    /// By transition key: the original order and its result.
-    first_probes: BTreeMap<String, (Order, OperationResult)>,
+    /// Probes that are being repeated with the parameters of the last start, by transition key.
+    first_probes: BTreeMap<String, FirstProbe>,
     /// How many operations this node has run without an order.
     unordered: u64,
 }
@@ -83,7 +94,7 @@ impl Execution {
     pub fn execute(&mut self, cx: &Context, order: Order, out: &mut Outbox) {
         match order.operation.as_str() {
             "do_shutdown" => out.raise(Event::ShutdownOrdered),
-            // The source executes it, and the resource may run here from now on.
+            // This node is the target. The source executes the order, after which the resource may run here.
             "migrate_to" if order.node != cx.local().0 => {
                 out.raise(Event::Resource(ResourceEvent::Settled(order.resource.clone())));
                 self.set_running(&order.resource, Some(service_of(&order)), out);
@@ -108,30 +119,44 @@ impl Execution {
             self.follow_renames(cx, out);
         }
         self.address(&mut order);
+
         let probes_inherited = is_probe(&order) && self.inherited.contains(&order.resource);
         if let Some(known) = self.running.get(&order.resource)
             && (probes_inherited || needs_running_service(&order, known))
         {
             aim_at(&mut order, known);
         }
+
         if calls::ends_recurring(&order) {
             self.forget_recurring(&order.resource);
         }
-        if ACTIVATING.contains(&order.operation.as_str()) {
-            // This is recorded first, because the daemon may exit before the operation ends.
-            out.raise(Event::Resource(ResourceEvent::Settled(order.resource.clone())));
-            let known = self.running.get(&order.resource);
-            let promoted = known.is_some_and(|service| service.promoted);
-            let kept = known.filter(|service| service.agent == order.agent);
-            let implementation = kept
-                .and_then(|it| it.implementation)
-                .or_else(|| implementation::chosen(cx, &order));
-            let service = Service { promoted, implementation, ..service_of(&order) };
-            self.set_running(&order.resource, Some(service), out);
+
+        // The new state is recorded first, because the daemon may exit before the operation ends.
+        if is_activation(&order) {
+            self.note_activation(cx, &order, out);
         } else if order.operation == "promote" {
-            self.set_role(&order.resource, true, out);
+            self.set_promoted(&order.resource, true, out);
         }
-        self.start(order, out);
+        self.submit(order, out);
+    }
+
+    /// Records that a resource may run with the parameters of `order`. It keeps its role, and also its implementation
+    /// unless the agent has changed.
+    fn note_activation(&mut self, cx: &Context, order: &Order, out: &mut Outbox) {
+        out.raise(Event::Resource(ResourceEvent::Settled(order.resource.clone())));
+
+        let promoted = self.running.get(&order.resource).is_some_and(|service| service.promoted);
+        let implementation = self
+            .service_with_same_agent(order)
+            .and_then(|service| service.implementation)
+            .or_else(|| implementation::chosen(cx, order));
+        let service = Service { promoted, implementation, ..service_of(order) };
+        self.set_running(&order.resource, Some(service), out);
+    }
+
+    /// What the resource of an order runs with, unless that is another agent than the order's.
+    fn service_with_same_agent(&self, order: &Order) -> Option<&Service> {
+        self.running.get(&order.resource).filter(|service| service.agent == order.agent)
     }
 
     /// Demotes or stops a resource without an order from the coordinator.
@@ -149,16 +174,19 @@ impl Execution {
             time_ms: cx.now.wall_ms,
             ..Order::default()
         };
+
         self.forget_recurring(resource);
-        self.start(order, out);
+        self.submit(order, out);
     }
 
-    fn start(&mut self, order: Order, out: &mut Outbox) {
-        let known =
-            self.running.get(&order.resource).filter(|service| service.agent == order.agent);
-        let implementation = known
+    /// Hands an order to the executor, and tracks it until its result.
+    fn submit(&mut self, order: Order, out: &mut Outbox) {
+        let implementation = self
+            .service_with_same_agent(&order)
             .and_then(|service| service.implementation_for(&order.operation, order.interval_ms));
-        out.push(Effect::Execute(Box::new(Operation { implementation, ..operation_of(&order) })));
+        let operation = Operation { implementation, ..operation_of(&order) };
+
+        out.push(Effect::Execute(Box::new(operation)));
         self.orders.insert(order.key.clone(), order);
     }
 
@@ -195,6 +223,7 @@ impl Execution {
         if self.running.get(resource) == service.as_ref() {
             return;
         }
+
         out.raise(Event::Resource(ResourceEvent::Changed));
         match service.clone() {
             Some(service) => self.running.insert(resource.to_string(), service),
@@ -203,9 +232,9 @@ impl Execution {
         out.push(Effect::KeepRunning { resource: resource.to_string(), service });
     }
 
-    fn set_role(&mut self, resource: &str, promoted: bool, out: &mut Outbox) {
-        if let Some(known) =
-            self.running.get(resource).filter(|service| service.promoted != promoted)
+    fn set_promoted(&mut self, resource: &str, promoted: bool, out: &mut Outbox) {
+        if let Some(known) = self.running.get(resource)
+            && known.promoted != promoted
         {
             self.set_running(resource, Some(Service { promoted, ..known.clone() }), out);
         }
@@ -222,38 +251,47 @@ impl Execution {
         let key = &result.operation.key;
         let Some(order) = self.orders.get(key).cloned() else { return };
         let is_cancelled = result.status == ExecutionStatus::Cancelled;
-        match self.first_probes.remove(key) {
-            Some((order, first)) if !finds_running(result) && !is_cancelled => {
-                self.conclude(cx, order, &first, policy, out);
+
+        if let Some(first) = self.first_probes.remove(key) {
+            // This is a repeated probe. If it has not found the resource either, the first result is reported.
+            if finds_running(result) || is_cancelled {
+                self.conclude(cx, order, result, policy, out);
+            } else {
+                self.conclude(cx, first.order, &first.result, policy, out);
             }
-            None if self.probes_again(&order, result, out) => {}
-            // It was killed with the starts. As a failure it would get a promoted instance stopped without a demotion.
-            None if is_probe(&order) && is_cancelled && policy.awaits_plan => {
-                self.start(order, out)
-            }
-            _ => self.conclude(cx, order, result, policy, out),
+        } else if let Some(second_probe) = self.second_probe(&order, result) {
+            self.submit(second_probe, out);
+            let first = FirstProbe { order, result: result.clone() };
+            self.first_probes.insert(first.order.key.clone(), first);
+        } else if is_probe(&order) && is_cancelled && policy.awaits_plan {
+            // The probe was killed together with the starts, and is run again. Reported as a failure, it would get a
+            // promoted instance stopped without a demotion.
+            self.submit(order, out);
+        } else {
+            self.conclude(cx, order, result, policy, out);
         }
     }
 
+    /// The repetition of a probe that may have missed its resource, with the agent and parameters of the last start.
+    ///
     /// A probe misses a resource whose agent or parameters were changed while its history was cleaned up. The resource
-    /// would keep running unnoticed, so the probe is repeated with those of its start. Returns whether it is.
-    fn probes_again(&mut self, order: &Order, result: &OperationResult, out: &mut Outbox) -> bool {
-        let is_absent =
-            result.status == ExecutionStatus::Done && result.exit == ExitCode::NOT_RUNNING;
-        let differs = |known: &&Service| {
-            is_probe(order)
-                && is_absent
-                && (known.agent != order.agent || known.parameters != service_of(order).parameters)
-        };
-        let Some(known) = self.running.get(&order.resource).filter(differs) else { return false };
-        let mut again = order.clone();
-        aim_at(&mut again, known);
-        self.start(again, out);
-        self.first_probes.insert(order.key.clone(), (order.clone(), result.clone()));
-        true
+    /// would keep running unnoticed.
+    fn second_probe(&self, order: &Order, result: &OperationResult) -> Option<Order> {
+        if !is_probe(order) || !exited_with(result, ExitCode::NOT_RUNNING) {
+            return None;
+        }
+
+        let known = self.running.get(&order.resource)?;
+        if known.agent == order.agent && known.parameters == service_of(order).parameters {
+            return None;
+        }
+
+        let mut probe = order.clone();
+        aim_at(&mut probe, known);
+        Some(probe)
     }
 
-    /// Reports the final result of an order.
+    /// Handles the final result of an order, and reports it.
     fn conclude(
         &mut self,
         cx: &Context,
@@ -269,13 +307,17 @@ impl Execution {
             self.orders.remove(&order.key);
             return;
         }
-        if result.status != ExecutionStatus::Done || result.exit != ExitCode::OK {
-            let (resource, operation) = (order.resource.clone(), order.operation.clone());
-            out.raise(Event::Resource(ResourceEvent::Failed { resource, operation }));
+
+        if !exited_with(result, ExitCode::OK) {
+            out.raise(Event::Resource(ResourceEvent::Failed {
+                resource: order.resource.clone(),
+                operation: order.operation.clone(),
+            }));
             if order.operation == "stop" && policy.retried.contains(&order.resource) {
                 return;
             }
         }
+
         if order.operation == "demote"
             && !self.running.contains_key(&order.resource)
             && self.unordered > 0
@@ -290,42 +332,30 @@ impl Execution {
             };
             return self.conclude(cx, stop, &stopped, policy, out);
         }
-        let (node, message) =
-            (calls::Host::Member(cx.local()), result_message(&order, result, cx.now.wall_ms));
-        let Some(message) = calls::to_report(cx.document(), &node, &order, message) else {
-            return;
-        };
-        if is_needless_demotion(&message, result) {
-            let (name, resource) = (cx.local_name(), &order.resource);
-            let text = format!("{resource} needs no demotion on {name}: it has stopped already");
-            return out.log("operation", &name, resource, text);
-        }
-        if calls::is_failure(&message) && !calls::is_discovery(&message) {
-            let event = recorder::result_id(&cx.local_name(), &message);
-            out.push(Effect::LogOutput { result: Box::new(result.clone()), event });
-        }
-        out.send(Body::Result(message));
+
+        report_result(cx, &order, result, out);
     }
 
     fn is_activating(&self, resource: &str) -> bool {
-        self.in_progress().any(|order| {
-            order.resource == resource && ACTIVATING.contains(&order.operation.as_str())
-        })
+        self.in_progress().any(|order| order.resource == resource && is_activation(order))
     }
 
-    /// Learns from a result what its resource runs with. An agent that could not run to its end does not show
-    /// whether it runs.
+    /// Learns from a result whether its resource runs, and with what.
     fn note_outcome(&mut self, order: &Order, result: &OperationResult, out: &mut Outbox) {
-        let (resource, implementation) = (&order.resource, result.implementation);
+        let resource = &order.resource;
+        let implementation = result.implementation;
         if let Some(known) = self.running.get(resource)
             && implementation.is_some()
-            && ACTIVATING.contains(&order.operation.as_str())
+            && is_activation(order)
         {
             self.set_running(resource, Some(Service { implementation, ..known.clone() }), out);
         }
+
+        // An agent that could not run to its end does not show whether the resource runs.
         if result.status != ExecutionStatus::Done {
             return;
         }
+
         match (order.operation.as_str(), result.exit) {
             ("monitor", _) if finds_running(result) => {
                 if !self.running.contains_key(resource) {
@@ -335,7 +365,7 @@ impl Execution {
                 let service = Service { promoted, implementation, ..service_of(order) };
                 self.set_running(resource, Some(service), out);
             }
-            ("demote", ExitCode::OK) => self.set_role(resource, false, out),
+            ("demote", ExitCode::OK) => self.set_promoted(resource, false, out),
             // A start that was queued behind this operation makes its result obsolete.
             ("monitor", ExitCode::NOT_RUNNING) | ("stop", ExitCode::OK)
                 if !self.is_activating(resource) =>
@@ -348,12 +378,42 @@ impl Execution {
     }
 }
 
+/// Whether the resource may run with the parameters of this order afterwards, whatever its result.
+fn is_activation(order: &Order) -> bool {
+    ACTIVATING.contains(&order.operation.as_str())
+}
+
+/// Whether the agent has run to its end, and has returned `exit`.
+fn exited_with(result: &OperationResult, exit: ExitCode) -> bool {
+    result.status == ExecutionStatus::Done && result.exit == exit
+}
+
+/// Broadcasts the result of an agent, unless it needs no report. For a failure, the agent's output is logged.
+fn report_result(cx: &Context, order: &Order, result: &OperationResult, out: &mut Outbox) {
+    let node = calls::Host::Member(cx.local());
+    let message = result_message(order, result, cx.now.wall_ms);
+    let Some(message) = calls::to_report(cx.document(), &node, order, message) else { return };
+
+    if is_needless_demotion(&message, result) {
+        let name = cx.local_name();
+        let resource = &order.resource;
+        let text = format!("{resource} needs no demotion on {name}: it has stopped already");
+        return out.log("operation", &name, resource, text);
+    }
+
+    if calls::is_failure(&message) && !calls::is_discovery(&message) {
+        let event = recorder::result_id(&cx.local_name(), &message);
+        out.push(Effect::LogOutput { result: Box::new(result.clone()), event });
+    }
+    out.send(Body::Result(message));
+}
+
 /// Whether a demotion without an order has found its resource stopped. That is no failure: `crmd release` may have
-/// stopped it beside this daemon. The stop that follows is reported.
+/// stopped the resource independently of this daemon. The stop that follows is reported.
 fn is_needless_demotion(message: &OpResult, result: &OperationResult) -> bool {
     message.operation == "demote"
         && recorder::ordered_by(message).is_none()
-        && (result.status, result.exit) == (ExecutionStatus::Done, ExitCode::NOT_RUNNING)
+        && exited_with(result, ExitCode::NOT_RUNNING)
 }
 
 /// Reports the success of an order that runs no agent.

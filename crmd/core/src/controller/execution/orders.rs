@@ -1,4 +1,6 @@
 //! Conversions between orders, the executor's operations, and result messages.
+//!
+//! The `params` of an order contain both the parameters of the agent and the meta attributes (`CRM_meta_*`).
 
 use std::time::Duration;
 
@@ -18,11 +20,10 @@ pub const ACTIVATING: &[&str] = &["start", "reload", "reload-agent", "migrate_fr
 
 /// The message that reports the result of an order.
 pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> OpResult {
-    let is_cancelled = result.status == ExecutionStatus::Cancelled;
-    let (restart, secure) = recorded_parameters(order, result.metadata.as_deref());
-    let ms = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
-    let meta = |name: &str| order.params.get(name).cloned().unwrap_or_default();
-    OpResult {
+    let RecordedParameters { force_restart, restart_digest, secure_params, secure_digest } =
+        recorded_parameters(order, result.metadata.as_deref());
+
+    let mut message = OpResult {
         key: order.key.clone(),
         resource: order.resource.clone(),
         remote: order.remote.clone(),
@@ -31,25 +32,40 @@ pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> 
         operation_key: order.operation_key.clone(),
         interval_ms: order.interval_ms,
         call_id: result.call_id.0,
-        rc: if is_cancelled { ExitCode::ERROR.0 } else { result.exit.0 },
-        status: if is_cancelled { ExecutionStatus::Timeout } else { result.status } as i32,
-        exit_reason: match is_cancelled {
-            true => "aborted: this node has lost its quorum".into(),
-            false => result.exit_reason.clone(),
-        },
-        last_change: wall_ms.saturating_sub(ms(result.exec_time)) / 1000,
-        exec_ms: ms(result.exec_time),
-        queue_ms: ms(result.queue_time),
+        rc: result.exit.0,
+        status: result.status as i32,
+        exit_reason: result.exit_reason.clone(),
+        last_change: wall_ms.saturating_sub(milliseconds(result.exec_time)) / 1000,
+        exec_ms: milliseconds(result.exec_time),
+        queue_ms: milliseconds(result.queue_time),
         digest: order.digest.clone(),
-        count: if is_cancelled { String::new() } else { order.count.clone() },
-        migrate_source: meta("CRM_meta_migrate_source"),
-        migrate_target: meta("CRM_meta_migrate_target"),
-        force_restart: restart.0,
-        restart_digest: restart.1,
-        secure_params: secure.0,
-        secure_digest: secure.1,
-        built_in: result.implementation.map(|it| it == Implementation::BuiltIn),
+        count: order.count.clone(),
+        migrate_source: param_or_empty(order, "CRM_meta_migrate_source"),
+        migrate_target: param_or_empty(order, "CRM_meta_migrate_target"),
+        force_restart,
+        restart_digest,
+        secure_params,
+        secure_digest,
+        built_in: result.implementation.map(|used| used == Implementation::BuiltIn),
+    };
+
+    // An operation that was killed on the loss of quorum is reported as a timeout that does not raise the fail count.
+    if result.status == ExecutionStatus::Cancelled {
+        message.rc = ExitCode::ERROR.0;
+        message.status = ExecutionStatus::Timeout as i32;
+        message.exit_reason = "aborted: this node has lost its quorum".into();
+        message.count = String::new();
     }
+    message
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// A field of an order's `params`. In messages, an empty string stands for an absent value.
+fn param_or_empty(order: &Order, name: &str) -> String {
+    order.params.get(name).cloned().unwrap_or_default()
 }
 
 /// Whether a field of an order is a meta attribute, and not a parameter of the agent.
@@ -57,6 +73,7 @@ fn is_meta(name: &str) -> bool {
     name.starts_with("CRM_meta_")
 }
 
+/// Whether an order is a probe: a single monitor that finds out whether a resource runs.
 pub fn is_probe(order: &Order) -> bool {
     order.operation == "monitor" && order.interval_ms == 0
 }
@@ -67,8 +84,8 @@ pub fn finds_running(result: &OperationResult) -> bool {
         && (result.exit.is_running() || result.exit == ExitCode::FAILED_PROMOTED)
 }
 
-/// Whether an order has to use what its resource runs with, in place of the configuration. That is so for a stop, as in
-/// Pacemaker. After a change of the agent it is also so for what precedes the stop.
+/// Whether an order has to use the agent and parameters that its resource runs with, in place of the configured ones.
+/// A stop does, as in Pacemaker. After a change of the agent, so do the demotion and the notifications before the stop.
 pub fn needs_running_service(order: &Order, known: &Service) -> bool {
     match order.operation.as_str() {
         "stop" => true,
@@ -81,7 +98,8 @@ pub fn needs_running_service(order: &Order, known: &Service) -> bool {
 pub fn aim_at(order: &mut Order, known: &Service) {
     order.agent = known.agent.clone().or(order.agent.take());
     order.params.retain(|name, _| is_meta(name));
-    order.params.extend(known.parameters.iter().map(|(n, v)| (n.clone(), v.clone())));
+    order.params.extend(known.parameters.iter().map(|(name, value)| (name.clone(), value.clone())));
+
     if is_probe(order) {
         // The scheduler must see which parameters were probed, because a difference requires a restart.
         order.digest = recorded(&sent(order), 0, None, &[]).digest;
@@ -90,11 +108,16 @@ pub fn aim_at(order: &mut Order, known: &Service) {
 
 /// What a resource runs with after an order.
 pub fn service_of(order: &Order) -> Service {
-    let own = order.params.iter().filter(|(name, _)| !is_meta(name));
-    let parameters = own.map(|(name, value)| (name.clone(), value.clone())).collect();
-    let meta = order.params.iter().filter(|(name, _)| describes_clone(name) || *name == STARTED_AS);
-    let meta = meta.map(|(name, value)| (name.clone(), value.clone())).collect();
-    Service { agent: order.agent.clone(), parameters, meta, ..Service::default() }
+    let mut service = Service { agent: order.agent.clone(), ..Service::default() };
+    for (name, value) in &order.params {
+        if !is_meta(name) {
+            service.parameters.insert(name.clone(), value.clone());
+        }
+        if describes_clone(name) || name == STARTED_AS {
+            service.meta.insert(name.clone(), value.clone());
+        }
+    }
+    service
 }
 
 /// Whether a field of an order is one by which an agent recognizes that it runs in a clone, and in what kind.
@@ -107,46 +130,61 @@ fn describes_clone(name: &str) -> bool {
 /// All parameters and meta attributes of an order.
 pub fn sent(order: &Order) -> Table {
     let mut sent = Table::default();
-    order.params.iter().for_each(|(name, value)| sent.set(name.as_str(), value.as_str()));
+    for (name, value) in &order.params {
+        sent.set(name.as_str(), value.as_str());
+    }
     sent
 }
 
-/// The names and the digest of the parameters whose change needs a restart, and the names of the private ones with the
-/// digest of all others. The scheduler later derives from them what a change requires.
-fn recorded_parameters(
-    order: &Order,
-    metadata: Option<&Metadata>,
-) -> ((String, String), (String, String)) {
-    let Some(metadata) = metadata else { return Default::default() };
+/// What the history keeps of an operation's parameters. The scheduler later derives from it what a change of the
+/// parameters requires. A field is empty if it does not apply.
+#[derive(Default)]
+struct RecordedParameters {
+    /// The names of the parameters whose change needs a restart.
+    force_restart: String,
+    /// The digest of those parameters.
+    restart_digest: String,
+    /// The names of the private parameters.
+    secure_params: String,
+    /// The digest of the parameters that are not private.
+    secure_digest: String,
+}
+
+fn recorded_parameters(order: &Order, metadata: Option<&Metadata>) -> RecordedParameters {
+    let Some(metadata) = metadata else { return RecordedParameters::default() };
     let interval = u32::try_from(order.interval_ms).unwrap_or(u32::MAX);
     // A monitor is not reloaded.
     let unreloadable = if interval == 0 { metadata.unreloadable() } else { None };
+
     let recorded = recorded(&sent(order), interval, unreloadable.as_deref(), &metadata.private());
-    (recorded.restart.unwrap_or_default(), recorded.secure.unwrap_or_default())
+    let (force_restart, restart_digest) = recorded.restart.unwrap_or_default();
+    let (secure_params, secure_digest) = recorded.secure.unwrap_or_default();
+    RecordedParameters { force_restart, restart_digest, secure_params, secure_digest }
 }
 
-/// The action, the interval and the history's key of the recurring operation that a `cancel` order means.
+/// The action, the interval and the history's key of the recurring operation that a `cancel` order cancels.
 pub fn cancelled_operation(order: &Order) -> (String, Duration, String) {
-    let action = order.params.get("CRM_meta_operation").cloned().unwrap_or_default();
+    let action = param_or_empty(order, "CRM_meta_operation");
     let interval_ms = match order.interval_ms {
         0 => meta_number(order, "CRM_meta_interval"),
-        ms => ms,
+        interval_ms => interval_ms,
     };
     let key = history::operation_key(&order.resource, &action, interval_ms);
     (action, Duration::from_millis(interval_ms), key)
 }
 
 fn meta_number(order: &Order, name: &str) -> u64 {
-    order.params.get(name).and_then(|v| v.parse().ok()).unwrap_or(0)
+    order.params.get(name).and_then(|value| value.parse().ok()).unwrap_or(0)
 }
 
+/// The executor's operation for an order. The caller chooses the implementation.
 pub fn operation_of(order: &Order) -> Operation {
     let agent = order.agent.clone().unwrap_or_default();
     Operation {
         resource: order.resource.clone(),
         agent: AgentName {
             class: agent.class,
-            provider: Some(agent.provider).filter(|p| !p.is_empty()),
+            provider: Some(agent.provider).filter(|provider| !provider.is_empty()),
             kind: agent.kind,
         },
         implementation: None,

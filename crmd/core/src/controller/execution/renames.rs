@@ -1,7 +1,7 @@
 //! Takes over the running instances of a renamed resource.
 //!
-//! Release 0.4 also renames instances whose agents depend on the ID. Those keep the ID that they were started with until they
-//! stop. It is part of their [`Service`], and thus outlives the daemon.
+//! Release 0.4 also renames instances whose agents depend on the resource ID. Such an instance keeps the ID that it was
+//! started with until it stops. That ID is stored in its [`Service`] as [`STARTED_AS`], and thus outlives the daemon.
 
 use crm_core::model::status::changes::{self, AgentSees, Renamed};
 use crm_core::model::status::history;
@@ -11,26 +11,27 @@ use crm_messaging::proto::peer::Order;
 use super::{Context, Execution, Outbox, Service};
 
 impl Execution {
-    /// Applies the renames in the status. A daemon that was away may have missed their commits.
+    /// Applies the renames in the status. A daemon that was offline may have missed their commits.
     pub fn follow_renames(&mut self, cx: &Context, out: &mut Outbox) {
         for Renamed { old, new, agent_sees } in changes::renames(cx.document()) {
-            let ids = (old, new);
-            let names = self
-                .running
-                .range(old.to_string()..)
-                .map(|(name, _)| name)
-                .take_while(|it| it.starts_with(old));
-            for (old, new) in Vec::from_iter(
-                names.filter_map(|it| Some((it.clone(), changes::renamed(it, ids)?))),
-            ) {
-                // What has a history under its old name is stopped under that name.
-                if history::resource(cx.document(), cx.local(), &old).is_none() {
-                    self.take_over(&old, &new, agent_sees, out);
+            for old_name in self.running_with_prefix(old) {
+                let Some(new_name) = changes::renamed(&old_name, (old, new)) else { continue };
+
+                // An instance that has a history under its old name is stopped under that name.
+                if history::resource(cx.document(), cx.local(), &old_name).is_none() {
+                    self.take_over(&old_name, &new_name, agent_sees, out);
                 }
             }
         }
     }
 
+    /// The running resources whose names begin with `prefix`. The name of an instance is an ID and an optional number.
+    fn running_with_prefix(&self, prefix: &str) -> Vec<String> {
+        let names = self.running.range(prefix.to_string()..).map(|(name, _)| name);
+        names.take_while(|name| name.starts_with(prefix)).cloned().collect()
+    }
+
+    /// Moves a running instance from its old name to its new name.
     fn take_over(&mut self, old: &str, new: &str, agent_sees: AgentSees, out: &mut Outbox) {
         let Some(mut service) = self.running.get(old).cloned() else { return };
         if agent_sees == AgentSees::OldId {
@@ -39,14 +40,19 @@ impl Execution {
         if service.meta.get(STARTED_AS).is_some_and(|id| id == new) {
             service.meta.remove(STARTED_AS);
         }
+
         let is_inherited = self.inherited.contains(old);
         self.set_running(new, Some(service), out);
-        self.inherited.extend(is_inherited.then(|| new.to_string()));
+        if is_inherited {
+            self.inherited.insert(new.to_string());
+        }
+
         self.set_running(old, None, out);
         self.cancel_recurring(old, out);
     }
 
-    /// Adds to an order the ID that its resource was started with, or the resource that still runs under its ID.
+    /// Adds a parameter to an order that a rename affects: [`STARTED_AS`] if its resource was started under another ID,
+    /// or [`ID_USED_BY`] if another resource still runs under the ID of this one.
     pub(super) fn address(&self, order: &mut Order) {
         let own = self.running.get(&order.resource);
         if let Some(id) = own.and_then(|service| service.meta.get(STARTED_AS)) {
@@ -54,7 +60,7 @@ impl Execution {
             return;
         }
 
-        // Other classes of agents are not told the ID.
+        // Agents of other classes do not receive the ID.
         if order.agent.as_ref().is_none_or(|agent| agent.class != "ocf") {
             return;
         }

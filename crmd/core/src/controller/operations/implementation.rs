@@ -1,26 +1,33 @@
-//! Decides and records whether a resource runs under its installed agent or under the built-in substitute.
+//! Decides and records a resource's *implementation*: its installed agent, or the built-in substitute.
 //!
-//! The instances of a replicated clone find each other through state that only one implementation understands. All members
-//! therefore choose one from the histories when a start is delivered, and record it before the next start is.
+//! The instances of a replicated clone find each other through state that only one implementation understands, so they
+//! must all use the same. When a start is delivered, every member chooses the implementation from the histories, and
+//! records it before the next start is delivered.
 
 use crm_core::model::status::history;
 use crm_core::scalar::Implementation;
+use crm_lrm::operation::ExecutionStatus;
 use crm_messaging::proto::peer::{Order, Result as OpResult};
 
 use crate::controller::cib::calls::{self, Host};
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::membership::Capability;
 
-/// The implementation that an order has to use. To be asked before the order is recorded.
+/// The implementation that an order has to use. Call this before the order is recorded.
 pub(super) fn choose(cx: &Context, order: &Order) -> Option<Implementation> {
-    let agent = order.agent.as_ref().filter(|_| is_chosen_by_cluster(cx, order))?;
-    history::implementation_of_clone(cx.document(), &order.resource, calls::agent(agent))
+    if !is_chosen_by_cluster(cx, order) {
+        return None;
+    }
+    let agent = calls::agent(order.agent.as_ref()?);
+    history::implementation_of_clone(cx.document(), &order.resource, agent)
 }
 
 /// What [`choose`] has chosen for an order of this node, once that is recorded.
 pub fn chosen(cx: &Context, order: &Order) -> Option<Implementation> {
-    let history = history::resource(cx.document(), cx.local(), &order.resource);
-    history.filter(|_| is_chosen_by_cluster(cx, order))?.implementation()
+    if !is_chosen_by_cluster(cx, order) {
+        return None;
+    }
+    history::resource(cx.document(), cx.local(), &order.resource)?.implementation()
 }
 
 fn is_chosen_by_cluster(cx: &Context, order: &Order) -> bool {
@@ -30,18 +37,22 @@ fn is_chosen_by_cluster(cx: &Context, order: &Order) -> bool {
         && cx.all_support(Capability::Release03)
 }
 
-/// Records what has run an operation. A substitute that takes down the service of an uninstalled agent does not count.
+/// Records which implementation has run a start or a monitor. Other operations do not count, because a substitute may
+/// take down the service of an agent that has been uninstalled.
 pub(super) fn record(cx: &mut StatusWriter<'_>, node: &Host, result: &OpResult) {
-    let reported = result.built_in.map(|is_built_in| match is_built_in {
-        true => Implementation::BuiltIn,
-        false => Implementation::Installed,
-    });
-    let has_run = result.status == 0 && matches!(&*result.operation, "monitor" | "start");
-    let recorded = || history::resource(cx.document(), node, &result.resource);
-    if has_run
-        && cx.all_support(Capability::Release03)
-        && recorded().is_some_and(|history| history.implementation() != reported)
-    {
+    let has_run = result.status == ExecutionStatus::Done as i32
+        && matches!(&*result.operation, "monitor" | "start");
+    if !has_run || !cx.all_support(Capability::Release03) {
+        return;
+    }
+
+    let reported = match result.built_in {
+        Some(true) => Some(Implementation::BuiltIn),
+        Some(false) => Some(Implementation::Installed),
+        None => None,
+    };
+    let history = history::resource(cx.document(), node, &result.resource);
+    if history.is_some_and(|history| history.implementation() != reported) {
         cx.change(|status| status.record_implementation(node, &result.resource, reported));
     }
 }

@@ -1,22 +1,22 @@
-//! Recording orders, results, cleanups and reported failures in the operation history.
+//! Records orders, results, cleanups and reported failures in the operation history.
 //!
-//! Every member does this for every such message. The component has no state beside the status section.
+//! An *order* is the coordinator's request to run one operation on a member, or on a remote node through its *holder*,
+//! the member that is connected to it. Every member records every such message. The component has no state besides the
+//! status section.
 
+mod cleanup;
 pub mod implementation;
+mod log;
 mod remote;
 
-use std::collections::BTreeMap;
-
-use crm_api::event::Code;
-use crm_api::proto::Event as Entry;
 use crm_core::cib::Element;
 use crm_core::cib::attributes::value_of;
 use crm_core::model::status::failures::Count;
-use crm_core::model::status::history::{self, Cleanup, TransitionKey};
+use crm_core::model::status::history::{self, TransitionKey};
 use crm_core::model::status::remote_state::{self, Phase};
 use crm_core::model::status::{self, Standing, StatusMut};
 use crm_core::scalar::parse_bool;
-use crm_lrm::operation::ExecutionStatus;
+use crm_lrm::operation::{ExecutionStatus, ExitCode};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Agent, Failure, Forget, Order, Result as OpResult};
@@ -28,103 +28,132 @@ use super::events::{Change, Event};
 use super::facts::migrations;
 use super::membership::Capability;
 use super::outbox::Outbox;
-use super::roster::removed;
 use super::{alerts, changes, recorder};
+pub use cleanup::{on_cleanup, on_erased};
+pub use log::every;
+use log::{NOT_CONNECTED, log_result};
 
 /// The node attribute that turns off the probes on a remote or guest node.
 const DISCOVERY: &str = "resource-discovery-enabled";
-/// Why a cleanup aborts a transition.
-const CLEANED_UP: &str = "the history has been cleaned up";
-/// Pacemaker's `op-status` of an operation on a remote node whose connection has failed.
-const NOT_CONNECTED: i32 = 8;
 
 /// Records an order as pending, and passes it on if this node executes it.
 pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut Outbox) {
     if !cx.is_from_coordinator(from, order.ring.as_ref()) {
-        // D1: its sender has seen the same view, and has dropped its transition.
+        // Only the current coordinator's orders count (invariant D1). The sender has seen the same view change, and
+        // has dropped its transition.
         return;
     }
-    let (executor, node) = (NodeId(order.node), Host::of(NodeId(order.node), &order.remote));
-    if cx.standing(executor) == Some(Standing::Away) {
-        // That daemon would exit before the agent has finished.
-        let reason = "the daemon of a node is restarting";
-        return out.changed(Change::OrderRefused { key: order.key, reason });
-    }
-    if changes::is_for_old_name(cx, &node, &order.resource) {
-        return out.changed(Change::OrderRefused {
-            key: order.key,
-            reason: "a resource has been renamed",
-        });
-    }
+
+    let executor = NodeId(order.node);
+    let node = Host::of(executor, &order.remote);
     let is_cut_off = !order.remote.is_empty() && cx.holder_of_node(&order.remote) != Some(executor);
-    if is_cut_off && remote_state::phase(cx.document(), &order.remote) != Phase::Lost {
-        let reason = "the connection to a remote node has moved or ended";
+    if let Some(reason) = reason_to_refuse(cx, &node, &order, is_cut_off) {
         return out.changed(Change::OrderRefused { key: order.key, reason });
     }
+
     if history::is_recorded(&order.operation) && order.agent.is_some() {
-        let name = cx.name_of_host(&node);
-        let keeps = (
-            cx.all_support(Capability::UniformStatus),
-            cx.all_support(Capability::Release03),
-            cx.all_support(Capability::Release04),
-        );
-        let chosen = implementation::choose(cx, &order);
-        // No two orders have the same key, so this always changes the status.
-        cx.change(|status| {
-            calls::record_order(status, &node, &name, &order, keeps);
-            if chosen.is_some() {
-                status.record_implementation(&node, &order.resource, chosen);
-            }
-        });
+        record_pending(cx, &node, &order);
         migrations::on_order(cx, &node, &order, out);
     }
     if calls::ends_recurring(&order) {
         let reason = format!("{} cancels the recurring operations", order.operation_key);
         out.changed(Change::RecurringEnded { node, resource: order.resource.clone(), reason });
     }
+
     if is_cut_off {
-        record(cx, executor, not_connected(order), out);
+        record_result(cx, executor, not_connected(order), out);
     } else if executor == cx.local() || must_stop_arrival(cx, &order) {
         out.raise(Event::Ordered(Box::new(order)));
     }
 }
 
-/// Closes the record of an operation that will have no result, so that the resource is probed (D3). If no probe may
-/// follow, the resource counts as failed instead, and is stopped before it is started anywhere.
+/// Why an order cannot be executed. It `is_cut_off` if it is for a remote node of which its executor is not the holder.
+fn reason_to_refuse(
+    cx: &Context,
+    node: &Host,
+    order: &Order,
+    is_cut_off: bool,
+) -> Option<&'static str> {
+    if cx.standing(NodeId(order.node)) == Some(Standing::Away) {
+        // That daemon would exit before the agent has finished.
+        return Some("the daemon of a node is restarting");
+    }
+    if changes::is_for_old_name(cx, node, &order.resource) {
+        return Some("a resource has been renamed");
+    }
+    if is_cut_off && remote_state::phase(cx.document(), &order.remote) != Phase::Lost {
+        return Some("the connection to a remote node has moved or ended");
+    }
+    None
+}
+
+fn record_pending(cx: &mut StatusWriter<'_>, node: &Host, order: &Order) {
+    let name = cx.name_of_host(node);
+    let keeps_monitors = cx.all_support(Capability::UniformStatus);
+    let keeps_promotion = cx.all_support(Capability::Release03);
+    let reload_keeps_role = cx.all_support(Capability::Release04);
+    let implementation = implementation::choose(cx, order);
+
+    // No two orders have the same key, so this always changes the status.
+    cx.change(|status| {
+        let keeps = (keeps_monitors, keeps_promotion, reload_keeps_role);
+        calls::record_order(status, node, &name, order, keeps);
+        if implementation.is_some() {
+            status.record_implementation(node, &order.resource, implementation);
+        }
+    });
+}
+
+/// Closes the record of an operation that will have no result, so that the resource is probed (invariant D3: such an
+/// operation never counts as successful). If a probe might not follow, the resource counts as failed instead, and is
+/// stopped before it is started anywhere.
 pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &mut Outbox) {
     out.warn(reason.clone());
-    let (node, resource) = (cx.name_of_host(node), resource.to_string());
-    out.send(match is_probed(cx, &node) {
-        true => Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }),
-        false => Body::Failure(Failure {
+
+    let node = cx.name_of_host(node);
+    let resource = resource.to_string();
+    if is_probed(cx, &node) {
+        out.send(Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }));
+    } else {
+        out.send(Body::Failure(Failure {
             resource,
             node,
             reason,
             time_s: cx.now.wall_ms / 1000,
             ends_pending: true,
             ..Failure::default()
-        }),
-    });
+        }));
+    }
 }
 
-/// Whether every resource that has no history on a node is sure to be probed there. Otherwise it would count as stopped.
+/// Whether every resource that has no history on a node is sure to be probed there. Without a probe, such a resource
+/// counts as stopped.
 fn is_probed(cx: &Context, node: &str) -> bool {
     let cib = cx.document();
-    let mut constraints =
-        cib.at(&["configuration", "constraints"]).into_iter().flat_map(Element::children);
-    let forbids = |constraint: &Element| {
-        constraint.attr("resource-discovery").is_some_and(|it| it.eq_ignore_ascii_case("never"))
-            && constraint.attr("node").is_none_or(|it| it.eq_ignore_ascii_case(node))
-    };
-    let entry = node_entries(cib).find(|entry| entry.attr("uname") == Some(node));
-    let switches = [
-        entry.and_then(|entry| value_of(entry, DISCOVERY)),
-        status::node_named(cib, node).and_then(|state| state.attribute(DISCOVERY)),
-    ];
-    let is_excluded = constraints.any(forbids)
-        || switches.into_iter().flatten().any(|value| parse_bool(value) == Some(false));
+    let is_excluded = constraint_forbids_probes(cib, node) || attribute_forbids_probes(cib, node);
     // An older member would keep the operation pending after the failure, which blocks every recovery.
-    cx.properties().probes_at_startup() && !(is_excluded && cx.all_support(Capability::Release04))
+    let exclusion_counts = is_excluded && cx.all_support(Capability::Release04);
+
+    cx.properties().probes_at_startup() && !exclusion_counts
+}
+
+/// Whether any constraint that may apply to the node has `resource-discovery=never`.
+fn constraint_forbids_probes(cib: &Element, node: &str) -> bool {
+    let Some(constraints) = cib.at(&["configuration", "constraints"]) else { return false };
+
+    constraints.children().any(|constraint| {
+        let discovery = constraint.attr("resource-discovery");
+        let may_apply = constraint.attr("node").is_none_or(|name| name.eq_ignore_ascii_case(node));
+        may_apply && discovery.is_some_and(|value| value.eq_ignore_ascii_case("never"))
+    })
+}
+
+fn attribute_forbids_probes(cib: &Element, node: &str) -> bool {
+    let entry = node_entries(cib).find(|entry| entry.attr("uname") == Some(node));
+    let permanent = entry.and_then(|entry| value_of(entry, DISCOVERY));
+    let transient = status::node_named(cib, node).and_then(|state| state.attribute(DISCOVERY));
+
+    [permanent, transient].into_iter().flatten().any(|value| parse_bool(value) == Some(false))
 }
 
 /// Whether an order for another member migrates a resource to this one, which has to stop it if it loses quorum.
@@ -143,7 +172,7 @@ fn not_connected(order: Order) -> OpResult {
         exit_reason: format!("{remote} is not connected"),
         interval_ms: order.interval_ms,
         last_change: order.time_ms / 1000,
-        rc: 1,
+        rc: ExitCode::ERROR.0,
         status: NOT_CONNECTED,
         key,
         resource,
@@ -156,233 +185,178 @@ fn not_connected(order: Order) -> OpResult {
     }
 }
 
-/// Records a result, and the failure count with it. That of a remote node counts only if it comes from its holder.
+/// Records a result, and updates the fail count. The result of a remote node counts only if it comes from its holder.
 pub fn on_result(cx: &mut StatusWriter<'_>, from: NodeId, result: OpResult, out: &mut Outbox) {
-    if result.remote.is_empty()
-        || (cx.supports_remote_nodes() && cx.holder_of_node(&result.remote) == Some(from))
-    {
-        record(cx, from, result, out);
+    let is_from_executor = result.remote.is_empty()
+        || (cx.supports_remote_nodes() && cx.holder_of_node(&result.remote) == Some(from));
+    if is_from_executor {
+        record_result(cx, from, result, out);
     }
 }
 
-fn record(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &mut Outbox) {
+fn record_result(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &mut Outbox) {
     let node = &Host::of(from, &result.remote);
     let name = cx.name_of_host(node);
-    let failed = calls::is_failure(&result) && result.operation != "notify";
-    let is_connection = calls::is_connection(result.agent.as_ref()) && cx.supports_remote_nodes();
-    if result.call_id == 0 && (is_connection || !result.remote.is_empty()) {
+    if result.call_id == 0 && (is_of_connection(cx, &result) || !result.remote.is_empty()) {
         result.call_id = history::next_call_id(cx.document(), node, &result.resource);
     }
-    let is_failed_connect = is_connection && failed && result.operation == "start";
-    // The scheduler fences the node behind a connection that has failed and is not stopped yet.
-    let spares_node =
-        is_failed_connect && remote_state::is_accounted_for(cx.document(), &result.resource);
-    // The start has replaced the entry of the stop. Once its failure expires, an older arrival would show it as running.
-    let forgets_arrival = is_failed_connect && cx.all_support(Capability::Release04);
-    let (mut is_current, is_release_03) = (true, cx.all_support(Capability::Release03));
-    let releases = cx.releases();
+
+    let failed = calls::is_failure(&result) && result.operation != "notify";
     let is_first_run = calls::is_first_run(cx.document(), node, &result);
-    let keeps_time = is_release_03 && calls::is_ignored_failure(&result, is_first_run);
-    let is_pending = result.agent.is_some() && calls::is_pending(cx.document(), node, &result);
-    let change = |status: &mut StatusMut<'_>| match result.operation.as_str() {
-        "cancel" => status.forget_recurring(node, &result.resource, &result.operation_key),
-        "delete" => status.forget_resource(node, &result.resource),
-        _ => {
-            is_current = calls::record_result(status, node, &name, &result, releases);
-            if is_release_03 && !failed && matches!(result.operation.as_str(), "demote" | "stop") {
-                status.forget_operations(node, &result.resource, |op| op.shows_promotion());
-            }
-            if keeps_time {
-                let operation = (result.operation.as_str(), result.interval_ms);
-                status.count_failure(
-                    node,
-                    &result.resource,
-                    operation,
-                    Count::Keep,
-                    result.last_change,
-                );
-            }
-            if forgets_arrival {
-                status.forget_operations(node, &result.resource, |op| op.name() == "migrate_from");
-            }
-            if spares_node {
-                status.record_connection_stop(&result.resource, |n| n == name, result.last_change);
-            }
-        }
-    };
-    // A result that replaces a pending entry always changes the status.
-    match is_pending {
-        true => cx.change(change),
-        false => _ = cx.update(change),
-    }
+    let follow_up = FollowUp::new(cx, &result, failed, is_first_run);
+    let is_current = write_result(cx, node, &name, &result, &follow_up);
     if result.operation == "stop" && !failed {
         migrations::on_stopped(cx, node, &result.resource);
     }
-    if is_current {
-        implementation::record(cx, node, &result);
-        let is_ordered = result.interval_ms == 0 || is_first_run;
-        let cause = recorder::ordered_by(&result).filter(|_| is_ordered);
-        log_result(cx, &name, from == cx.local(), &result, failed, cause, out);
-        let failed = failed && !calls::is_degraded(&result);
-        out.changed(Change::Result { result: Box::new(result), failed, is_first_run });
+    if !is_current {
+        return;
     }
+
+    implementation::record(cx, node, &result);
+
+    // Only the first run of a recurring operation is caused by its order.
+    let is_ordered = result.interval_ms == 0 || is_first_run;
+    let cause = if is_ordered { recorder::ordered_by(&result) } else { None };
+    log_result(&name, &result, failed, cause, out);
+    if from == cx.local() {
+        alerts::resource(cx, &name, &result, out);
+    }
+
+    let failed = failed && !calls::is_degraded(&result);
+    out.changed(Change::Result { result: Box::new(result), failed, is_first_run });
 }
 
-fn log_result(
-    cx: &Context,
-    name: &str,
-    is_own: bool,
-    result: &OpResult,
-    failed: bool,
-    cause: Option<u64>,
-    out: &mut Outbox,
-) {
-    let mut text = format!(
-        "{} {}{} on {name}: {} ({} ms)",
-        result.operation,
-        result.resource,
-        every(result.interval_ms),
-        outcome_word(result),
-        result.exec_ms
-    );
-    if failed && !result.exit_reason.is_empty() {
-        text.push_str(&format!(": {}", result.exit_reason));
-    }
-
-    // The class decides how late a monitor notices a failure, which the history must know after a deletion too.
-    let agent = result.agent.as_ref().filter(|_| failed && result.interval_ms > 0);
-    out.record(Entry {
-        detail: agent.map(|agent| agent.class.clone()).unwrap_or_default(),
-        id: recorder::result_id(name, result),
-        causes: Vec::from_iter(cause),
-        resource: result.resource.clone(),
-        failed: failed && !calls::is_discovery(result),
-        action: result.operation.clone(),
-        exit_code: Some(result.rc),
-        duration_ms: result.exec_ms,
-        interval_ms: result.interval_ms,
-        reason: if failed { result.exit_reason.clone() } else { String::new() },
-        timed_out: result.status == ExecutionStatus::Timeout as i32,
-        ..Entry::new(Code::Result, name, text)
-    });
-    if is_own {
-        alerts::resource(cx, name, result, out);
-    }
+/// Whether a result is that of the connection to a remote node.
+fn is_of_connection(cx: &Context, result: &OpResult) -> bool {
+    calls::is_connection(result.agent.as_ref()) && cx.supports_remote_nodes()
 }
 
-/// Erases history or fail counts. `cleaned` has the resources whose holds the same cleanup has released.
-pub fn on_cleanup(
+/// Writes a result into the history of `node`, which is called `name`. Returns false if it has been superseded.
+fn write_result(
     cx: &mut StatusWriter<'_>,
-    from: NodeId,
-    forget: &Forget,
-    cleaned: Vec<(NodeId, String)>,
+    node: &Host,
+    name: &str,
+    result: &OpResult,
+    follow_up: &FollowUp,
+) -> bool {
+    let releases = cx.releases();
+    let is_pending = result.agent.is_some() && calls::is_pending(cx.document(), node, result);
+
+    let mut is_current = true;
+    let write = |status: &mut StatusMut<'_>| match result.operation.as_str() {
+        "cancel" => status.forget_recurring(node, &result.resource, &result.operation_key),
+        "delete" => status.forget_resource(node, &result.resource),
+        _ => {
+            is_current = calls::record_result(status, node, name, result, releases);
+            follow_up.apply(status, node, name, result);
+        }
+    };
+
+    // A result that replaces a pending entry always changes the status.
+    if is_pending {
+        cx.change(write);
+    } else {
+        cx.update(write);
+    }
+    is_current
+}
+
+/// What a result changes in the status besides its own entry. It is decided before that entry is written.
+struct FollowUp {
+    /// A demotion or a stop has succeeded, so the entries that show the resource as promoted are erased.
+    ends_promotion: bool,
+    /// The failure is ignored: its time is recorded, but it is not counted.
+    notes_failure_time: bool,
+    /// The failed start of a connection replaces the entry of its stop. Once that failure expires, an older
+    /// `migrate_from` would show the connection as running, so it is erased.
+    forgets_arrival: bool,
+    /// The scheduler fences the node behind a connection that has failed and is not stopped yet. If the node is
+    /// accounted for, a stop is recorded to prevent that.
+    records_connection_stop: bool,
+}
+
+impl FollowUp {
+    fn new(cx: &Context, result: &OpResult, failed: bool, is_first_run: bool) -> FollowUp {
+        let is_release_03 = cx.all_support(Capability::Release03);
+        let is_demotion_or_stop = matches!(result.operation.as_str(), "demote" | "stop");
+        let is_failed_connect =
+            is_of_connection(cx, result) && failed && result.operation == "start";
+
+        FollowUp {
+            ends_promotion: is_release_03 && !failed && is_demotion_or_stop,
+            notes_failure_time: is_release_03 && calls::is_ignored_failure(result, is_first_run),
+            forgets_arrival: is_failed_connect && cx.all_support(Capability::Release04),
+            records_connection_stop: is_failed_connect
+                && remote_state::is_accounted_for(cx.document(), &result.resource),
+        }
+    }
+
+    fn apply(&self, status: &mut StatusMut<'_>, node: &Host, name: &str, result: &OpResult) {
+        let resource = &result.resource;
+        if self.ends_promotion {
+            status.forget_operations(node, resource, |op| op.shows_promotion());
+        }
+        if self.notes_failure_time {
+            let operation = (result.operation.as_str(), result.interval_ms);
+            status.count_failure(node, resource, operation, Count::Keep, result.last_change);
+        }
+        if self.forgets_arrival {
+            status.forget_operations(node, resource, |op| op.name() == "migrate_from");
+        }
+        if self.records_connection_stop {
+            status.record_connection_stop(resource, |member| member == name, result.last_change);
+        }
+    }
+}
+
+/// Records a reported failure as Pacemaker does: as a failed `asyncmon` operation that nobody ordered. The failure of
+/// an overdue stop is recorded as a timeout of that stop.
+pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, out: &mut Outbox) {
+    let outcome = if let Some(node) = cx.host_named(&failure.node)
+        && let Some(result) = result_of_failure(cx, &node, failure)
+    {
+        record_failure(cx, &node, failure, &result, out);
+        Ok(())
+    } else {
+        Err(format!("'{}' has no operation history on '{}'", failure.resource, failure.node))
+    };
+
+    if from == cx.local() {
+        out.raise(Event::FailureRecorded { request: failure.request, outcome });
+    }
+}
+
+fn record_failure(
+    cx: &mut StatusWriter<'_>,
+    node: &Host,
+    failure: &Failure,
+    result: &OpResult,
     out: &mut Outbox,
 ) {
-    let mut cleaned: Vec<(Host, String)> =
-        cleaned.into_iter().map(|(node, id)| (Host::Member(node), id)).collect();
-    let members = cleanable_nodes(cx).into_iter().map(|(node, name)| (Host::Member(node), name));
-    let mut nodes: BTreeMap<Host, String> = members.chain(remote::cleanable(cx, forget)).collect();
-    nodes.retain(|_, name| forget.node.is_empty() || forget.node == *name);
-    let cleanup = Cleanup {
-        resource: "",
-        operation: &forget.operation,
-        interval_ms: forget.interval_ms,
-        failed_only: forget.failed_only,
-        keeps_counts: forget.history_only,
-        keeps_history: forget.counts_only,
-        as_release_02: !cx.all_support(Capability::Release03),
-    };
-    let is_changed = cx.update(|status| {
-        for resource in std::iter::once(&forget.resource).chain(&forget.others) {
-            for node in nodes.keys() {
-                let ids = status.clean_up(node, &Cleanup { resource, ..cleanup });
-                cleaned.extend(ids.into_iter().map(|id| (node.clone(), id)));
-            }
-        }
-    });
-    let mut erased = if forget.counts_only { Vec::new() } else { cleaned.clone() };
-    remote::after_cleanup(cx, forget, &mut erased);
-    for (node, resource) in erased {
-        out.raise(Event::HistoryErased { node, resource });
-    }
-    if from == cx.local() {
-        let cleaned =
-            cleaned.iter().map(|(node, id)| format!("{id} on {}", cx.name_of_host(node))).collect();
-        out.raise(Event::CleanedUp { request: forget.request, cleaned });
-    }
-    if forget.key.is_empty() {
-        log_cleanup(forget, out);
-    } else {
-        out.changed(Change::StatusActionDone { key: forget.key.clone() });
-    }
-    // A plan that clears failures has still placed its resources by them.
-    if forget.key.is_empty() || (forget.counts_only && is_changed) {
-        out.replan(CLEANED_UP);
-    }
-}
-
-fn log_cleanup(forget: &Forget, out: &mut Outbox) {
-    let what = match (forget.resource.as_str(), forget.others.len()) {
-        ("", _) => "all resources".to_string(),
-        (resource, 0) => resource.to_string(),
-        (resource, others) => format!("{resource} and {others} more"),
-    };
-    let place = if forget.node.is_empty() { "all nodes" } else { &forget.node };
-    let entry = Entry::new(Code::Cleanup, &forget.node, format!("cleanup of {what} on {place}"));
-    out.record(Entry { resource: forget.resource.clone(), ..entry });
-}
-
-/// The erased history of a resource takes its recurring operations with it, and makes plans that have read it stale.
-pub fn on_erased(node: Host, resource: String, out: &mut Outbox) {
-    let reason = CLEANED_UP.to_string();
-    out.changed(Change::RecurringEnded { node, resource: resource.clone(), reason });
-    out.changed(Change::History { resource });
-}
-
-/// The nodes whose history a cleanup may erase. That of an unreachable node is the only record of what it may still
-/// run, and no probe can replace it.
-fn cleanable_nodes(cx: &Context) -> BTreeMap<NodeId, String> {
-    if !cx.all_support(Capability::Release02) {
-        return cx.nodes().clone();
-    }
-    let is_cleanable = |(node, _): &(NodeId, &str)| match cx.standing(*node) {
-        Some(Standing::Leased | Standing::Away) => false,
-        Some(Standing::Lost) => !cx.is_fencing_enabled(),
-        _ => true,
-    };
-    removed::in_status(cx.document())
-        .filter(is_cleanable)
-        .map(|(node, name)| (node, name.into()))
-        .collect()
-}
-
-/// Records a reported failure as Pacemaker does: as a failed `asyncmon` operation that nobody ordered. That of an
-/// overdue stop is recorded as its timeout.
-pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, out: &mut Outbox) {
     let resource = &failure.resource;
-    let is_stop = !failure.stop_key.is_empty() && cx.all_support(Capability::Release04);
-    let as_result = if is_stop { stop_timeout } else { async_failure };
-    let found = cx
-        .host_named(&failure.node)
-        .and_then(|node| as_result(cx.document(), &node, failure).map(|result| (node, result)));
-    if let Some((node, result)) = &found {
-        let name = cx.name_of_host(node);
-        let releases = cx.releases();
-        if failure.ends_pending && cx.all_support(Capability::Release04) {
-            cx.update(|status| status.forget_operations(node, resource, |op| op.is_pending()));
-        }
-        cx.update(|status| _ = calls::record_result(status, node, &name, result, releases));
-        let is_own =
-            *node == Host::Member(cx.local()) || cx.holder_of_node(&name) == Some(cx.local());
-        log_result(cx, &name, is_own, result, true, None, out);
-        out.changed(Change::History { resource: resource.clone() });
-        out.replan(format!("{resource} has failed on {name}"));
+    let name = cx.name_of_host(node);
+    let releases = cx.releases();
+    if failure.ends_pending && cx.all_support(Capability::Release04) {
+        cx.update(|status| status.forget_operations(node, resource, |op| op.is_pending()));
     }
-    if from == cx.local() {
-        let outcome = found
-            .map(drop)
-            .ok_or_else(|| format!("'{resource}' has no operation history on '{}'", failure.node));
-        out.raise(Event::FailureRecorded { request: failure.request, outcome });
+    cx.update(|status| _ = calls::record_result(status, node, &name, result, releases));
+
+    log_result(&name, result, true, None, out);
+    let is_own = *node == Host::Member(cx.local()) || cx.holder_of_node(&name) == Some(cx.local());
+    if is_own {
+        alerts::resource(cx, &name, result, out);
+    }
+
+    out.changed(Change::History { resource: resource.clone() });
+    out.replan(format!("{resource} has failed on {name}"));
+}
+
+fn result_of_failure(cx: &Context, node: &Host, failure: &Failure) -> Option<OpResult> {
+    let is_overdue_stop = !failure.stop_key.is_empty() && cx.all_support(Capability::Release04);
+    if is_overdue_stop {
+        stop_timeout(cx.document(), node, failure)
+    } else {
+        async_failure(cx.document(), node, failure)
     }
 }
 
@@ -409,44 +383,13 @@ fn async_failure(cib: &Element, node: &Host, failure: &Failure) -> Option<OpResu
         resource: failure.resource.clone(),
         agent: Some(Agent { class: class.into(), provider: provider.into(), kind: kind.into() }),
         operation: "asyncmon".into(),
-        rc: 1,
+        rc: ExitCode::ERROR.0,
         exit_reason: failure.reason.clone(),
         last_change: failure.time_s,
         count: "++".into(),
         call_id: history::next_call_id(cib, node, &failure.resource),
         ..OpResult::default()
     })
-}
-
-/// ` every 10s` in the largest unit that divides the interval; empty for an operation that does not recur.
-pub fn every(interval_ms: u64) -> String {
-    if interval_ms == 0 {
-        return String::new();
-    }
-    let units = [(3_600_000, "h"), (60_000, "min"), (1000, "s")];
-    let (size, unit) =
-        units.into_iter().find(|(size, _)| interval_ms.is_multiple_of(*size)).unwrap_or((1, "ms"));
-    format!(" every {}{unit}", interval_ms / size)
-}
-
-/// A short description of a result.
-fn outcome_word(result: &OpResult) -> String {
-    match result.status {
-        1 => "cancelled".into(),
-        2 => "timed out".into(),
-        3 => "not supported".into(),
-        7 => "not installed".into(),
-        NOT_CONNECTED => "not connected".into(),
-        0 | 4 => match result.rc {
-            0 => "ok".into(),
-            7 => "not running".into(),
-            8 => "promoted".into(),
-            190 => "degraded".into(),
-            191 => "promoted, but degraded".into(),
-            rc => format!("failed with {rc}"),
-        },
-        other => format!("error {other}"),
-    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
-//! What a cleanup means for remote and guest nodes.
+//! The effects of a cleanup on remote and guest nodes. The *holder* of such a node is the member connected to it.
 
+use crm_core::cib::Element;
 use crm_core::model::status::Standing;
 use crm_core::model::status::history::{self, ResourceHistory};
 use crm_core::model::status::remote_state::{self, Phase, RemoteState};
@@ -8,21 +9,30 @@ use crm_messaging::proto::peer::Forget;
 use crate::controller::cib::calls::Host;
 use crate::controller::context::{Context, StatusWriter};
 
-/// The nodes whose history a cleanup may erase, with their names. That of an unreachable node is the only record of
-/// what it may still run. The scheduler's own cleanups know that.
+/// The nodes whose history a cleanup may erase, with their names.
+///
+/// The history of an unreachable node is the only record of what it may still run, so it is kept. Cleanups that the
+/// scheduler orders already take that into account.
 pub(super) fn cleanable(cx: &Context, forget: &Forget) -> Vec<(Host, String)> {
-    let is_cleanable = |state: &RemoteState<'_>| {
-        let holder = cx.holder_of(*state);
-        holder.is_some_and(|holder| cx.standing(holder) == Some(Standing::Member))
-            || matches!(state.phase(), Phase::Stopped | Phase::Fenced)
-            || !forget.key.is_empty()
-    };
-    let states = remote_state::all(cx.document()).filter(|_| cx.supports_remote_nodes());
-    let names = states.filter(is_cleanable).map(|state| state.name().to_string());
-    names.map(|name| (Host::Remote(name.clone()), name)).collect()
+    if !cx.supports_remote_nodes() {
+        return Vec::new();
+    }
+
+    let is_from_scheduler = !forget.key.is_empty();
+    remote_state::all(cx.document())
+        .filter(|state| is_reachable_or_down(cx, *state) || is_from_scheduler)
+        .map(|state| (Host::Remote(state.name().to_string()), state.name().to_string()))
+        .collect()
 }
 
-/// Follows up on the histories that a cleanup has `erased`, and adds those that go with them.
+fn is_reachable_or_down(cx: &Context, state: RemoteState<'_>) -> bool {
+    let is_reachable =
+        cx.holder_of(state).is_some_and(|holder| cx.standing(holder) == Some(Standing::Member));
+    is_reachable || matches!(state.phase(), Phase::Stopped | Phase::Fenced)
+}
+
+/// Updates each node whose connection or container has had its history erased. `erased` has the node and the resource
+/// of each erased history, and is extended by those that this function erases.
 pub(super) fn after_cleanup(
     cx: &mut StatusWriter<'_>,
     forget: &Forget,
@@ -31,13 +41,17 @@ pub(super) fn after_cleanup(
     if !cx.supports_remote_nodes() {
         return;
     }
+
     let before = cx.document().clone();
     for state in remote_state::all(&before) {
         let name = state.name();
         let is_erased = |id: &str| erased.iter().any(|(_, resource)| resource == id);
         let is_affected = is_erased(name) || state.container().is_some_and(is_erased);
+        if !is_affected {
+            continue;
+        }
+
         match state.phase() {
-            _ if !is_affected => {}
             // Until its container and connection are probed, the guest would count as failed with active resources.
             Phase::Up if state.container().is_some() => {
                 let resources = history::resources(&before, name).map(ResourceHistory::id);
@@ -56,10 +70,11 @@ pub(super) fn after_cleanup(
     }
 }
 
-/// Whether neither the configuration nor any member's history has a node's connection.
-fn is_deleted(cib: &crm_core::cib::Element, name: &str) -> bool {
-    let configured =
-        cib.child("configuration").map(crm_core::cib::remote::nodes).unwrap_or_default();
-    remote_state::histories(cib, name).next().is_none()
-        && configured.iter().all(|node| node.name != name)
+/// Whether a node's connection is neither in the configuration nor in any member's history.
+fn is_deleted(cib: &Element, name: &str) -> bool {
+    let is_configured = cib.child("configuration").is_some_and(|configuration| {
+        crm_core::cib::remote::nodes(configuration).iter().any(|node| node.name == name)
+    });
+    let has_history = remote_state::histories(cib, name).next().is_some();
+    !is_configured && !has_history
 }

@@ -199,13 +199,11 @@ fn a_reload_leaves_a_promoted_instance_on_record_as_promoted() {
 
 #[test]
 fn only_a_failed_monitor_records_the_class_of_its_agent() {
-    let cx = context(&[]);
     let agent = Some(Agent { class: "systemd".into(), ..Agent::default() });
     let result = OpResult { agent, interval_ms: 10_000, ..OpResult::default() };
 
     let details = [false, true].map(|failed| {
-        let effects =
-            output(|out| log_result(&cx, "n2", false, &result, failed, None, out)).effects;
+        let effects = output(|out| log_result("n2", &result, failed, None, out)).effects;
         let [Effect::Event(event)] = &effects[..] else { panic!("{effects:?}") };
         event.detail.clone()
     });

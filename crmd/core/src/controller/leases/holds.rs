@@ -1,4 +1,7 @@
-//! Which of the [leases and holds](crm_core::model::status::holds) in the status are in force, and what causes a hold.
+//! Reads and updates the [leases and holds](crm_core::model::status::holds) in the status.
+//!
+//! A node's entry has its lease and its *holds*: the resources that may still run there after the lease has expired,
+//! and so are not started elsewhere. A resource is held because it is unmanaged, or because of a failed stop.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,18 +16,19 @@ use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_messaging::group::NodeId;
 
-/// An entry that cannot be read may stand for the longest lease.
+/// The lease of an entry. A lease that cannot be read is assumed to be the longest possible.
 fn lease_in(entry: &Lease) -> Duration {
     entry.duration().map_or(lease::MAX, |duration| duration.min(lease::MAX))
 }
 
+/// Whether an entry has the default lease and no holds.
 pub(super) fn is_default(entry: &Lease) -> bool {
     lease_in(entry) == lease::DEFAULT && !entry.has_holds()
 }
 
-/// Replaces or removes the entry of a node. The default needs none.
-pub(in crate::controller) fn put(status: &mut StatusMut<'_>, node: NodeId, new: Option<Lease>) {
-    status.set_lease(node, new.filter(|entry| !is_default(entry)));
+/// Replaces or removes the entry of a node. A default entry is not stored.
+pub(in crate::controller) fn put(status: &mut StatusMut<'_>, node: NodeId, entry: Option<Lease>) {
+    status.set_lease(node, entry.filter(|entry| !is_default(entry)));
 }
 
 /// The lease in the current configuration.
@@ -32,48 +36,71 @@ pub(super) fn configured_lease(cib: &Element) -> Duration {
     lease::duration(&Properties::in_force(cib))
 }
 
-/// The lease to wait for. An unreachable node does not know that the property has been lowered.
+/// The lease to wait for: the longer of the published and the configured one. An unreachable node does not know that
+/// the property has been lowered.
 pub(super) fn lease_of(cib: &Element, node: NodeId) -> Duration {
-    holds::lease(cib, node).as_ref().map_or(lease::DEFAULT, lease_in).max(configured_lease(cib))
+    let published = holds::lease(cib, node).as_ref().map_or(lease::DEFAULT, lease_in);
+    published.max(configured_lease(cib))
 }
 
 /// The lease of a node has expired. A resource whose stop failed there is not assumed to have stopped, nor are the
 /// resources that have to stop after it.
 pub(in crate::controller) fn hold_failed_stops(status: &mut StatusMut<'_>, node: NodeId) {
     let cib = status.document();
-    let all = history::resources(cib, node);
-    let active: BTreeMap<&str, _> =
-        all.filter_map(|it| Some((it.id(), (it.agent(), it.activity()?)))).collect();
-    let blocks = |id: &str| !ignores_failed_stop(cib, base(id));
-    let failed = active.iter().filter(|(id, (_, activity))| activity.has_failed_stop && blocks(id));
-    let failed: Vec<&str> = failed.map(|(id, _)| *id).collect();
-    if failed.is_empty() {
+    let mut active = BTreeMap::new();
+    for history in history::resources(cib, node) {
+        if let Some(activity) = history.activity() {
+            active.insert(history.id(), (history.agent(), activity));
+        }
+    }
+
+    let failed_stops: Vec<&str> = active
+        .iter()
+        .filter(|(id, (_, activity))| {
+            activity.has_failed_stop && !ignores_failed_stop(cib, base(id))
+        })
+        .map(|(id, _)| *id)
+        .collect();
+    if failed_stops.is_empty() {
         return;
     }
-    let mut configuration = cib.clone();
-    status::remove_section(&mut configuration);
-    // A fixed time, because every member must get the same result.
-    let input = scheduler::Input::new(&configuration, Moment::default());
-    let order = StopOrder::of(&scheduler::check(&input));
-    let mut new = holds::lease(cib, node).unwrap_or_else(|| Lease::new(node, lease::DEFAULT));
-    new.retain(|hold| hold.failed_stop.is_none());
-    for cause in failed {
-        let waiting = order.waiting_for([step(base(cause), "stop").as_str()]);
+
+    let mut entry = holds::lease(cib, node).unwrap_or_else(|| Lease::new(node, lease::DEFAULT));
+    entry.retain(|hold| hold.failed_stop.is_none());
+
+    let order = stop_order(cib);
+    for cause in failed_stops {
+        let blocked_steps = order.waiting_for([step(base(cause), "stop").as_str()]);
         for (&resource, &(agent, Activity { is_promoted, .. })) in &active {
-            if resource == cause || waiting.contains(step(base(resource), "stop").as_str()) {
-                new.push(Hold { resource, agent, is_promoted, failed_stop: Some(cause) });
+            if resource == cause || blocked_steps.contains(step(base(resource), "stop").as_str()) {
+                entry.push(Hold { resource, agent, is_promoted, failed_stop: Some(cause) });
             }
         }
     }
-    put(status, node, Some(new));
+    put(status, node, Some(entry));
 }
 
+/// The order in which the configuration requires resources to stop.
+fn stop_order(cib: &Element) -> StopOrder {
+    let mut configuration = cib.clone();
+    status::remove_section(&mut configuration);
+
+    // A fixed time, because every member must get the same result.
+    let input = scheduler::Input::new(&configuration, Moment::default());
+    StopOrder::of(&scheduler::check(&input))
+}
+
+/// Whether the stop operation of a resource has `on-fail=ignore`.
 fn ignores_failed_stop(cib: &Element, resource: &str) -> bool {
-    let primitive = cib.at(&["configuration", "resources"]).and_then(|all| all.find_id(resource));
-    let operations = primitive.and_then(|primitive| primitive.child("operations"));
-    let ignores =
-        |op: &Element| op.attr("name") == Some("stop") && op.attr("on-fail") == Some("ignore");
-    operations.is_some_and(|operations| operations.children().any(ignores))
+    let resources = cib.at(&["configuration", "resources"]);
+    let primitive = resources.and_then(|resources| resources.find_id(resource));
+    let Some(operations) = primitive.and_then(|primitive| primitive.child("operations")) else {
+        return false;
+    };
+
+    operations
+        .children()
+        .any(|op| op.attr("name") == Some("stop") && op.attr("on-fail") == Some("ignore"))
 }
 
 /// Removes the holds that failed stops of the selected resources cause on a node. Returns those resources.
@@ -82,14 +109,18 @@ pub(super) fn clean_up(
     node: NodeId,
     is_selected: impl Fn(&str) -> bool,
 ) -> Vec<String> {
-    let Some(mut new) = holds::lease(status.document(), node) else { return Vec::new() };
+    let Some(mut entry) = holds::lease(status.document(), node) else { return Vec::new() };
+
     let mut cleaned = Vec::new();
-    new.retain(|hold| {
-        let cause = hold.failed_stop.filter(|cause| is_selected(cause));
-        cleaned.extend(cause.map(str::to_string));
-        cause.is_none()
+    entry.retain(|hold| match hold.failed_stop {
+        Some(cause) if is_selected(cause) => {
+            cleaned.push(cause.to_string());
+            false
+        }
+        _ => true,
     });
     cleaned.dedup();
-    put(status, node, Some(new));
+
+    put(status, node, Some(entry));
     cleaned
 }

@@ -1,7 +1,11 @@
-//! Leases: without fencing, a node that loses quorum stops its resources within a known time, and the other nodes
-//! recover them after that time.
+//! Leases: without fencing, a node that loses quorum stops its resources within a known time, its *lease*. The other
+//! nodes recover them after that time.
 //!
-//! This file has the side that loses quorum; `expiry.rs` has the side that waits.
+//! This file has the side that loses quorum. The coordinator of that partition gets a short time to direct the stops,
+//! and then each node stops its remaining resources by itself. If the daemon exits or hangs, its *supervisor* stops
+//! them, as the daemon has instructed it.
+//!
+//! [`terms`] decides which resources have to stop, and [`expiry`] has the side that waits.
 
 mod expiry;
 mod guests;
@@ -31,11 +35,11 @@ pub use expiry::{
     HUNG_MARGIN, clean_up_holds, longest_lease, on_expiry, on_fenced, stopped_within,
 };
 
-/// How long the coordinator of a partition without quorum has to stop the resources. After that, each node stops its own.
+/// How long the coordinator of a partition without quorum has to stop the resources. Then each node stops its own.
 const TAKE_OVER: Duration = Duration::from_millis(500);
-/// How long resources keep running after their daemon has ended, unless the failure timeout is awaited.
+/// How long resources keep running after their daemon has exited, unless the failure timeout is awaited.
 const UNSUPERVISED: Duration = Duration::from_millis(500);
-/// If a daemon does not return from an announced restart, its resources are stopped this long before the announced time.
+/// If a daemon does not return from its restart, its resources are stopped this long before the announced time.
 const RESTART_MARGIN: Duration = Duration::from_secs(1);
 
 /// What the supervisor does with this node's resources if the daemon exits.
@@ -45,10 +49,17 @@ enum OnExit {
     KeepRunning,
     /// They are stopped, unless another daemon takes over at once.
     Stop,
-    /// The same, but after a crash the next daemon has until the failure timeout expires.
+    /// They are stopped, but after a crash the next daemon may take over until the failure timeout expires.
     AwaitTimeout,
     /// They keep running for the time of an announced restart. The instruction is repeated when the daemon has left.
     AwaitRestart { has_left: bool },
+}
+
+/// What the supervisor was last instructed to do. Its times are absolute, so it does not change as time passes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Instructed {
+    on_exit: OnExit,
+    stops_due: Option<Duration>,
 }
 
 /// This node's lease, and on the coordinator the leases of lost nodes.
@@ -60,9 +71,11 @@ pub struct Leases {
     must_stop: bool,
     /// When this node begins to stop its resources without a coordinator.
     take_over_at: Option<Duration>,
+    /// When the lease expires; none unless it is running.
     expires_at: Option<Duration>,
-    /// `join_by` or else `take_over_at`. It stays when it has passed, and the supervisor holds the daemon to it.
-    due: Option<Duration>,
+    /// When the stops must begin: `join_by`, or else `take_over_at`. Unlike those, it is kept when it has passed, and
+    /// the supervisor holds the daemon to it.
+    stops_due: Option<Duration>,
     /// The resources that this node is stopping by itself.
     sequence: Sequence,
     guests: guests::Guests,
@@ -70,8 +83,7 @@ pub struct Leases {
     overrun: BTreeSet<String>,
     terms: terms::Terms,
     unconfirmed: terms::Unconfirmed,
-    /// The supervisor's last instruction: what happens on exit, and when the stops are due.
-    instructed: Option<(OnExit, Option<Duration>)>,
+    instructed: Option<Instructed>,
     /// When the supervisor stops the resources during an announced restart.
     restart_deadline: Option<Duration>,
     expiry: expiry::Expiry,
@@ -80,15 +92,19 @@ pub struct Leases {
 impl Leases {
     /// Takes over the time that the previous daemon had left.
     pub fn inherit(&mut self, left: Duration, execution: &Execution) {
-        self.join_by = Some(left).filter(|_| !execution.running().is_empty());
-        self.due = self.join_by;
+        self.join_by = if execution.running().is_empty() { None } else { Some(left) };
+        self.stops_due = self.join_by;
     }
 
     /// Takes over the stop rules of the previous daemon. An older release has saved none.
     pub fn restore_stop_rules(&mut self, saved: Option<&Saved>, execution: &Execution) {
         match saved.and_then(|saved| StopRules::parse(&saved.text)) {
             Some(rules) => self.terms.restore(rules),
-            None => execution.running().keys().for_each(|resource| self.terms.adopt(resource)),
+            None => {
+                for resource in execution.running().keys() {
+                    self.terms.adopt(resource);
+                }
+            }
         }
     }
 
@@ -152,8 +168,13 @@ impl Leases {
     ) {
         if has_quorum {
             self.must_stop = false;
-            (self.join_by, self.take_over_at, self.expires_at, self.due) = (None, None, None, None);
-            // Other nodes may already run what has outlasted the lease. The rest is up to the coordinator again.
+            self.join_by = None;
+            self.take_over_at = None;
+            self.expires_at = None;
+            self.stops_due = None;
+
+            // Other nodes may already run a resource that has outlasted the lease, so it is still stopped. The
+            // coordinator decides on the rest again.
             self.sequence.retain(|resource| self.overrun.contains(resource));
         } else if had_quorum && !self.must_stop && cx.relies_on_leases() {
             self.start(cx, execution, TAKE_OVER, out);
@@ -166,30 +187,36 @@ impl Leases {
         self.must_stop = true;
         self.take_over_at = Some(cx.now.mono + delay);
         self.expires_at = Some(cx.now.mono + holds::configured_lease(cx.document()));
-        self.due = self.due.or(self.take_over_at);
+        self.stops_due = self.stops_due.or(self.take_over_at);
+
         out.raise(Event::LeaseStarted);
         self.cancel_starts(execution, out);
     }
 
-    /// A resource that is starting would have to be stopped again. A killed probe counts as a failure, which an
-    /// unmanaged resource must be spared.
+    /// Kills the operations in progress except stops, because a resource that is starting would have to be stopped
+    /// again. A killed probe counts as a failure, so this is skipped if only probes of unmanaged resources are running.
     fn cancel_starts(&self, execution: &Execution, out: &mut Outbox) {
-        let is_managed = |order: &Order| !self.terms.is_unmanaged(&order.resource);
-        if execution.in_progress().any(|order| order.operation != "monitor" || is_managed(order)) {
+        let is_unmanaged_probe = |order: &Order| {
+            order.operation == "monitor" && self.terms.is_unmanaged(&order.resource)
+        };
+        if !execution.in_progress().all(is_unmanaged_probe) {
             out.push(Effect::EndStarts);
         }
     }
 
     /// The resources that this node must stop if it has no quorum.
     fn owed_stops(&self, execution: &Execution) -> Vec<String> {
-        let owed = execution
+        let rules = self.terms.rules();
+        execution
             .running()
             .iter()
-            .filter(|(id, service)| self.terms.rules().covers(id, service));
-        owed.map(|(id, _)| id.clone()).collect()
+            .filter(|(id, service)| rules.covers(id, service))
+            .map(|(id, _)| id.clone())
+            .collect()
     }
 
     /// Keeps the terms up to date, and stops, in order, what the coordinator has not stopped in time.
+    /// `is_reset_assumed` is true if other nodes would assume that this node resets itself when they lose it.
     pub fn enforce(
         &mut self,
         cx: &Context,
@@ -199,60 +226,66 @@ impl Leases {
         out: &mut Outbox,
     ) {
         self.terms.update(cx, lifecycle, execution, is_reset_assumed, out);
-        let has_passed = |at: &mut Option<Duration>| at.take_if(|at| cx.now.mono >= *at).is_some();
-        if has_passed(&mut self.join_by) {
-            match is_recovered_after_lease(cx) {
-                true => self.start(cx, execution, Duration::ZERO, out),
-                false => self.due = None,
+        let now = cx.now.mono;
+
+        // The daemon has inherited resources, and has not gained quorum in time.
+        if take_if_passed(&mut self.join_by, now) {
+            if is_recovered_after_lease(cx) {
+                self.start(cx, execution, Duration::ZERO, out);
+            } else {
+                self.stops_due = None;
             }
         }
         if cx.membership.is_self_excluded() && !self.must_stop && cx.relies_on_leases() {
             // No coordinator plans for this node, and the others will start what it runs.
             self.start(cx, execution, Duration::ZERO, out);
         }
-        let has_expired = has_passed(&mut self.expires_at);
-        if has_passed(&mut self.take_over_at) || has_expired {
+
+        let has_expired = take_if_passed(&mut self.expires_at, now);
+        let must_take_over = take_if_passed(&mut self.take_over_at, now);
+        if must_take_over || has_expired {
             // A probe that has been repeated and still runs would delay the stop of its resource.
             self.cancel_starts(execution, out);
             self.sequence.extend(self.owed_stops(execution));
         }
         if has_expired {
-            self.overrun = self.sequence.remaining().map(str::to_string).collect();
-            if let Some(names) = self.overrun_names().map(|names| names.join(", ")) {
-                let text = format!(
-                    "not stopped within the lease, so other nodes may start them too: {names} (see the quorum-lease property)"
-                );
-                let active = self.overrun.iter().cloned().collect();
-                out.record(Entry {
-                    active,
-                    ..Entry::new(Code::LeaseOverrun, &cx.local_name(), text)
-                });
-            }
+            self.note_overrun(cx, out);
         }
+
         self.guests.update(cx, self.expires_at.is_some());
         self.continue_stopping(cx, execution, out);
     }
 
-    fn overrun_names(&self) -> Option<Vec<String>> {
-        (!self.overrun.is_empty()).then(|| self.overrun.iter().cloned().collect())
+    /// The lease has expired. Remembers and logs the resources that have not stopped.
+    fn note_overrun(&mut self, cx: &Context, out: &mut Outbox) {
+        self.overrun = self.sequence.remaining().map(str::to_string).collect();
+        if self.overrun.is_empty() {
+            return;
+        }
+
+        let active: Vec<String> = self.overrun.iter().cloned().collect();
+        let names = active.join(", ");
+        let text = format!(
+            "not stopped within the lease, so other nodes may start them too: {names} (see the quorum-lease property)"
+        );
+        out.record(Entry { active, ..Entry::new(Code::LeaseOverrun, &cx.local_name(), text) });
     }
 
+    /// Drops the stops that this node no longer owes, and begins those that are next in the stop order.
     fn continue_stopping(&mut self, cx: &Context, execution: &Execution, out: &mut Outbox) {
         if self.sequence.remaining().next().is_none() {
             return;
         }
-        let (running, rules) = (execution.running(), self.terms.rules());
-        // With quorum, a resource in this node's history is up to the coordinator, which may start others on top of it.
-        let is_directed = |id: &str| {
-            !self.must_stop
-                && cx.is_in_sync()
-                && history::resources(cx.document(), cx.local()).any(|it| it.id() == id)
-        };
+
+        let running = execution.running();
+        let rules = self.terms.rules();
         let is_owed = |id: &str| {
-            running.get(id).is_some_and(|service| rules.covers(id, service)) && !is_directed(id)
+            let is_covered = running.get(id).is_some_and(|service| rules.covers(id, service));
+            is_covered && (self.must_stop || !is_up_to_coordinator(cx, id))
         };
         self.sequence.retain(is_owed);
         self.overrun.retain(|id| is_owed(id));
+
         let busy: BTreeSet<&str> =
             execution.in_progress().map(|order| order.resource.as_str()).collect();
         let is_busy = |id: &str| busy.contains(id) || self.guests.is_awaited(id);
@@ -272,30 +305,37 @@ impl Leases {
         if lifecycle.is_aborted() {
             return;
         }
-        let (now, on_exit) = (cx.now.mono, on_exit(cx, lifecycle));
-        let due = self
-            .due
-            .filter(|_| on_exit != OnExit::KeepRunning && !self.owed_stops(execution).is_empty());
-        if self.instructed.replace((on_exit, due)) == Some((on_exit, due)) {
+
+        let on_exit = on_exit(cx, lifecycle);
+        let owes_stops = self.stops_due.is_some()
+            && on_exit != OnExit::KeepRunning
+            && !self.owed_stops(execution).is_empty();
+        let stops_due = if owes_stops { self.stops_due } else { None };
+        let instructed = Some(Instructed { on_exit, stops_due });
+        if self.instructed == instructed {
             return;
         }
+        self.instructed = instructed;
+
+        let now = cx.now.mono;
         let stop_after = match on_exit {
             OnExit::KeepRunning => None,
             OnExit::Stop | OnExit::AwaitTimeout => Some(UNSUPERVISED),
             OnExit::AwaitRestart { .. } => {
-                let timeout =
-                    lifecycle.restart_timeout().unwrap_or_default().saturating_sub(RESTART_MARGIN);
-                Some(self.restart_deadline.get_or_insert(now + timeout).saturating_sub(now))
+                let announced = lifecycle.restart_timeout().unwrap_or_default();
+                let timeout = announced.saturating_sub(RESTART_MARGIN);
+                let deadline = self.restart_deadline.get_or_insert(now + timeout);
+                Some(deadline.saturating_sub(now))
             }
         };
         out.push(Effect::Guard(Instruction {
             stop_after,
             awaits_timeout: on_exit == OnExit::AwaitTimeout,
-            lease: due.map(|at| at.saturating_sub(now)),
+            lease: stops_due.map(|due| due.saturating_sub(now)),
         }));
     }
 
-    /// A view begins, in which no member has spoken yet.
+    /// A view begins, in which no member has sent a message yet.
     pub fn begin_view(&mut self, view: &View, now: Duration) {
         self.expiry.begin_view(view, now);
     }
@@ -321,9 +361,13 @@ impl Leases {
     }
 
     pub fn warnings(&self, cx: &Context) -> Vec<Trouble> {
-        let mut warnings =
-            Vec::from_iter(self.overrun_names().map(|resources| Trouble::NotStopped { resources }));
+        let mut warnings = Vec::new();
+        if !self.overrun.is_empty() {
+            let resources = self.overrun.iter().cloned().collect();
+            warnings.push(Trouble::NotStopped { resources });
+        }
         warnings.extend(expiry::hold_warnings(cx));
+
         if !cx.is_fencing_enabled() && cx.ignores_quorum() {
             warnings.push(Trouble::NothingPrevents);
         }
@@ -339,24 +383,49 @@ fn is_recovered_after_lease(cx: &Context) -> bool {
     cx.relies_on_leases() && !cx.needs_confirmation() && cx.nodes().len() > 1
 }
 
+/// Clears a deadline that has passed, and returns whether it has.
+fn take_if_passed(deadline: &mut Option<Duration>, now: Duration) -> bool {
+    deadline.take_if(|at| now >= *at).is_some()
+}
+
+/// Whether the coordinator decides on a resource once this node has quorum again. It does so for those in this node's
+/// history, and may start other resources on top of them.
+fn is_up_to_coordinator(cx: &Context, resource: &str) -> bool {
+    cx.is_in_sync()
+        && history::resources(cx.document(), cx.local()).any(|history| history.id() == resource)
+}
+
 fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
+    if !is_recovered_after_lease(cx) {
+        return OnExit::KeepRunning;
+    }
+
     let has_left = lifecycle.has_left();
-    match lifecycle.is_restart_announced() {
-        _ if !is_recovered_after_lease(cx) => OnExit::KeepRunning,
-        false if has_left => OnExit::KeepRunning,
-        // An older coordinator begins the lease as soon as it has excluded a node.
-        false if cx.has_quorum() && cx.all_support(Capability::Release03) => OnExit::AwaitTimeout,
-        false => OnExit::Stop,
-        true if is_needed_for_quorum(cx) || lifecycle.may_be_forgotten(cx) => OnExit::Stop,
-        true => OnExit::AwaitRestart { has_left },
+    if lifecycle.is_restart_announced() {
+        if is_needed_for_quorum(cx) || lifecycle.may_be_forgotten(cx) {
+            return OnExit::Stop;
+        }
+        return OnExit::AwaitRestart { has_left };
+    }
+    if has_left {
+        return OnExit::KeepRunning;
+    }
+
+    // A coordinator older than release 0.3 does not await the timeout: it begins the lease when it excludes a node.
+    if cx.has_quorum() && cx.all_support(Capability::Release03) {
+        OnExit::AwaitTimeout
+    } else {
+        OnExit::Stop
     }
 }
 
 /// Whether no quorum remains without this node. A device with votes is assumed to work, unlike ping nodes.
 fn is_needed_for_quorum(cx: &Context) -> bool {
-    let (conf, members) = (&cx.settings().conf, cx.members());
-    members.len() <= 1
-        || conf.needs_for_quorum(members, cx.local(), conf.quorum_options.device.is_some())
+    let conf = &cx.settings().conf;
+    let members = cx.members();
+    let has_quorum_device = conf.quorum_options.device.is_some();
+
+    members.len() <= 1 || conf.needs_for_quorum(members, cx.local(), has_quorum_device)
 }
 
 #[cfg(test)]

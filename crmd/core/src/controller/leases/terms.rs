@@ -4,6 +4,9 @@
 //! own. Each node publishes its *terms*: its lease, and the unmanaged resources that it runs. It exempts a resource
 //! from stopping only after a majority has stored terms that list it, and withdraws the exemption before it
 //! publishes terms that do not. The other nodes therefore hold every resource that this node may leave running.
+//!
+//! An update has three steps: *analyse* the configuration for the stop order and what is unmanaged, *choose* the terms
+//! for what runs here, and *publish* them. Published terms are an *offer* until enough members have sent a receipt.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,24 +38,33 @@ use crate::stops::{self, StopRules};
 /// large configuration from occupying the main loop.
 const PAUSE_PER_RESOURCE: Duration = Duration::from_micros(200);
 
+/// This node's terms, and the stop rules that follow from them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Terms {
     rules: StopRules,
     /// The rules differ from the saved ones.
     is_unsaved: bool,
     analysis: Analysis,
-    /// The version of the replica that was examined last.
-    examined: Option<(Version, Chain)>,
+    /// The state of the replica that was examined last.
+    examined: Option<ReplicaState>,
     /// When an analysis that had to wait is due.
     deferred: Option<Duration>,
-    /// A resource has started, stopped or changed its role.
+    /// The terms have to be chosen again: the analysis is new, or a resource has started, stopped or changed its role.
     has_changed: bool,
     /// Resources that were found running, so no other node relies on this one to stop them.
     adopted: BTreeSet<String>,
-    /// The entry that the status should have, and the resources in it.
+    /// The entry that the status should have.
     wanted: Option<Lease>,
+    /// The unmanaged resources that run here, which `wanted` lists.
     unmanaged: BTreeSet<String>,
     offer: Option<Offer>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct ReplicaState {
+    version: Version,
+    /// Identifies the configuration.
+    chain: Chain,
 }
 
 /// Terms that await acknowledgement.
@@ -75,10 +87,23 @@ struct Analysis {
     keeps_orphans: bool,
     /// When a date rule changes the result, in seconds of the epoch.
     expires_s: Option<i64>,
+    /// The earliest time for the next analysis: see [`PAUSE_PER_RESOURCE`].
     not_before: Duration,
 }
 
 impl Analysis {
+    /// Whether a date rule has changed the result since the analysis.
+    fn is_expired(&self, cx: &Context) -> bool {
+        self.expires_s.is_some_and(|at| cx.moment().epoch >= at)
+    }
+
+    /// Whether this node's transient `maintenance` attribute is as it was analysed.
+    fn has_same_maintenance(&self, cx: &Context) -> bool {
+        let Some(input) = &self.input else { return false };
+        let analysed = status::transient(input, cx.local(), "maintenance");
+        analysed == status::transient(cx.document(), cx.local(), "maintenance")
+    }
+
     fn is_unmanaged(&self, resource: &str) -> bool {
         let id = base(resource);
         self.unmanaged.contains(id) || (self.keeps_orphans && !self.managed.contains(id))
@@ -126,73 +151,93 @@ impl Terms {
         is_reset_assumed: bool,
         out: &mut Outbox,
     ) {
-        // With fencing, terms matter only when this node leaves cleanly with unmanaged resources still running. That disarms
-        // its watchdog, so nodes that would assume a reset have to know them even if they stop first.
-        self.analyse(cx, cx.relies_on_leases() || is_reset_assumed || lifecycle.is_stopping());
+        // With fencing, terms matter only when this node leaves cleanly with unmanaged resources still running. Leaving
+        // disarms its watchdog, so nodes that would assume a reset have to know the terms even if they stop first.
+        let is_needed = cx.relies_on_leases() || is_reset_assumed || lifecycle.is_stopping();
+        self.refresh_analysis(cx, is_needed);
+
         if std::mem::take(&mut self.has_changed) {
             self.choose(cx, execution);
         }
         self.publish(cx, lifecycle, out);
+
         if std::mem::take(&mut self.is_unsaved) {
-            let rules = Some(&self.rules).filter(|rules| **rules != StopRules::default());
-            let text = rules.and_then(|rules| serde_json::to_string(rules).ok());
+            let is_default = self.rules == StopRules::default();
+            let text = if is_default { None } else { serde_json::to_string(&self.rules).ok() };
             out.push(Effect::Save { name: stops::FILE, text });
         }
     }
 
-    fn analyse(&mut self, cx: &Context, is_needed: bool) {
-        let (now, cib, local) = (cx.now.mono, cx.document(), cx.local());
-        let version = (cx.replica().version(), cx.replica().chain());
-        let is_expired = self.analysis.expires_s.is_some_and(|at| cx.moment().epoch >= at);
-        let is_due = is_expired
-            || (is_needed && self.analysis.input.is_none())
-            || self.deferred.is_some_and(|at| now >= at);
-        let before = self.examined.replace(version);
-        if before == Some(version) && !is_due {
+    /// Repeats the analysis if its input may have changed, or discards it if it is not needed. This runs very often, so
+    /// the cheap checks come first.
+    fn refresh_analysis(&mut self, cx: &Context, is_needed: bool) {
+        let now = cx.now.mono;
+        let is_expired = self.analysis.is_expired(cx);
+        let is_missing = is_needed && self.analysis.input.is_none();
+        let is_due = is_expired || is_missing || self.deferred.is_some_and(|at| now >= at);
+
+        let current = ReplicaState { version: cx.replica().version(), chain: cx.replica().chain() };
+        let previous = self.examined.replace(current);
+        if previous == Some(current) && !is_due {
             return;
         }
         if !is_needed {
-            if self.analysis.input.is_some() || self.rules != StopRules::default() {
-                *self = Terms { is_unsaved: true, offer: self.offer.take(), ..Terms::default() };
-            }
+            return self.reset();
+        }
+
+        let is_same_configuration =
+            previous.is_some_and(|previous| previous.chain == current.chain);
+        if is_same_configuration && self.analysis.has_same_maintenance(cx) && !is_due {
             return;
         }
-        let is_same_configuration = before.is_some_and(|(_, chain)| chain == version.1);
-        let is_same_attribute = self.analysis.input.as_ref().is_some_and(|input| {
-            let maintenance = |cib| status::transient(cib, local, "maintenance");
-            maintenance(input) == maintenance(cib)
-        });
-        if is_same_configuration && is_same_attribute && !is_due {
-            return;
-        }
+
         if now < self.analysis.not_before {
             self.deferred = Some(self.analysis.not_before);
             return;
         }
         self.deferred = None;
-        let name = cx.nodes().get(&local).map_or("", String::as_str);
-        let document = analysis_input(cib, local, name);
-        if self.analysis.input.as_ref() == Some(&document) && !is_expired {
-            return;
+
+        let name = cx.nodes().get(&cx.local()).map_or("", String::as_str);
+        let document = analysis_input(cx.document(), cx.local(), name);
+        if self.analysis.input.as_ref() != Some(&document) || is_expired {
+            self.analyse(cx, document, name);
         }
+    }
+
+    /// Discards the analysis and the rules, if there are any. An offer stays open.
+    fn reset(&mut self) {
+        if self.analysis.input.is_some() || self.rules != StopRules::default() {
+            *self = Terms { is_unsaved: true, offer: self.offer.take(), ..Terms::default() };
+        }
+    }
+
+    /// Derives the stop order, and which resources are managed on this node, which is called `name`.
+    fn analyse(&mut self, cx: &Context, document: Element, name: &str) {
         let cluster = scheduler::check(&scheduler::Input::new(&document, cx.moment()));
         let in_maintenance = cluster.options.maintenance
             || cx.lacks_required_fencing()
             || cluster.node_named(name).is_some_and(|node| cluster[node].maintenance);
-        let primitives = |managed: bool| {
-            let all = cluster.resources.iter().filter(|r| r.is_primitive());
-            let chosen = all.filter(|r| (r.managed && !in_maintenance) == managed);
-            chosen.map(|r| r.xml_id.to_string()).collect()
-        };
-        let count = u32::try_from(cluster.resources.len()).unwrap_or(u32::MAX);
+
+        let mut managed = BTreeSet::new();
+        let mut unmanaged = BTreeSet::new();
+        for primitive in cluster.resources.iter().filter(|resource| resource.is_primitive()) {
+            if primitive.managed && !in_maintenance {
+                managed.insert(primitive.xml_id.to_string());
+            } else {
+                unmanaged.insert(primitive.xml_id.to_string());
+            }
+        }
+
+        let resource_count = u32::try_from(cluster.resources.len()).unwrap_or(u32::MAX);
         self.analysis = Analysis {
-            managed: primitives(true),
-            unmanaged: primitives(false),
+            managed,
+            unmanaged,
             keeps_orphans: in_maintenance || !cluster.options.stop_orphans,
             expires_s: cluster.run.recheck_at,
-            not_before: now + PAUSE_PER_RESOURCE * count,
+            not_before: cx.now.mono + PAUSE_PER_RESOURCE * resource_count,
             input: Some(document),
         };
+
         let order = StopOrder::of(&cluster);
         if self.rules.order != order {
             self.rules.order = order;
@@ -201,47 +246,77 @@ impl Terms {
         self.has_changed = true;
     }
 
+    /// Chooses the terms for the resources that run here.
     fn choose(&mut self, cx: &Context, execution: &Execution) {
         let mut entry = Lease::new(cx.local(), holds::configured_lease(cx.document()));
         self.unmanaged.clear();
         for (resource, service) in execution.running() {
-            let agent = service.agent.as_ref().filter(|agent| agent.class != "stonith");
-            if let Some(agent) = agent.filter(|_| self.analysis.is_unmanaged(resource)) {
-                let (agent, is_promoted) = (calls::agent(agent), service.promoted);
-                entry.push(Hold { resource, agent, is_promoted, failed_stop: None });
+            let Some(agent) = &service.agent else { continue };
+            if agent.class != "stonith" && self.analysis.is_unmanaged(resource) {
+                let agent = calls::agent(agent);
+                entry.push(Hold {
+                    resource,
+                    agent,
+                    is_promoted: service.promoted,
+                    failed_stop: None,
+                });
                 self.unmanaged.insert(resource.clone());
             }
         }
-        let is_needed = self.analysis.input.is_some() && !holds::is_default(&entry);
-        self.wanted = is_needed.then_some(entry);
-        let mut exempt = std::mem::take(&mut self.adopted);
-        exempt.extend(self.rules.exempt.iter().cloned());
-        self.exempt(&exempt);
+
+        let needs_entry = self.analysis.input.is_some() && !holds::is_default(&entry);
+        self.wanted = needs_entry.then_some(entry);
+
+        // Resources that are managed again lose their exemption at once. Adopted resources get theirs without an offer.
+        let mut candidates = std::mem::take(&mut self.adopted);
+        candidates.extend(self.rules.exempt.iter().cloned());
+        self.exempt(&candidates);
     }
 
+    /// Concludes the open offer, and makes a new one if the terms or the exemptions are not as they should be.
     fn publish(&mut self, cx: &Context, lifecycle: &Lifecycle, out: &mut Outbox) {
         let can_publish =
             cx.is_in_sync() && cx.has_quorum() && cx.all_support(Capability::Release02);
-        self.offer.take_if(|offer| !can_publish || offer.receipts.ring() != cx.ring());
-        if let Some(offer) = self.offer.take_if(|offer| offer.receipts.are_sufficient(cx)) {
-            self.exempt(&offer.unmanaged);
+        if let Some(offer) = &self.offer
+            && (!can_publish || offer.receipts.ring() != cx.ring())
+        {
+            self.offer = None;
+        }
+        if let Some(accepted) = self.offer.take_if(|offer| offer.receipts.are_sufficient(cx)) {
+            self.exempt(&accepted.unmanaged);
         }
         if !can_publish || lifecycle.has_left() {
             return;
         }
+
         let published = status::holds::lease(cx.document(), cx.local());
-        // Members with failed disks send no receipt, and must not keep outdated terms in force.
-        self.offer.take_if(|offer| offer.terms == published && offer.terms != self.wanted);
-        if self.offer.is_some() {
-            return;
+        if let Some(offer) = &self.offer {
+            // Members with failed disks send no receipt, and must not keep outdated terms in force.
+            let is_outdated = offer.terms == published && offer.terms != self.wanted;
+            if !is_outdated {
+                return;
+            }
+            self.offer = None;
         }
-        if published == self.wanted && self.rules.exempt.len() == self.unmanaged.len() {
-            return;
+
+        // Only unmanaged resources are exempt, so equal counts mean that all of them are.
+        let are_all_exempt = self.rules.exempt.len() == self.unmanaged.len();
+        if published != self.wanted || !are_all_exempt {
+            self.send_offer(cx, out);
         }
-        let (request, unmanaged) = (out.next_request(), self.unmanaged.clone());
-        let receipts = Receipts::new(cx.ring());
-        self.offer = Some(Offer { request, terms: self.wanted.clone(), unmanaged, receipts });
-        let terms = self.wanted.as_ref().map(Lease::to_string).unwrap_or_default();
+    }
+
+    fn send_offer(&mut self, cx: &Context, out: &mut Outbox) {
+        let request = out.next_request();
+        self.offer = Some(Offer {
+            request,
+            terms: self.wanted.clone(),
+            unmanaged: self.unmanaged.clone(),
+            receipts: Receipts::new(cx.ring()),
+        });
+
+        // Empty terms remove this node's entry.
+        let terms = self.wanted.as_ref().map_or_else(String::new, Lease::to_string);
         out.send(Body::LeaseTerms(LeaseTerms { request, terms }));
     }
 
@@ -258,7 +333,14 @@ impl Terms {
 /// The offers of other members that this one has not confirmed yet. Their holds have to survive a power loss here, so a
 /// receipt waits for the disk.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Unconfirmed(BTreeMap<NodeId, (RingId, u64)>);
+pub(super) struct Unconfirmed(BTreeMap<NodeId, ReceivedOffer>);
+
+#[derive(Clone, Copy, Debug)]
+struct ReceivedOffer {
+    /// The ring in which the offer was delivered. It is not confirmed in any other.
+    ring: RingId,
+    request: u64,
+}
 
 impl Unconfirmed {
     /// Records the terms that a member has published.
@@ -272,28 +354,50 @@ impl Unconfirmed {
         if !cx.all_support(Capability::Release02) {
             return;
         }
+
         let entry = Lease::parse(&message.terms).filter(|entry| entry.member() == Some(from.0));
-        let must_store =
-            cx.update(|status| holds::put(status, from, entry)) || !cx.cib.has_stored_lease(from);
+        let is_changed = cx.update(|status| holds::put(status, from, entry));
+        let must_store = is_changed || !cx.cib.has_stored_lease(from);
         if must_store {
             cx.persist(out);
         }
-        self.0.remove(&from);
-        match must_store && from != cx.local() {
-            true => _ = self.0.insert(from, (cx.ring(), message.request)),
-            false => receipts::confirm(cx, from, message.request, out),
+
+        if must_store && from != cx.local() {
+            self.0.insert(from, ReceivedOffer { ring: cx.ring(), request: message.request });
+        } else {
+            self.0.remove(&from);
+            receipts::confirm(cx, from, message.request, out);
         }
     }
 
-    /// A write has ended.
+    /// A write to the disk has ended. Confirms the offers that are stored, and drops those of earlier rings.
     pub(super) fn on_written(&mut self, cx: &Context, out: &mut Outbox) {
-        self.0.retain(|&from, &mut (ring, request)| {
-            let (is_open, is_stored) = (ring == cx.ring(), cx.cib.has_stored_lease(from));
-            if is_open && is_stored {
-                receipts::confirm(cx, from, request, out);
+        self.0.retain(|&from, offer| {
+            if offer.ring != cx.ring() {
+                return false;
             }
-            is_open && !is_stored
+
+            let is_stored = cx.cib.has_stored_lease(from);
+            if is_stored {
+                receipts::confirm(cx, from, offer.request, out);
+            }
+            !is_stored
         });
+    }
+}
+
+/// Empties the node entries, except that of `node` if it has a `maintenance` attribute. Node attributes change often,
+/// and no other one matters to the analysis.
+fn strip_node_attributes(configuration: &mut Element, node: NodeId) {
+    let Some(nodes) = configuration.child_mut("nodes") else { return };
+
+    let id = node.to_string();
+    for entry in nodes.children_mut() {
+        let matters = entry.id() == Some(&id)
+            && entry.descendants().any(|pair| pair.attr("name") == Some("maintenance"));
+        if !matters {
+            entry.retain(|_| false);
+        }
     }
 }
 
@@ -301,21 +405,18 @@ impl Unconfirmed {
 fn analysis_input(cib: &Element, node: NodeId, name: &str) -> Element {
     let mut input = Element::new("cib");
     for attribute in ["validate-with", "crm_feature_set"] {
-        cib.attr(attribute).into_iter().for_each(|value| input.set_attr(attribute, value));
-    }
-    let mut configuration = cib.child("configuration").cloned();
-    let id = node.to_string();
-    let has_maintenance =
-        |e: &Element| e.descendants().any(|pair| pair.attr("name") == Some("maintenance"));
-    // Node attributes change often, and only one of them matters.
-    let nodes = configuration.iter_mut().filter_map(|c| c.child_mut("nodes"));
-    for entry in nodes.flat_map(Element::children_mut) {
-        if entry.id() != Some(&id) || !has_maintenance(entry) {
-            entry.retain(|_| false);
+        if let Some(value) = cib.attr(attribute) {
+            input.set_attr(attribute, value);
         }
     }
-    configuration.into_iter().for_each(|configuration| input.push(configuration));
+
+    if let Some(configuration) = cib.child("configuration") {
+        let mut configuration = configuration.clone();
+        strip_node_attributes(&mut configuration, node);
+        input.push(configuration);
+    }
     clock::pin(cib, &mut input);
+
     let mut status = StatusMut::new(&mut input);
     status.set_standing(node, name, status::Standing::Member);
     if let Some(value) = status::transient(cib, node, "maintenance") {

@@ -44,7 +44,7 @@ pub fn status_levels(
         .collect()
 }
 
-/// The first executor of the first device that can run every device.
+/// Among the executors of the first device, the first member that can run every device.
 fn querying_member(levels: &[Vec<Device>]) -> Option<NodeId> {
     let first_device = levels.iter().flatten().next()?;
     let runs_all =

@@ -412,7 +412,8 @@ impl Orders {
         self.takedowns().any(|order| order.target == target && !order.is_superseded())
     }
 
-    /// Whether the target of a job has returned since the order, and is still in the cluster.
+    /// Whether the target of a job has returned since the order, and is still in the cluster. The loss for which it is
+    /// being fenced is then over.
     pub(super) fn has_rejoined(&self, cx: &Context, job: u64) -> bool {
         self.get(job).is_some_and(|order| order.has_returned() && is_present(cx, &order.target))
     }

@@ -202,8 +202,8 @@ impl Runner<'_> {
         let cx = self.cx;
         let Some(job) = find_job(self.jobs, id) else { return };
 
-        // A node counts as fenced only if a device has confirmed it (invariant R3). Without the order, nothing shows
-        // which boot the device has ended. If a later boot has been lost since, that one has to be fenced.
+        // Only a confirmed fencing counts (invariant R3). Without the order, nothing shows which boot the device has
+        // ended. If a later boot has been lost since, that one has to be fenced.
         let Some(order) = self.orders.get(id).filter(|order| !order.is_lost_again(cx)) else {
             return self.start_over(id);
         };

@@ -1,8 +1,8 @@
 //! The side that keeps quorum: waits for the lease of a lost node, and for the end of an announced restart.
 //!
 //! The coordinator runs a timer for each such node, and broadcasts `LeaseOver` when it expires. Every member then marks
-//! the node as lost, and [holds](super::holds) the resources that may still run there. Fencing or a cleanup releases
-//! those holds.
+//! the node as lost, and [holds](super::holds) the resources that may still run there. Fencing releases those holds.
+//! An operator's cleanup releases only the holds of failed stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -193,8 +193,9 @@ impl Leases {
         self.cancel_starts(execution, out);
     }
 
-    /// Kills the operations in progress except stops, because a resource that is starting would have to be stopped
-    /// again. A killed probe counts as a failure, so this is skipped if only probes of unmanaged resources are running.
+    /// Kills the operations in progress except stops, demotions and notifications, because a resource that is starting
+    /// would have to be stopped again. A killed probe counts as a failure, so this is skipped if only probes of
+    /// unmanaged resources are running.
     fn cancel_starts(&self, execution: &Execution, out: &mut Outbox) {
         let is_unmanaged_probe = |order: &Order| {
             order.operation == "monitor" && self.terms.is_unmanaged(&order.resource)

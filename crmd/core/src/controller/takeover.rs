@@ -1,4 +1,4 @@
-//! Tells the ring what the other nodes wait for before they take over this node's resources.
+//! Keeps the ring informed of what the other nodes wait for before they take over this node's resources.
 
 use crm_messaging::group::Takeover;
 
@@ -7,16 +7,19 @@ use super::context::Context;
 use super::membership::Capability;
 use super::outbox::Outbox;
 
-/// What the ring was last told.
+/// The [`Takeover`] setting that was last sent to the ring.
 #[derive(Clone, Debug, Default)]
 pub struct TakeoverRule(Takeover);
 
 impl TakeoverRule {
-    /// Follows the configuration and the members' releases. `is_reset_assumed`: fencing relies on sbd or a watchdog.
+    /// Sends a new setting to the ring if the configuration or the members' releases require one.
+    ///
+    /// `is_reset_assumed` means that fencing relies on SBD or a watchdog.
     pub fn update(&mut self, cx: &Context, is_reset_assumed: bool, out: &mut Outbox) {
         if !cx.is_in_sync() {
             return;
         }
+
         // A coordinator of release 0.2 begins a lease as soon as it has excluded a node.
         let takeover = if is_reset_assumed || !cx.all_support(Capability::Release03) {
             Takeover::AfterExclusion
@@ -25,7 +28,9 @@ impl TakeoverRule {
         } else {
             Takeover::AfterTimeout
         };
-        if std::mem::replace(&mut self.0, takeover) != takeover {
+
+        if takeover != self.0 {
+            self.0 = takeover;
             out.push(Effect::SetTakeover(takeover));
         }
     }

@@ -12,59 +12,28 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{HandOver, Hello};
 
 use super::membership::{self, Agreement, Exchange, Held, Introduction, Next};
+use super::replica::Replica;
 use super::roster::removed;
 use super::{Controller, Listing, changes, cib, coordinator, facts, lifecycle, remotes};
 use crate::replication::Word;
 
 impl Controller {
+    /// Ends the previous view, installs the new one, and starts a synchronization if a node has joined.
     pub(super) fn on_view(&mut self, view: View) {
-        let local = self.context.local();
         self.begin_view_events(view.ring);
-        let cx = &mut self.context;
-        membership::log_view(cx, &view, self.notices.external_timeout, &mut self.out);
-        if self.notices.is_unplugged && !self.suspicions.has_proof() {
-            self.fencing.yield_to_lost_nodes(cx, &view, &mut self.out);
-        }
-        self.node_troubles.begin_view(&view, &mut self.out);
-        self.observations.begin_view(local, &view, &mut self.out);
-        let early = self.suspicions.begin_view(cx, &view);
-        cx.membership.note_early_exclusions(&view, early);
-        for (node, _) in &view.departed {
-            cx.cib.forget_disk_of(*node);
-            self.coordination.forget_load_of(*node);
-            self.attributes.forget_node(&cx.name_of(*node));
-        }
-        let next = cx.membership.next_step(&view, cx.local());
-        for held in cx.membership.close_view(&view) {
+        self.note_membership_changes(&view);
+
+        let next = self.context.membership.next_step(&view, self.context.local());
+        for held in self.context.membership.close_view(&view) {
             self.apply_held(held);
         }
 
+        // The held messages have had events of their own. What follows belongs to the view again.
         self.begin_view_events(view.ring);
-        let (cx, out) = (&mut self.context, &mut self.out);
-        cx.membership.drop_departed(&view);
-        self.held_migrations.abandon(cx, out);
-        self.leases.begin_view(&view, cx.now.mono);
-        self.commits.begin_view();
-        cx.cib.end_era(&view.members, &view.joined);
-        for (node, how) in &view.departed {
-            // A node that has restarted is back already.
-            if *how == Departure::Left && !view.members.contains(node) {
-                cx.cib.rule_out(cx.now.mono, *node, Word::Ended, out);
-            }
-        }
-        self.fencing.begin_view(cx, &view);
-        self.watchdogs.note_timeouts(cx);
+        self.prepare_components_for(&view);
         if !view.quorate {
             // The lease does not wait for synchronization, because a member may hang.
-            self.step(|c| {
-                c.leases.on_quorum(
-                    &c.context,
-                    &c.execution,
-                    c.context.has_quorum(),
-                    false,
-                    &mut c.out,
-                )
-            });
+            self.update_lease(self.context.has_quorum(), view.quorate);
         }
 
         let (membership, env) = self.context.membership_mut();
@@ -84,31 +53,91 @@ impl Controller {
         }
     }
 
-    /// The next events of the history follow from a view or its synchronization.
+    /// Logs the nodes that have joined or departed, and forgets what the departed ones had reported.
+    fn note_membership_changes(&mut self, view: &View) {
+        let cx = &mut self.context;
+        let out = &mut self.out;
+
+        membership::log_view(cx, view, self.notices.external_timeout, out);
+        if self.notices.is_unplugged && !self.suspicions.has_proof() {
+            self.fencing.yield_to_lost_nodes(cx, view, out);
+        }
+        self.node_troubles.begin_view(view, out);
+        self.observations.begin_view(cx.local(), view, out);
+
+        let early_exclusions = self.suspicions.begin_view(cx, view);
+        cx.membership.note_early_exclusions(view, early_exclusions);
+
+        for (node, _) in &view.departed {
+            cx.cib.forget_disk_of(*node);
+            self.coordination.forget_load_of(*node);
+            self.attributes.forget_node(&cx.name_of(*node));
+        }
+    }
+
+    /// Ends what the components were doing in the previous view, before `view` is installed.
+    fn prepare_components_for(&mut self, view: &View) {
+        let cx = &mut self.context;
+        let out = &mut self.out;
+
+        cx.membership.drop_departed(view);
+        self.held_migrations.abandon(cx, out);
+        self.leases.begin_view(view, cx.now.mono);
+        self.commits.begin_view();
+
+        cx.cib.end_era(&view.members, &view.joined);
+        for (node, departure) in &view.departed {
+            // A node that has left cleanly cannot have newer commits, unless it has restarted and is back already.
+            if *departure == Departure::Left && !view.members.contains(node) {
+                cx.cib.rule_out(cx.now.mono, *node, Word::Ended, out);
+            }
+        }
+
+        self.fencing.begin_view(cx, view);
+        self.watchdogs.note_timeouts(cx);
+    }
+
+    /// Starts this node's lease if quorum is lost, and ends it if quorum is back.
+    fn update_lease(&mut self, had_quorum: bool, has_quorum: bool) {
+        self.step(|controller| {
+            let Controller { leases, context, execution, out, .. } = controller;
+            leases.on_quorum(context, execution, had_quorum, has_quorum, out);
+        });
+    }
+
+    /// Attributes the next events in the history to the view of this ring, or to its synchronization.
     fn begin_view_events(&mut self, ring: RingId) {
         self.out.recorder.begin_shared(format_args!("view {} {}", ring.seq, ring.representative));
     }
 
     /// Applies a message at once, or holds it until this member is in sync.
     pub(super) fn on_message(&mut self, from: NodeId, body: Body) {
-        if let Body::Note(note) = body {
-            if from != self.context.local() {
-                self.out.record_note(note);
+        let is_from_peer = from != self.context.local();
+        match body {
+            // These three are handled on delivery, even during a synchronization.
+            Body::Note(note) => {
+                if is_from_peer {
+                    self.out.record_note(note);
+                }
             }
-            return;
-        }
-        if let Body::Observation(message) = &body {
-            if from != self.context.local() {
-                self.observations.accept(from, message);
+            Body::Observation(message) => {
+                if is_from_peer {
+                    self.observations.accept(from, &message);
+                }
             }
-            return;
+            Body::NodeTroubles(message) => {
+                self.node_troubles.on_message(&self.context, from, &message);
+            }
+            body => self.apply_or_hold(from, body),
         }
-        if let Body::NodeTroubles(message) = &body {
-            return self.node_troubles.on_message(&self.context, from, message);
-        }
+    }
+
+    /// Passes a message through the membership, which consumes it, holds it, or returns it to be applied.
+    fn apply_or_hold(&mut self, from: NodeId, body: Body) {
         if !self.context.is_in_sync() {
             self.begin_view_events(self.context.ring());
         }
+
         let (membership, env) = self.context.membership_mut();
         if let Some(body) = membership.receive(env, from, body, &mut self.out) {
             let bytes = body.encoded_len();
@@ -117,10 +146,12 @@ impl Controller {
         }
     }
 
+    /// Handles the ring's report that this member has missed messages.
     pub(super) fn on_gap(&mut self) {
-        match self.context.is_in_sync() {
-            true => self.apply_held(Held::Gap),
-            false => self.context.membership.hold_gap(),
+        if self.context.is_in_sync() {
+            self.apply_held(Held::Gap);
+        } else {
+            self.context.membership.hold_gap();
         }
     }
 
@@ -137,6 +168,7 @@ impl Controller {
 
     pub(super) fn send_hello(&mut self) {
         self.context.membership.cancel_transfer();
+
         let cx = &self.context;
         let introduction = Introduction {
             is_fresh: self.saved_status.is_fresh(cx),
@@ -149,20 +181,18 @@ impl Controller {
         self.out.send(Body::Hello(membership::hello(cx, introduction)));
     }
 
+    /// Ends the current era and coordination, because a member that was excluded for its silence synchronizes again.
     pub(super) fn on_readmitted(&mut self, node: NodeId) {
         let cx = &mut self.context;
         cx.cib.end_era(cx.membership.members(), &BTreeSet::from([node]));
         self.step_down();
     }
 
-    /// Every member computes the same resolution from these, and starts the state transfer if one is needed.
+    /// Compares the `Hello`s, and starts the state transfer if one is needed. All members reach the same resolution.
     pub(super) fn on_hellos(&mut self, hellos: BTreeMap<NodeId, Hello>) {
         let resolution = self.context.membership.compare(&hellos);
-        // All members must count by the same node list when they decide whether the view opens an era.
-        let lists = hellos.values().filter_map(|hello| hello.effective_list.as_ref());
-        if let Some(list) = lists.map(Listing::from).max_by_key(|list| list.id) {
-            self.reconfiguration.adopt_effective(&mut self.context.lists(), list, &mut self.out);
-        }
+        self.adopt_newest_node_list(&hellos);
+
         let cx = &mut self.context;
         cx.cib.compare(&hellos);
         facts::on_releases_known(&mut cx.status());
@@ -170,116 +200,156 @@ impl Controller {
         self.coordination.forget_loads();
         self.reconfiguration.on_hellos(&hellos);
         self.fencing.on_hellos(cx, &hellos, &mut self.out);
-        for node in resolution.excluded.iter().map(|node| cx.name_of(*node)) {
-            self.out.log_failure(
-                "membership",
-                &node,
-                "",
-                Trouble::Forked { node: node.clone() }.to_string(),
-            );
+
+        for &node in &resolution.excluded {
+            let name = cx.name_of(node);
+            let text = Trouble::Forked { node: name.clone() }.to_string();
+            self.out.log_failure("membership", &name, "", text);
         }
         if resolution.excluded.contains(&cx.local()) {
             cx.authority.note_fork(&mut self.out);
-            return cx.membership.exclude_self(resolution.coordinator);
+            cx.membership.exclude_self(resolution.coordinator);
+            return;
         }
+
         let (membership, env) = cx.membership_mut();
         membership.begin_exchange(env, hellos, resolution, &self.secrets.to_wire(), &mut self.out);
     }
 
+    /// All members must count votes by the same node list when they decide whether the view opens an era.
+    fn adopt_newest_node_list(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        let lists = hellos.values().filter_map(|hello| hello.effective_list.as_ref());
+        if let Some(list) = lists.map(Listing::from).max_by_key(|list| list.id) {
+            self.reconfiguration.adopt_effective(&mut self.context.lists(), list, &mut self.out);
+        }
+    }
+
     /// Adopts the winning replica, and merges in what only the other members know.
     pub(super) fn on_exchange(&mut self, exchange: &Exchange) {
-        let (cx, out) = (&mut self.context, &mut self.out);
-        let before = cx.replica().clone();
+        let cx = &mut self.context;
+        let previous_replica = cx.replica().clone();
+
         let adopts = exchange.resolution.adopts(cx.local());
-        if let Some(state) = exchange.state.as_ref().filter(|_| adopts) {
+        if adopts && let Some(state) = &exchange.state {
             if let Err(error) = cx.cib.adopt(state) {
-                // A holder wrote it, so it was damaged in transit in a way that the ring did not detect.
-                out.warn(format!("the cluster's CIB cannot be read: {error}"));
-                return cx.membership.exclude_self(cx.membership.coordinator());
+                // A holder wrote this CIB, so it was damaged in transit in a way that the ring did not detect.
+                self.out.warn(format!("the cluster's CIB cannot be read: {error}"));
+                cx.membership.exclude_self(cx.membership.coordinator());
+                return;
             }
             self.commits.note_replaced(cx, state.cib.len());
         }
-        if !exchange.resolution.branches.is_empty() {
-            cib::reunion::log(cx, &before, out);
-        }
-        if exchange.resolution.branches.contains(&cx.local())
-            && cib::reunion::includes(cx.replica(), &before)
-        {
-            self.commits.note_merged(cx, out);
-        } else {
-            cib::log_dropped_commits(cx, &before, out);
-        }
-        self.commits.note_dropped(cx, &before);
+        self.report_merged_and_dropped_commits(exchange, &previous_replica);
+
+        let cx = &mut self.context;
         let local = cx.local();
         cx.authority.note_synchronized(local, &exchange.hellos, |node| cx.cib.is_listed(node));
-        let forgotten = facts::nodes::forgotten(cx, &exchange.hellos);
-        let kept = removed::still_active(cx, &exchange.hellos, forgotten);
-        cx.roster.keep_without_vote(kept);
+
+        let forgotten_nodes = facts::nodes::forgotten(cx, &exchange.hellos);
+        let removed_but_active = removed::still_active(cx, &exchange.hellos, forgotten_nodes);
+        cx.roster.keep_without_vote(removed_but_active);
+
         let agreement = cx.membership.finish_exchange(exchange, adopts);
         cx.cib.finish_exchange(exchange, &cx.membership, cx.roster.local());
         self.coordination.hold_for_silent_members(cx, exchange);
+
+        self.merge_member_reports(exchange);
+        self.enter_sync(&agreement);
+    }
+
+    /// Reports what has become of the commits in the replica that this member had before the exchange.
+    fn report_merged_and_dropped_commits(&mut self, exchange: &Exchange, previous: &Replica) {
+        let cx = &mut self.context;
+        let out = &mut self.out;
+        let branches = &exchange.resolution.branches;
+
+        if !branches.is_empty() {
+            cib::reunion::log(cx, previous, out);
+        }
+
+        let is_merged =
+            branches.contains(&cx.local()) && cib::reunion::includes(cx.replica(), previous);
+        if is_merged {
+            self.commits.note_merged(cx, out);
+        } else {
+            cib::log_dropped_commits(cx, previous, out);
+        }
+        self.commits.note_dropped(cx, previous);
+    }
+
+    /// Merges what the members have sent during the exchange into the status and the secrets.
+    fn merge_member_reports(&mut self, exchange: &Exchange) {
+        let cx = &mut self.context;
+        let out = &mut self.out;
+
         lifecycle::recall_restarts(&mut cx.status(), exchange);
         super::saved_status::merge(&mut cx.status(), exchange, out);
         membership::merge_node_states(&mut cx.status(), exchange);
         remotes::forget_diverged(&mut cx.status(), exchange);
         self.secrets.merge(exchange.secrets(), out);
-        self.enter_sync(&agreement);
     }
 
-    /// All members have the same replica from here on. The status follows the view, and the coordinator starts afresh.
+    /// Completes a view change, once all members have the same replica: writes the view into the status, starts a new
+    /// coordinator, and applies the held messages.
     fn enter_sync(&mut self, agreement: &Agreement) {
         let Some(view) = self.context.view().cloned() else { return };
-        let (cx, out) = (&mut self.context, &mut self.out);
+        let cx = &mut self.context;
         let had_quorum = cx.has_quorum();
-        // The last node gains its first quorum only from a witness or an operator.
+        // The node that ran last, alone, gains its first quorum after a restart only from a witness or an
+        // administrator. The coordinator treats that as a cold start.
         let is_resumed = cx.membership.last_quorate() == 0 && cx.replica().mark().is_last();
+
         let left = membership::write_node_states(&mut cx.status(), &view, agreement);
-        cx.membership.enter_sync(&cx.roster, &view, agreement.coordinator, out);
+        cx.membership.enter_sync(&cx.roster, &view, agreement.coordinator, &mut self.out);
         self.coordination.hold_after_view(cx, had_quorum, agreement.is_cold_start);
-        self.step(|c| {
-            c.leases.on_quorum(&c.context, &c.execution, had_quorum, view.quorate, &mut c.out)
-        });
+        self.update_lease(had_quorum, view.quorate);
+
         let (cib, env) = self.context.cib_mut();
         cib.begin_era(env, &view, agreement.is_adopted, &mut self.out);
         self.coordination.hold_if_stale(&self.context, had_quorum);
         super::housekeeping::abandon_if_read_only(&mut self.context.status());
 
         self.step_down();
-        self.step(|c| {
-            facts::nodes::on_view(&mut c.context.status(), &left, &mut c.out);
-            facts::promotions::follow(&mut c.context.status(), &mut c.out);
-            facts::follow(&mut c.context.status(), &mut c.out);
-            c.follow_changes();
-            facts::migrations::on_view(&mut c.context.status(), &mut c.out);
+        self.step(|controller| controller.update_facts_for_view(&left));
+        self.step(|controller| {
+            controller.remotes.on_sync(&mut controller.context.status(), &mut controller.out);
         });
-        self.step(|c| c.remotes.on_sync(&mut c.context.status(), &mut c.out));
         self.attributes.on_sync();
-        let changes = self.out.recorder.end_view_change();
-        self.coordination.take_over_after_view(
-            &self.context,
-            agreement.is_cold_start || is_resumed,
-            changes,
-        );
+
+        let view_events = self.out.recorder.end_view_change();
+        let is_cold_start = agreement.is_cold_start || is_resumed;
+        self.coordination.take_over_after_view(&self.context, is_cold_start, view_events);
         self.fencing.take_over(&self.context, &self.watchdogs, &mut self.out);
 
         for held in self.context.membership.take_held() {
             self.apply_held(held);
         }
+
         self.reconfiguration.share(&self.context, &mut self.out);
         self.repeat_requests();
         self.lifecycle.repeat_announcements(&self.context, &mut self.out);
     }
 
-    /// Another member coordinates from this position in the message order on (D1).
+    /// Updates the durable facts for a new view, in which the nodes in `left` have just left cleanly.
+    fn update_facts_for_view(&mut self, left: &[NodeId]) {
+        facts::nodes::on_view(&mut self.context.status(), left, &mut self.out);
+        facts::promotions::follow(&mut self.context.status(), &mut self.out);
+        facts::follow(&mut self.context.status(), &mut self.out);
+        self.follow_changes();
+        facts::migrations::on_view(&mut self.context.status(), &mut self.out);
+    }
+
+    /// Makes another member the coordinator. All members switch at the same position in the message order, so that
+    /// there is only one coordinator at a time (invariant D1).
     pub(super) fn on_hand_over(&mut self, from: NodeId, order: &HandOver) {
-        let Some(successor) =
-            coordinator::accept_hand_over(&mut self.context.status(), from, order, &mut self.out)
-        else {
-            return;
-        };
+        let successor =
+            coordinator::accept_hand_over(&mut self.context.status(), from, order, &mut self.out);
+        let Some(successor) = successor else { return };
+
         self.context.membership.set_coordinator(successor);
         self.step_down();
         self.fencing.drop_suspended_jobs();
+
         self.coordination.take_over_after_hand_over(&self.context, self.out.recorder.current());
         self.fencing.take_over(&self.context, &self.watchdogs, &mut self.out);
         self.repeat_requests();

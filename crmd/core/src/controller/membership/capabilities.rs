@@ -11,20 +11,25 @@ use crm_messaging::proto::peer::Hello;
 
 /// The feature level that this release announces in its `Hello`.
 pub(super) const LEVEL: u32 = RELEASE_05;
+
+// The feature levels, each named after the `Capability` that it introduces.
 const RELEASE_02: u32 = 1;
 const REMOTE_NODES: u32 = 2;
 const RELEASE_03: u32 = 3;
 const RELEASE_04: u32 = 4;
 const RELEASE_05: u32 = 5;
 
-/// Replicated behavior that some release lacks. Those from before feature levels are recognized by a field of `Hello`.
+/// Replicated behavior that some release lacks.
+///
+/// The first three are older than feature levels, and are recognized by other fields of `Hello`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Capability {
-    /// Commits follow the rule of [`crate::replication`].
+    /// Commits follow the protocol of [`crate::replication`], whose eras correspond to Raft's terms.
     Eras,
     /// A change of a permanent attribute is merged into whatever configuration is current on delivery.
     MergedCommits,
-    /// The status is written as after release 0.1, and its update count continues across a synchronization.
+    /// All members run a release after 0.1, and therefore write identical status sections. The status's update count
+    /// continues across a synchronization.
     UniformStatus,
     /// Feature level 1: everything else that release 0.2 added.
     Release02,
@@ -43,12 +48,12 @@ pub(super) fn is_release_03(hello: &Hello) -> bool {
     hello.feature_level >= RELEASE_03
 }
 
-/// The same for [`Capability::Release04`].
+/// Whether the sender of a `Hello` supports [`Capability::Release04`].
 pub(super) fn is_release_04(hello: &Hello) -> bool {
     hello.feature_level >= RELEASE_04
 }
 
-/// The same for [`Capability::Release05`].
+/// Whether the sender of a `Hello` supports [`Capability::Release05`].
 pub(super) fn is_release_05(hello: &Hello) -> bool {
     hello.feature_level >= RELEASE_05
 }
@@ -61,13 +66,26 @@ struct Peer {
     has_eras: bool,
     merges_commits: bool,
     tie_breaker: String,
-    /// It has been in every view since its `Hello`.
+    /// The node has been in every view since its `Hello`.
     is_present: bool,
+}
+
+impl Peer {
+    fn from_hello(hello: &Hello) -> Peer {
+        Peer {
+            version: hello.daemon_version.clone(),
+            level: hello.feature_level,
+            has_eras: hello.copy.is_some(),
+            merges_commits: hello.merges,
+            tie_breaker: hello.tie_breaker.clone(),
+            is_present: true,
+        }
+    }
 }
 
 /// What the members announced when they last synchronized, and what follows for the view.
 ///
-/// Each answer changes at one fixed step of a view change, which is the same step in all releases.
+/// Each capability is updated at one fixed step of a view change, which is the same step in all releases.
 #[derive(Clone, Debug, Default)]
 pub struct Capabilities {
     peers: BTreeMap<NodeId, Peer>,
@@ -95,6 +113,7 @@ impl Capabilities {
         self.peers.get(&node).is_some_and(|peer| peer.level < RELEASE_04)
     }
 
+    /// The feature level of the oldest member; none before the first synchronization.
     fn lowest_level(&self) -> Option<u32> {
         self.present().map(|(_, peer)| peer.level).min()
     }
@@ -104,15 +123,17 @@ impl Capabilities {
         self.peers.get(&node).filter(|peer| peer.is_present).map_or("", |peer| &peer.version)
     }
 
-    /// Whether a node stores the announced restarts of others, which came with eras.
+    /// Whether a node stores the restarts that other nodes announce. Every release with eras does.
     pub fn stores_restarts(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.has_eras)
     }
 
     /// The tie-breaker that each node has announced, including nodes that have departed since.
     pub fn tie_breakers(&self) -> impl Iterator<Item = (NodeId, &str)> {
-        let all = self.peers.iter().map(|(node, peer)| (*node, peer.tie_breaker.as_str()));
-        all.filter(|(_, tie_breaker)| !tie_breaker.is_empty())
+        self.peers
+            .iter()
+            .filter(|(_, peer)| !peer.tie_breaker.is_empty())
+            .map(|(node, peer)| (*node, peer.tie_breaker.as_str()))
     }
 
     /// The members that cannot receive a state in parts.
@@ -124,31 +145,25 @@ impl Capabilities {
         self.peers.iter().filter(|(_, peer)| peer.is_present)
     }
 
-    /// A view with these members begins.
+    /// Marks the nodes that are not among the `members` of a new view as absent.
     pub(super) fn retain(&mut self, members: &BTreeSet<NodeId>) {
-        self.peers.iter_mut().for_each(|(node, peer)| peer.is_present &= members.contains(node));
+        for (node, peer) in &mut self.peers {
+            peer.is_present &= members.contains(node);
+        }
     }
 
-    /// All `Hello`s have arrived.
-    pub(super) fn compare(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
-        let peer = |hello: &Hello| Peer {
-            version: hello.daemon_version.clone(),
-            level: hello.feature_level,
-            has_eras: hello.copy.is_some(),
-            merges_commits: hello.merges,
-            tie_breaker: hello.tie_breaker.clone(),
-            is_present: true,
-        };
-        self.peers = hellos.iter().map(|(&node, hello)| (node, peer(hello))).collect();
+    /// Records what the members have announced, once all `Hello`s have arrived.
+    pub(super) fn record_hellos(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        self.peers = hellos.iter().map(|(&node, hello)| (node, Peer::from_hello(hello))).collect();
     }
 
-    /// The state transfer is complete.
+    /// Updates [`Capability::UniformStatus`], once the state transfer is complete.
     pub(super) fn finish_exchange(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
         self.uniform_status =
             hellos.values().all(|hello| !hello.links.is_empty() && hello.num_updates.is_some());
     }
 
-    /// These members are in sync.
+    /// Updates [`Capability::Eras`] and [`Capability::MergedCommits`], once these members are in sync.
     pub(super) fn enter_sync<'a>(&mut self, members: impl Iterator<Item = &'a NodeId>) {
         let peers: Vec<Option<&Peer>> = members.map(|node| self.peers.get(node)).collect();
         self.eras = peers.iter().all(|peer| peer.is_some_and(|peer| peer.has_eras));

@@ -37,18 +37,16 @@ pub fn fits_hello(cx: &Context, attributes: &AttributeSets) -> bool {
     xml_length(attributes.xml()) <= MAX_HELLO_ATTRIBUTES / cx.nodes().len().max(1)
 }
 
-pub fn hello(cx: &Context, own: Introduction) -> Hello {
-    let (membership, settings, replica) = (&cx.membership, cx.settings(), cx.replica());
-    let bounded = |state: NodeState<'_>| match state.attribute_sets() {
-        Some(attributes) if !fits_hello(cx, &attributes) => state.without_attributes().to_string(),
-        _ => state.xml().to_string(),
-    };
-    let away = match membership.last_quorate {
-        0 => status::away(cx.document()).map(bounded).collect(),
-        _ => Vec::new(),
-    };
-    let position = membership.position().filter(|_| !own.is_fresh);
-    let list = cx.roster.newest().id;
+/// Builds this member's `Hello`.
+pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
+    let membership = &cx.membership;
+    let settings = cx.settings();
+    let replica = cx.replica();
+
+    let away = restarting_node_states(cx);
+    let position = if introduction.is_fresh { None } else { membership.position() };
+    let node_list = cx.roster.newest().id;
+
     Hello {
         ring: cx.wire_ring(),
         name: cx.local_name(),
@@ -62,17 +60,17 @@ pub fn hello(cx: &Context, own: Introduction) -> Hello {
         left: membership.left.iter().map(|node| node.0).collect(),
         storage_ok: cx.cib.disk_error().is_none(),
         daemon_version: settings.version.clone(),
-        leaving: own.is_exiting,
-        restarts: Some(own.is_restarting),
+        leaving: introduction.is_exiting,
+        restarts: Some(introduction.is_restarting),
         merges: true,
         feature_set: DAEMON_FEATURE_SET.into(),
         copy: Some(mark_to_wire(&replica.mark())),
         num_updates: Some(replica.version().num_updates),
         away,
-        memory: own.memory,
+        memory: introduction.memory,
         without: membership.silent_members().iter().map(|node| node.0).collect(),
-        list_ring: list.ring,
-        list_step: list.step,
+        list_ring: node_list.ring,
+        list_step: node_list.step,
         feature_level: capabilities::LEVEL,
         current: Some(cx.authority.is_current()),
         excluded: cx.cib.ruled_out().iter().map(|node| node.0).collect(),
@@ -80,12 +78,32 @@ pub fn hello(cx: &Context, own: Introduction) -> Hello {
         tie_breaker: cx.tie_breaker().into(),
         is_newcomer: cx.authority.is_newcomer(),
         uptime_ms: uptime_ms(cx),
-        activity: Some(activity_to_wire(own.activity)),
-        fence_targets: own.fence_targets.iter().map(|node| node.0).collect(),
+        activity: Some(activity_to_wire(introduction.activity)),
+        fence_targets: introduction.fence_targets.iter().map(|node| node.0).collect(),
     }
 }
 
+/// The `node_state` of each node that has announced a restart, as XML. They are sent only until this daemon has been
+/// in sync with quorum.
+fn restarting_node_states(cx: &Context) -> Vec<String> {
+    if cx.membership.last_quorate != 0 {
+        return Vec::new();
+    }
+    status::away(cx.document()).map(|state| bounded_xml(cx, state)).collect()
+}
+
+/// A `node_state` as XML, without its transient attributes if they are too large for a `Hello`.
+fn bounded_xml(cx: &Context, state: NodeState<'_>) -> String {
+    match state.attribute_sets() {
+        Some(attributes) if !fits_hello(cx, &attributes) => state.without_attributes().to_string(),
+        _ => state.xml().to_string(),
+    }
+}
+
+/// The time since this machine booted, if that is known.
 fn uptime_ms(cx: &Context) -> Option<u64> {
-    let now = i64::try_from(cx.now.mono.as_millis()).ok()?;
-    u64::try_from(now.checked_sub(cx.settings().booted_by_ms?)?).ok()
+    let now_ms = i64::try_from(cx.now.mono.as_millis()).ok()?;
+    let booted_ms = cx.settings().booted_by_ms?;
+    let uptime_ms = now_ms.checked_sub(booted_ms)?;
+    u64::try_from(uptime_ms).ok()
 }

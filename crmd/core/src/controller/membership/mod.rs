@@ -1,7 +1,12 @@
-//! Membership and state transfer: the view, whether this member is in sync with it, and who coordinates.
+//! Membership and state transfer: the view, whether this member is in sync with it, and which member coordinates.
 //!
-//! After a node has joined, the members pass through the [`Phase`]s in `sync.rs`. Ordered messages that arrive meanwhile
-//! are held, and applied once all members have the same replica.
+//! After a node has joined, the members pass through the [`Phase`]s in `sync.rs`. Ordered messages that arrive
+//! meanwhile are held, and applied once all members have the same replica.
+//!
+//! - A *view* is the set of members of one ring.
+//! - A member is *in sync* if it has the same replica of the CIB as the others, and applies messages on delivery.
+//! - A *position* is a ring and the number of messages applied in it. Equal positions mean equal replicas.
+//! - An *excluded* member is in the view, but the others continue without it and ignore its messages.
 
 mod capabilities;
 mod hello;
@@ -13,11 +18,11 @@ mod resolution;
 mod silence;
 mod sync;
 mod transfer;
+mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crm_api::trouble::Trouble;
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_messaging::invariant;
@@ -25,7 +30,6 @@ use crm_messaging::proto::peer::Hello;
 use crm_messaging::proto::peer::envelope::Body;
 
 use super::cib::Cib;
-use super::context::Context;
 use super::outbox::Outbox;
 use super::roster::Roster;
 pub use capabilities::{Capabilities, Capability};
@@ -37,6 +41,12 @@ pub use resolution::claims;
 pub use sync::{Branch, Exchange};
 #[cfg(test)]
 pub use transfer::{Sizes, WINDOW};
+pub use warnings::warnings;
+
+/// The low bits of a position's count, which hold the number of applied messages. See [`Membership::note_gap`].
+const MESSAGE_COUNT_BITS: u32 = 31;
+/// Set in a position's count after this member has missed messages.
+const GAP_FLAG: u64 = 1 << 63;
 
 /// The facts of other components that this one reads.
 #[derive(Clone, Copy, Debug)]
@@ -52,12 +62,13 @@ enum Phase {
     /// There is no view yet.
     #[default]
     Starting,
-    /// It collects the `Hello` of every member.
+    /// This member is collecting the `Hello` of every member.
     Hellos(BTreeMap<NodeId, Hello>),
-    /// The replicas differ. It waits for the holder's replica, and for the node states of the receivers.
+    /// The replicas differ. This member waits for the winning replica, and for the node states of the receivers.
     Exchange(Box<Exchange>),
     InSync,
-    /// The others continue without it: it was silent, it cannot receive the state, or an older release cannot merge its commits.
+    /// The others continue without this member: it was silent, it cannot receive the state, or an older release cannot
+    /// merge its commits.
     Excluded,
 }
 
@@ -89,30 +100,31 @@ pub struct Agreement {
     pub is_adopted: bool,
     /// Nodes that have left cleanly.
     left: BTreeSet<NodeId>,
-    /// Nodes whose daemon is still the one that announced a restart, if it did.
+    /// Nodes whose daemon has not been replaced. If such a node has announced a restart, that is still to come.
     same_daemon: BTreeSet<NodeId>,
     /// Members with a forked history whose daemon has had quorum, so that they may run resources.
     active_forks: BTreeSet<NodeId>,
 }
 
-/// This member's place in the group.
+/// The current view, and how far this member has synchronized with it.
 #[derive(Clone, Debug, Default)]
 pub struct Membership {
     view: Option<View>,
     phase: Phase,
+    /// What has been delivered during the current synchronization, in order.
     held: Vec<Held>,
     /// The ring in which this member was last in sync, and the number of messages applied since.
     position: Option<(RingId, u64)>,
-    /// Whether that ring has quorum.
+    /// Whether the ring of `position` has quorum.
     has_quorum: bool,
-    /// The sequence number of the last ring in which it was in sync with quorum; 0 if there was none.
+    /// The sequence number of the last ring in which this member was in sync with quorum; 0 if there was none.
     last_quorate: u64,
     coordinator: Option<NodeId>,
     /// Members of the view whose messages are ignored.
     excluded: BTreeSet<NodeId>,
     /// Nodes that have left cleanly since this member was last in sync.
     left: BTreeSet<NodeId>,
-    /// Absent nodes that may have been excluded before their failure timeout, and when it expires.
+    /// Absent nodes that the ring may have dropped before their failure timeout, and when that timeout expires.
     timeouts: BTreeMap<NodeId, Duration>,
     capabilities: Capabilities,
     silence: silence::Silence,
@@ -124,6 +136,7 @@ impl Membership {
         self.view.as_ref()
     }
 
+    /// The ring of the current view; all zeros before the first view.
     pub fn ring(&self) -> RingId {
         self.view().map_or(RingId { seq: 0, representative: NodeId(0) }, |view| view.ring)
     }
@@ -180,13 +193,16 @@ impl Membership {
         matches!(self.phase, Phase::Excluded)
     }
 
+    /// The ring in which this member was last in sync, and the count of messages applied since.
     pub fn position(&self) -> Option<(RingId, u64)> {
         self.position
     }
 
-    /// The same without the mark of a gap, so that members which have applied the same messages agree on it.
+    /// The position without the mark that [`Self::note_gap`] adds, so that members which have applied the same
+    /// messages agree on it.
     pub fn shared_position(&self) -> Option<(RingId, u64)> {
-        self.position.map(|(ring, applied)| (ring, applied & ((1 << 31) - 1)))
+        let count_mask = (1 << MESSAGE_COUNT_BITS) - 1;
+        self.position.map(|(ring, applied)| (ring, applied & count_mask))
     }
 
     /// Whether the view in which this member last synchronized has quorum.
@@ -203,7 +219,7 @@ impl Membership {
         self.coordinator
     }
 
-    /// The lowest member that can coordinate: its disk works, and it is not about to leave.
+    /// The member with the lowest ID that can coordinate: its disk works, and it is not about to leave.
     pub fn best_candidate(&self, cib: &Cib) -> Option<NodeId> {
         let document = cib.replica().cib();
         self.active_members().find(|&node| {
@@ -217,16 +233,17 @@ impl Membership {
         &self.capabilities
     }
 
+    /// When [`Self::check_timeout`] is due.
     pub fn wake_at(&self) -> Option<Duration> {
         self.silence.deadline
     }
 
-    /// For how long an absent node may still take itself for a member, because its failure timeout has not expired.
+    /// The rest of an absent node's failure timeout. Until it expires, that node may still consider itself a member.
     pub fn timeout_left(&self, node: NodeId, now: Duration) -> Duration {
         self.timeouts.get(&node).map_or(Duration::ZERO, |at| at.saturating_sub(now))
     }
 
-    /// These nodes are absent from `view`, and the failure timeout of each expires at the given time.
+    /// Records the nodes that `view` may have dropped `early`, each with the time at which its failure timeout expires.
     pub fn note_early_exclusions(&mut self, view: &View, early: Vec<(NodeId, Duration)>) {
         self.timeouts.retain(|node, _| !view.members.contains(node));
         self.timeouts.extend(early);
@@ -247,12 +264,13 @@ impl Membership {
     /// Ends the previous view. If that interrupts a synchronization, returns the messages that were held: they count
     /// for the members that share this one's position, and have to be applied first.
     pub fn close_view(&mut self, next: &View) -> Vec<Held> {
-        for (node, how) in &next.departed {
-            match how {
+        for (node, departure) in &next.departed {
+            match departure {
                 Departure::Left => self.left.insert(*node),
                 Departure::Lost => self.left.remove(node),
             };
         }
+
         let held = self.take_held();
         let is_interrupted =
             !self.is_in_sync() && !self.is_self_excluded() && self.position.is_some();
@@ -271,11 +289,13 @@ impl Membership {
 
     /// The agreement for a view that no node has joined: the coordinator stays, or else the best candidate follows.
     pub fn agree_without_exchange(&mut self, env: Env<'_>) -> Agreement {
-        let stays = self.coordinator.filter(|node| self.members().contains(node));
+        let incumbent = self.coordinator.filter(|node| self.members().contains(node));
+        let coordinator = incumbent
+            .or_else(|| self.best_candidate(env.cib))
+            .or_else(|| self.active_members().next());
+
         Agreement {
-            coordinator: stays
-                .or_else(|| self.best_candidate(env.cib))
-                .or_else(|| self.active_members().next()),
+            coordinator,
             is_cold_start: false,
             is_adopted: false,
             left: std::mem::take(&mut self.left),
@@ -292,22 +312,30 @@ impl Membership {
         coordinator: Option<NodeId>,
         out: &mut Outbox,
     ) {
+        // Invariant D1: all members name the same coordinator, and only that member coordinates.
         let is_member = |node: &NodeId| view.members.contains(node);
         let coordinator = coordinator
             .filter(|dc| invariant!(is_member(dc), "D1: the coordinator {dc} is not in the view"));
-        if let Some(name) =
-            coordinator.filter(|_| coordinator != self.coordinator).map(|dc| roster.name_of(dc))
+        if coordinator != self.coordinator
+            && let Some(new_coordinator) = coordinator
         {
+            let name = roster.name_of(new_coordinator);
             out.log("dc", &name, "", format!("{name} coordinates"));
         }
         self.coordinator = coordinator;
+
         // No position in a ring is used twice, so equal positions mean equal replicas.
-        let before = self.position.filter(|(ring, _)| *ring == view.ring);
-        self.position = Some((view.ring, before.map_or(0, |(_, applied)| applied + 1)));
+        let applied = match self.position {
+            Some((ring, applied)) if ring == view.ring => applied + 1,
+            _ => 0,
+        };
+        self.position = Some((view.ring, applied));
+
         self.has_quorum = view.quorate;
         if view.quorate {
             self.last_quorate = view.ring.seq;
         }
+
         self.capabilities.enter_sync(view.members.difference(&self.silence.nodes));
         self.phase = Phase::InSync;
     }
@@ -316,7 +344,7 @@ impl Membership {
         self.coordinator = Some(node);
     }
 
-    /// The node list has changed within the view.
+    /// Updates the view after a change of the node list.
     pub fn set_expected_votes(&mut self, votes: u32) {
         if let Some(view) = &mut self.view {
             view.expected_votes = votes;
@@ -330,15 +358,17 @@ impl Membership {
         }
     }
 
+    /// Records, among the held messages, that the ring has skipped some.
     pub fn hold_gap(&mut self) {
         self.held.push(Held::Gap);
     }
 
-    /// What follows a missed message differs between partitions, so a message count no longer identifies a replica.
-    /// This member gets a position that no other node has.
+    /// Gives this member a position that no other node has, by putting a flag and its node ID above the message count.
+    ///
+    /// What follows a missed message differs between partitions, so the count alone no longer identifies a replica.
     pub fn note_gap(&mut self, local: NodeId) {
         if let Some((_, applied)) = &mut self.position {
-            *applied |= 1 << 63 | u64::from(local.0) << 31;
+            *applied |= GAP_FLAG | (u64::from(local.0) << MESSAGE_COUNT_BITS);
         }
     }
 
@@ -350,36 +380,6 @@ impl Membership {
     pub fn set_transfer_sizes(&mut self, sizes: Sizes) {
         self.transfer = transfer::Transfer::with_sizes(sizes);
     }
-}
-
-/// The warnings about members that are awaited or excluded, and about missing quorum.
-pub fn warnings(cx: &Context) -> Vec<Trouble> {
-    let (membership, local) = (&cx.membership, cx.local());
-    let env = Env { now: cx.now.mono, roster: &cx.roster, cib: &cx.cib };
-    let too_large = |node: NodeId| {
-        let is_unreached = membership.is_unreached(node) && membership.is_excluded(node);
-        is_unreached
-            .then(|| transfer::warning(&membership.capabilities, node, &cx.name_of(node)))
-            .map(Trouble::Other)
-    };
-    let mut warnings = Vec::from_iter(membership.waiting_warning(env));
-    warnings.extend(match membership.is_self_excluded() {
-        true if membership.is_silent(local) => Some(Trouble::TooSlow),
-        true => too_large(local).or(Some(Trouble::ForkedHere)),
-        false => too_large(local),
-    });
-
-    let excluded_members = membership.excluded.intersection(membership.members());
-    for &node in excluded_members.filter(|node| **node != local) {
-        warnings.push(too_large(node).unwrap_or_else(|| match membership.is_silent(node) {
-            true => Trouble::Hangs { node: cx.name_of(node) },
-            false => Trouble::Forked { node: cx.name_of(node) },
-        }));
-    }
-    if let Some(view) = cx.view().filter(|view| !view.quorate) {
-        warnings.push(Trouble::NoQuorum { votes: view.votes, expected: view.expected_votes });
-    }
-    warnings
 }
 
 #[cfg(test)]

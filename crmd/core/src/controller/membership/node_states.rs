@@ -1,15 +1,20 @@
-//! What a synchronization and a view mean for the `node_state` elements of the status.
+//! Updates the `node_state` elements of the status after a synchronization, and for each view.
+//!
+//! The main result is each node's [`Standing`]: whether it is a member, has left, is lost, and so on. Every member
+//! computes that by itself, and all must get the same, so the rules depend on what the oldest member supports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use crm_core::model::status::{self, NodeState, Standing};
+use crm_core::model::status::{self, NodeState, Standing, StatusMut};
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::invariant;
 
 use super::{Agreement, Capability, Exchange, agreed_standing, has_outlived_lease};
-use crate::controller::context::StatusWriter;
+use crate::controller::context::{Context, StatusWriter};
 use crate::controller::roster::removed;
 
+/// Merges what the members have reported about themselves into the winning status.
+///
 /// Each node is the authority on its own operation history and transient attributes, so those that a receiver has sent
 /// replace what was known of it. A daemon that has just started has no history, so its node is probed.
 pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
@@ -17,6 +22,7 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
     let names: BTreeMap<NodeId, String> =
         hellos.keys().map(|&node| (node, cx.name_of(node))).collect();
     let is_fresh = |node: &NodeId| hellos.get(node).is_some_and(|hello| hello.position.is_none());
+
     cx.update(|status| {
         for (node, hello) in hellos {
             if is_fresh(node) {
@@ -24,105 +30,210 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
             }
             status.node(node, &names[node]).set_boot(&hello.boot);
         }
-        for (node, sent) in exchange.node_states.iter().filter(|(node, _)| !is_fresh(node)) {
-            if !invariant!(
-                names.contains_key(node),
-                "node {node} has sent its state without a Hello"
-            ) {
+
+        for (node, reported) in &exchange.node_states {
+            if is_fresh(node) {
                 continue;
             }
+            let has_hello = names.contains_key(node);
+            if !invariant!(has_hello, "node {node} has sent its state without a Hello") {
+                continue;
+            }
+
             let mut state = status.node(node, &names[node]);
-            match sent {
-                Some(sent) => state.adopt_contents(NodeState::from_xml(sent)),
+            match reported {
+                Some(reported) => state.adopt_contents(NodeState::from_xml(reported)),
                 None => state.erase_contents(),
             }
         }
+
         // The recorded feature set may be that of the daemon before an upgrade.
-        for (node, hello) in hellos.iter().filter(|(_, hello)| !hello.feature_set.is_empty()) {
-            status.set_transient(&names[node], "#feature-set", Some(&hello.feature_set));
+        for (node, hello) in hellos {
+            if !hello.feature_set.is_empty() {
+                status.set_transient(&names[node], "#feature-set", Some(&hello.feature_set));
+            }
         }
     });
 }
 
-/// Writes quorum, the coordinator and the standing of every node for a view. Returns the nodes that have just left cleanly.
+/// Writes quorum, the coordinator and the standing of every node for a view. Returns the nodes that have just left
+/// cleanly.
 pub fn write_node_states(
     cx: &mut StatusWriter<'_>,
     view: &View,
     agreement: &Agreement,
 ) -> Vec<NodeId> {
+    let rules = StandingRules::new(cx, view, agreement);
+    let nodes: Vec<NodeBeforeView> = nodes_to_write(cx)
+        .into_iter()
+        .map(|(id, name)| NodeBeforeView::new(cx, id, name))
+        .collect();
+
     let mut left = Vec::new();
-    let mut nodes = cx.nodes().clone();
-    // A silent member may be in a node list that only some of the others have. All of them have the CIB.
-    let goes_by_cib = cx.all_support(Capability::Release02);
-    for &node in cx.membership.silent_members().iter().filter(|_| goes_by_cib) {
-        match removed::name_in_cib(cx.document(), node) {
-            Some(name) => _ = nodes.entry(node).or_insert_with(|| name.to_string()),
-            None => _ = nodes.remove(&node),
-        }
-    }
-    let (excluded, silent) =
-        (cx.membership.excluded.clone(), cx.membership.silent_members().clone());
-    let uniform = cx.all_support(Capability::UniformStatus);
-    let is_leased = view.quorate && !cx.is_fencing_enabled() && !cx.lacks_required_fencing();
-    let gone = if is_leased { Standing::Leased } else { Standing::Lost };
-    let has_leases = uniform && cx.relies_on_leases() && !cx.needs_confirmation();
-    let leases_begin =
-        has_leases && view.quorate && status::has_quorum(cx.document()) == Some(false);
-    let marks_leases = has_leases && cx.all_support(Capability::Release04);
-    let before = |(&node, name)| {
-        let standing = agreed_standing(cx, node, Capability::Release03);
-        (node, name, standing, has_outlived_lease(cx, node))
-    };
-    let before: Vec<(NodeId, &String, _, _)> = nodes.iter().map(before).collect();
     cx.update(|status| {
         status.set_quorum(view.quorate);
         status.set_coordinator(agreement.coordinator);
-        for (node, name, before, is_expired) in before {
-            let is_excluded = excluded.contains(&node);
-            let standing = match before {
-                None if uniform && silent.contains(&node) => {
-                    // All daemons that knew what it runs have restarted.
-                    status.set_standing(node, name, Standing::Member);
-                    gone
-                }
-                // It has acted on its own since it was last seen, and takes no orders.
-                None | Some(Standing::Left | Standing::Pending)
-                    if agreement.active_forks.contains(&node) =>
-                {
-                    status.set_standing(node, name, Standing::Member);
-                    gone
-                }
-                // Its lease had expired before it reappeared.
-                Some(Standing::Lost) if uniform && is_excluded && is_expired => {
-                    continue;
-                }
-                // It takes no orders, so its resources cannot be stopped.
-                Some(Standing::Member | Standing::Lost | Standing::Leased) if is_excluded => gone,
-                // Its supervisor keeps its resources running for the announced time.
-                Some(Standing::Away) if uniform && is_excluded => continue,
-                _ if is_excluded => Standing::Pending,
-                Some(Standing::Away) if agreement.same_daemon.contains(&node) => continue,
-                _ if view.members.contains(&node) => Standing::Member,
-                Some(Standing::Member | Standing::Pending) if agreement.left.contains(&node) => {
-                    left.push(node);
-                    Standing::Left
-                }
-                Some(Standing::Member) => gone,
-                Some(Standing::Pending) => Standing::Lost,
-                Some(Standing::Leased) if !view.quorate => Standing::Lost,
-                // It was lost while there was no quorum.
-                Some(Standing::Lost) if leases_begin && !is_expired => Standing::Leased,
-                _ => continue,
-            };
-            status.set_standing(node, name, standing);
-            let is_newly_gone = matches!(standing, Standing::Lost | Standing::Leased)
-                && before != Some(Standing::Lost)
-                && status::is_expected(status.document(), node);
-            if marks_leases && is_newly_gone {
-                // It may not have been probed yet. Without a history, its lease would count as expired.
-                status.node(node, name).assume_history();
+
+        for node in &nodes {
+            if rules.write_standing(status, node) == Some(Standing::Left) {
+                left.push(node.id);
             }
         }
     });
     left
+}
+
+/// The nodes whose standing is written, with their names.
+fn nodes_to_write(cx: &Context) -> BTreeMap<NodeId, String> {
+    let mut nodes = cx.nodes().clone();
+    if !cx.all_support(Capability::Release02) {
+        return nodes;
+    }
+
+    // A silent member may be in a node list that only some of the others have. All of them have the same CIB, so the
+    // CIB decides whether it counts.
+    for &node in cx.membership.silent_members() {
+        if let Some(name) = removed::name_in_cib(cx.document(), node) {
+            nodes.entry(node).or_insert_with(|| name.to_string());
+        } else {
+            nodes.remove(&node);
+        }
+    }
+    nodes
+}
+
+/// What the status shows of a node before the view is written.
+struct NodeBeforeView {
+    id: NodeId,
+    name: String,
+    standing: Option<Standing>,
+    is_lease_expired: bool,
+}
+
+impl NodeBeforeView {
+    fn new(cx: &Context, id: NodeId, name: String) -> NodeBeforeView {
+        NodeBeforeView {
+            id,
+            name,
+            standing: agreed_standing(cx, id, Capability::Release03),
+            is_lease_expired: has_outlived_lease(cx, id),
+        }
+    }
+}
+
+/// The facts about a view from which each node's new standing follows.
+struct StandingRules<'a> {
+    view: &'a View,
+    agreement: &'a Agreement,
+    excluded: BTreeSet<NodeId>,
+    silent: BTreeSet<NodeId>,
+    /// All members support [`Capability::UniformStatus`].
+    is_status_uniform: bool,
+    /// The standing of a node that may run resources and takes no orders: `Leased` if it is recovered when its lease
+    /// expires, and otherwise `Lost`.
+    unreachable: Standing,
+    /// This view regains quorum, which starts the leases of the nodes that were lost without it.
+    starts_leases: bool,
+    /// A node that becomes unreachable gets an empty operation history if it has none.
+    assumes_history: bool,
+}
+
+impl<'a> StandingRules<'a> {
+    fn new(cx: &Context, view: &'a View, agreement: &'a Agreement) -> StandingRules<'a> {
+        let is_status_uniform = cx.all_support(Capability::UniformStatus);
+        let is_leased = view.quorate && !cx.is_fencing_enabled() && !cx.lacks_required_fencing();
+        let has_leases = is_status_uniform && cx.relies_on_leases() && !cx.needs_confirmation();
+        let starts_leases =
+            has_leases && view.quorate && status::has_quorum(cx.document()) == Some(false);
+
+        StandingRules {
+            view,
+            agreement,
+            excluded: cx.membership.excluded.clone(),
+            silent: cx.membership.silent_members().clone(),
+            is_status_uniform,
+            unreachable: if is_leased { Standing::Leased } else { Standing::Lost },
+            starts_leases,
+            assumes_history: has_leases && cx.all_support(Capability::Release04),
+        }
+    }
+
+    /// Writes the new standing of a node, and returns it. Returns none if the node's state stays as it is.
+    fn write_standing(
+        &self,
+        status: &mut StatusMut<'_>,
+        node: &NodeBeforeView,
+    ) -> Option<Standing> {
+        let standing = if self.may_run_unknown_resources(node) {
+            // It is recorded as a member first, so that it is treated like a member that has been lost.
+            status.set_standing(node.id, &node.name, Standing::Member);
+            self.unreachable
+        } else if self.excluded.contains(&node.id) {
+            self.standing_if_excluded(node)?
+        } else {
+            self.standing_if_not_excluded(node)?
+        };
+        status.set_standing(node.id, &node.name, standing);
+
+        let is_newly_unreachable = matches!(standing, Standing::Lost | Standing::Leased)
+            && node.standing != Some(Standing::Lost)
+            && status::is_expected(status.document(), node.id);
+        if self.assumes_history && is_newly_unreachable {
+            // The node may not have been probed yet. Without a history, its lease would count as expired.
+            status.node(node.id, &node.name).assume_history();
+        }
+        Some(standing)
+    }
+
+    /// Whether a node that takes no orders may run resources, although the status does not show it as a member.
+    fn may_run_unknown_resources(&self, node: &NodeBeforeView) -> bool {
+        // All daemons that knew what this node runs have restarted.
+        let is_unknown_and_silent =
+            node.standing.is_none() && self.is_status_uniform && self.silent.contains(&node.id);
+
+        // The node has acted on its own since it was last seen.
+        let is_active_fork =
+            matches!(node.standing, None | Some(Standing::Left | Standing::Pending))
+                && self.agreement.active_forks.contains(&node.id);
+
+        is_unknown_and_silent || is_active_fork
+    }
+
+    /// The new standing of an excluded node; none if its state stays as it is.
+    fn standing_if_excluded(&self, node: &NodeBeforeView) -> Option<Standing> {
+        match node.standing {
+            // Its lease had expired before it reappeared.
+            Some(Standing::Lost) if self.is_status_uniform && node.is_lease_expired => None,
+            // It takes no orders, so its resources cannot be stopped.
+            Some(Standing::Member | Standing::Lost | Standing::Leased) => Some(self.unreachable),
+            // Its supervisor keeps its resources running for the announced time.
+            Some(Standing::Away) if self.is_status_uniform => None,
+            _ => Some(Standing::Pending),
+        }
+    }
+
+    /// The new standing of an active member or an absent node; none if its state stays as it is.
+    fn standing_if_not_excluded(&self, node: &NodeBeforeView) -> Option<Standing> {
+        let is_still_restarting =
+            node.standing == Some(Standing::Away) && self.agreement.same_daemon.contains(&node.id);
+        if is_still_restarting {
+            return None;
+        }
+        if self.view.members.contains(&node.id) {
+            return Some(Standing::Member);
+        }
+
+        let has_left_cleanly = self.agreement.left.contains(&node.id);
+        match node.standing? {
+            Standing::Member | Standing::Pending if has_left_cleanly => Some(Standing::Left),
+            Standing::Member => Some(self.unreachable),
+            Standing::Pending => Some(Standing::Lost),
+            Standing::Leased if !self.view.quorate => Some(Standing::Lost),
+            // It was lost while there was no quorum.
+            Standing::Lost if self.starts_leases && !node.is_lease_expired => {
+                Some(Standing::Leased)
+            }
+            _ => None,
+        }
+    }
 }

@@ -1,6 +1,7 @@
-//! How releases up to 0.4 choose the winning replica. All members follow them while one of those releases is a member.
+//! How releases up to 0.4 choose the winning replica. All members use these rules while one runs such a release.
 //!
-//! They merge only provisional commits, and exclude a member with an acknowledged commit that the winner lacks.
+//! Those releases merge only provisional commits, and exclude a member with an acknowledged commit that the winner
+//! lacks. An *era* corresponds to a term in Raft, and a [`Claim`] is what a member reports about its replica.
 
 use std::collections::BTreeMap;
 
@@ -10,76 +11,112 @@ use crm_messaging::proto::peer::Hello;
 
 use super::capabilities;
 use crate::controller::cib::replica::{Chain, links_from_wire};
-use crate::replication::{Claim as Copy, Head, NO_ERA, best};
+use crate::replication::{Claim, Head, NO_ERA, best};
 
-/// How replicas are ranked without eras: by the latest quorum, then by the newest configuration.
-type Claim = (u64, Version);
-
-fn claim(hello: &Hello) -> Claim {
-    let newest = links_from_wire(&hello.links).next().map_or(Version::default(), |(v, _)| v);
-    (hello.last_quorate, newest)
+/// How a replica ranks without eras: by its latest quorum, then by its newest configuration.
+fn rank_without_eras(hello: &Hello) -> (u64, Version) {
+    let newest_link = links_from_wire(&hello.links).next();
+    let newest_version = newest_link.map_or(Version::default(), |(version, _)| version);
+    (hello.last_quorate, newest_version)
 }
 
-/// The member whose replica wins.
-///
-/// If a member does not support eras, or there has been no era yet, that is the best [`Claim`], and among equal ones
-/// the lowest node's.
+/// Whether any member has been in an era.
+pub(super) fn has_era(claims: &BTreeMap<NodeId, Claim>) -> bool {
+    claims.values().any(|claim| claim.mark.era != NO_ERA)
+}
+
+/// The member whose replica wins. `claims` is none if some member does not support eras.
 pub(super) fn winner(
     hellos: &BTreeMap<NodeId, Hello>,
-    copies: Option<&BTreeMap<NodeId, Copy>>,
+    claims: Option<&BTreeMap<NodeId, Claim>>,
 ) -> Option<NodeId> {
-    if let Some(copies) = copies.filter(|c| c.values().any(|copy| copy.mark.era != NO_ERA)) {
-        let newest = best(copies)?;
-        let rival = || lone_rival(copies, newest).or_else(|| active_rival(copies, newest));
-        let all_agree = hellos.values().all(capabilities::is_release_03);
-        return Some(all_agree.then(rival).flatten().unwrap_or(newest));
+    let Some(claims) = claims.filter(|claims| has_era(claims)) else {
+        return winner_without_eras(hellos);
+    };
+
+    let newest = best(claims)?;
+    if !hellos.values().all(capabilities::is_release_03) {
+        return Some(newest);
     }
-    let best = hellos.values().map(claim).max();
-    hellos.iter().find(|(_, h)| Some(claim(h)) == best).map(|(&node, _)| node)
+
+    let rival = lone_rival(claims, newest).or_else(|| active_rival(claims, newest));
+    Some(rival.unwrap_or(newest))
 }
 
-/// The member that wins instead of `newest`, if it has continued alone, and has acknowledged commits that `newest` lacks as
-/// well as all that any other member has acknowledged. The nodes that were confirmed as off have then started without
-/// reaching it, and have opened an era but changed nothing.
-fn lone_rival(copies: &BTreeMap<NodeId, Copy>, newest: NodeId) -> Option<NodeId> {
-    let newest = Some(&copies[&newest]).filter(|copy| !copy.mark.alone)?;
-    let has_all = |copy: &Copy| {
-        let mut acknowledged = copies.values().map(|other| other.mark.acknowledged);
-        acknowledged.all(|head| head == Head::default() || copy.log.contains(&head))
-    };
-    let mut rivals = copies.clone();
-    rivals.retain(|_, copy| copy.mark.is_last() && newest.excludes(copy) && has_all(copy));
+/// The member with the best rank, and among equals the one with the lowest ID.
+fn winner_without_eras(hellos: &BTreeMap<NodeId, Hello>) -> Option<NodeId> {
+    let best_rank = hellos.values().map(rank_without_eras).max()?;
+    hellos.iter().find(|(_, hello)| rank_without_eras(hello) == best_rank).map(|(&node, _)| node)
+}
+
+/// A member that wins instead of `newest` because it has continued alone.
+///
+/// It must have acknowledged commits that `newest` lacks, and also every commit that another member has acknowledged.
+/// That happens if the nodes that were confirmed as off have started without reaching it, and have opened an era but
+/// changed nothing.
+fn lone_rival(claims: &BTreeMap<NodeId, Claim>, newest: NodeId) -> Option<NodeId> {
+    let newest_claim = &claims[&newest];
+    if newest_claim.mark.alone {
+        return None;
+    }
+
+    let mut rivals = claims.clone();
+    rivals.retain(|_, rival| {
+        rival.mark.is_last() && newest_claim.excludes(rival) && has_all_acknowledged(rival, claims)
+    });
     best(&rivals)
 }
 
-/// The member that wins instead of `newest`, if that one has just started and lacks a commit that the running cluster has
-/// acknowledged. An operator has then continued without it, and its era says only how often it had formed a ring.
-fn active_rival(copies: &BTreeMap<NodeId, Copy>, newest: NodeId) -> Option<NodeId> {
-    let mut active = copies.clone();
-    active.retain(|_, copy| copy.preference > 0);
-    let rival = best(&active)?;
-    copies[&newest].excludes(&copies[&rival]).then_some(rival)
+/// Whether the log of `claim` contains the newest acknowledged commit of every member.
+fn has_all_acknowledged(claim: &Claim, claims: &BTreeMap<NodeId, Claim>) -> bool {
+    claims
+        .values()
+        .map(|other| other.mark.acknowledged)
+        .all(|head| head == Head::default() || claim.log.contains(&head))
 }
 
-/// Whether `other` has commits that the winner's history excludes, by the rule from before eras.
+/// A member of the running cluster that wins instead of `newest`.
 ///
-/// A tail that only `other` has was never acknowledged, if the winner has been with the quorum: an
-/// acknowledged commit would be there too. It may then be dropped: any length if the winner simply
-/// lacks it, one commit if the winner has something else in its place. More than that is a fork.
-/// What the winner cannot know any more (older than its links) is believed.
-pub(super) fn forked(winner: &Hello, other: &Hello) -> bool {
-    let ours: BTreeMap<Version, Chain> = links_from_wire(&winner.links).collect();
-    let theirs: Vec<_> = links_from_wire(&other.links).collect();
-    let Some(&(newest, chain)) = theirs.first() else { return false };
-    if newest == Version::default() && chain == Chain::default() {
+/// That applies if `newest` has just started, and lacks a commit that the running cluster has acknowledged. An
+/// administrator has then continued without `newest`, whose later era shows only how often it had formed a ring.
+fn active_rival(claims: &BTreeMap<NodeId, Claim>, newest: NodeId) -> Option<NodeId> {
+    // The preference is the last ring with quorum, which is 0 for a daemon that has just started.
+    let mut running = claims.clone();
+    running.retain(|_, claim| claim.preference > 0);
+
+    let rival = best(&running)?;
+    claims[&newest].excludes(&claims[&rival]).then_some(rival)
+}
+
+/// Whether `other` has commits that conflict with the winner's history, by the rule from before eras.
+///
+/// The *tail* is the commits that `other` has after the last common one. If the winner has had quorum, the tail was
+/// never acknowledged, because the winner would have it too. It may then be dropped: at any length if the winner has
+/// nothing after the common commit, and otherwise only if it is a single commit. Anything else is a fork.
+pub(super) fn is_forked(winner: &Hello, other: &Hello) -> bool {
+    let winner_links: BTreeMap<Version, Chain> = links_from_wire(&winner.links).collect();
+    // Newest first.
+    let other_links: Vec<(Version, Chain)> = links_from_wire(&other.links).collect();
+
+    let Some(&(other_version, other_chain)) = other_links.first() else { return false };
+    let has_no_commits = other_version == Version::default() && other_chain == Chain::default();
+    if has_no_commits {
         return false;
     }
-    match theirs.iter().position(|(v, c)| ours.get(v) == Some(c)) {
-        Some(0) => false,
-        Some(tail) => {
-            let lacks = ours.last_key_value().map(|(v, _)| *v) == Some(theirs[tail].0);
-            winner.last_quorate == 0 || !(lacks || tail == 1)
-        }
-        None => ours.first_key_value().is_none_or(|(oldest, _)| newest >= *oldest),
+
+    let last_common =
+        other_links.iter().position(|(version, chain)| winner_links.get(version) == Some(chain));
+    let Some(tail_length) = last_common else {
+        // A history that is older than all of the winner's links cannot be checked, and is trusted.
+        return winner_links.first_key_value().is_none_or(|(oldest, _)| other_version >= *oldest);
+    };
+    if tail_length == 0 {
+        return false;
     }
+
+    let (common_version, _) = other_links[tail_length];
+    let winner_version = winner_links.last_key_value().map(|(version, _)| *version);
+    let is_tail_droppable = winner_version == Some(common_version) || tail_length == 1;
+    let winner_has_had_quorum = winner.last_quorate != 0;
+    !(winner_has_had_quorum && is_tail_droppable)
 }

@@ -1,8 +1,10 @@
-//! Whose replica wins after a node has joined, and who coordinates.
+//! Decides whose replica wins after a node has joined, and which member coordinates.
 //!
 //! Each member reports the position of its replica in a [`Hello`]. From the same set of them, every member computes the
-//! same [`Resolution`]. If all positions are equal, nothing more is needed. Otherwise one holder sends its replica, and
-//! the receivers send what only they know: their own operation history and transient attributes.
+//! same [`Resolution`]. The *holders* already have the winning replica, and the *receivers* adopt it.
+//!
+//! If all positions are equal, nothing more is needed. Otherwise the first holder sends its replica, and the receivers
+//! send what only they know: their own operation history and transient attributes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +14,7 @@ use crm_messaging::proto::peer::{Hello, Position};
 use super::{capabilities, older_releases};
 use crate::controller::cib::replica::{head, links_from_wire, mark_from_wire};
 use crate::controller::wire::activity_of;
-use crate::replication::{self, Claim as Copy, Mark, NO_ERA};
+use crate::replication::{self, Claim, Mark};
 
 /// What the members of a view conclude from each other's [`Hello`]s.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,101 +34,167 @@ pub struct Resolution {
 }
 
 impl Resolution {
+    /// Whether a member is the one that merges the branches and sends the winning replica.
+    pub(super) fn is_first_holder(&self, node: NodeId) -> bool {
+        self.holders.first() == Some(&node)
+    }
+
     /// Whether a member replaces its replica by the one that the first holder sends. After a merge, all do.
     pub fn adopts(&self, node: NodeId) -> bool {
         self.receivers.contains(&node) || !self.branches.is_empty()
     }
 }
 
-/// What the members that support eras report about their copies.
-pub fn claims(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Copy> {
-    let all_merge = hellos.values().all(capabilities::is_release_04);
-    let copy = |hello: &Hello| {
-        let mark = mark_from_wire(hello.copy.as_ref()?);
-        Some(Copy {
-            mark: if all_merge { mark } else { Mark { branch: None, provisional: None, ..mark } },
+/// What the members that support eras report about their replicas.
+pub fn claims(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Claim> {
+    let all_know_provisional_commits = hellos.values().all(capabilities::is_release_04);
+
+    let mut claims = BTreeMap::new();
+    for (&node, hello) in hellos {
+        let Some(wire_mark) = &hello.copy else { continue };
+        let mut mark = mark_from_wire(wire_mark);
+        if !all_know_provisional_commits {
+            mark = Mark { branch: None, provisional: None, ..mark };
+        }
+
+        let claim = Claim {
+            mark,
             log: links_from_wire(&hello.links).map(head).collect(),
             preference: hello.last_quorate,
-            excluded: hello.excluded.iter().map(|&node| NodeId(node)).collect(),
+            excluded: hello.excluded.iter().map(|&id| NodeId(id)).collect(),
             activity: activity_of(hello),
-        })
-    };
-    hellos.iter().filter_map(|(node, hello)| Some((*node, copy(hello)?))).collect()
+        };
+        claims.insert(node, claim);
+    }
+    claims
 }
 
-/// Decides whose replica wins, and whose commits are merged into it.
+/// Decides whose replica wins, whose commits are merged into it, and which member coordinates.
 pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
-    let copies = Some(claims(hellos)).filter(|copies| copies.len() == hellos.len());
-    let has_era =
-        |copies: &&BTreeMap<NodeId, Copy>| copies.values().any(|copy| copy.mark.era != NO_ERA);
-    let all_merge = hellos.values().all(capabilities::is_release_05);
-    let first = match copies.as_ref().filter(has_era) {
-        Some(copies) if all_merge => replication::winner(copies),
-        _ => older_releases::winner(hellos, copies.as_ref()),
-    };
-    let Some((first, winner)) = first.and_then(|n| Some((n, hellos.get(&n)?))) else {
-        return Resolution {
-            holders: BTreeSet::new(),
-            receivers: BTreeSet::new(),
-            branches: BTreeSet::new(),
-            excluded: BTreeSet::new(),
-            coordinator: None,
-            is_cold_start: true,
-        };
-    };
     let mut resolution = Resolution {
-        holders: BTreeSet::from([first]),
+        holders: BTreeSet::new(),
         receivers: BTreeSet::new(),
         branches: BTreeSet::new(),
         excluded: BTreeSet::new(),
         coordinator: None,
-        is_cold_start: hellos.values().all(|h| h.last_quorate == 0),
+        is_cold_start: true,
     };
-    for (&node, hello) in hellos.iter().filter(|(n, _)| **n != first) {
-        if same_position(winner.position.as_ref(), hello.position.as_ref()) {
+
+    let comparison = Comparison::new(hellos);
+    let Some(winner) = comparison.winner() else { return resolution };
+    let Some(winner_hello) = hellos.get(&winner) else { return resolution };
+
+    for (&node, hello) in hellos {
+        if node == winner || same_position(winner_hello.position.as_ref(), hello.position.as_ref())
+        {
             resolution.holders.insert(node);
             continue;
         }
 
-        let (is_excluded, is_merged) = match &copies {
-            Some(copies) if all_merge => (false, replication::has_to_merge(copies, first, node)),
-            Some(copies) => {
-                (copies[&first].excludes(&copies[&node]), copies[&first].must_merge(&copies[&node]))
+        match comparison.treatment(winner, node) {
+            Treatment::Replace => {
+                resolution.receivers.insert(node);
             }
-            None => (older_releases::forked(winner, hello), false),
-        };
-        if is_excluded {
-            resolution.excluded.insert(node);
-        } else {
-            resolution.receivers.insert(node);
-            resolution.branches.extend(is_merged.then_some(node));
+            Treatment::Merge => {
+                resolution.receivers.insert(node);
+                resolution.branches.insert(node);
+            }
+            Treatment::Exclude => {
+                resolution.excluded.insert(node);
+            }
         }
     }
 
-    // Such a node may lose power at any moment, and does not know of the order. Older releases do not consider this.
-    let is_being_fenced = |node: &NodeId| {
-        all_merge && hellos.values().any(|hello| hello.fence_targets.contains(&node.0))
-    };
-    let able = |node: &NodeId| {
-        hellos.get(node).is_some_and(|hello| hello.storage_ok && !hello.leaving)
-            && !is_being_fenced(node)
-    };
-    let kept = NodeId(winner.coordinator);
-    resolution.coordinator = if resolution.holders.contains(&kept) && able(&kept) {
-        Some(kept)
-    } else {
-        let mut by_rank = resolution.holders.iter().chain(&resolution.receivers);
-        by_rank
-            .clone()
-            .find(|n| able(n))
-            .or_else(|| by_rank.find(|n| hellos.contains_key(n)))
-            .copied()
-    };
+    let incumbent = NodeId(winner_hello.coordinator);
+    resolution.coordinator = comparison.choose_coordinator(&resolution, incumbent);
+    resolution.is_cold_start = hellos.values().all(|hello| hello.last_quorate == 0);
     resolution
 }
 
-fn same_position(a: Option<&Position>, b: Option<&Position>) -> bool {
-    matches!((a, b), (Some(a), Some(b)) if a == b)
+/// What happens to a replica that differs from the winning one.
+enum Treatment {
+    /// The winning replica replaces it.
+    Replace,
+    /// Its own commits are merged into the winning replica, which then replaces it.
+    Merge,
+    /// Its commits can be neither dropped nor merged, so its member is excluded.
+    Exclude,
+}
+
+/// The members' reports, compared by the rules that the oldest release among them knows.
+struct Comparison<'a> {
+    hellos: &'a BTreeMap<NodeId, Hello>,
+    /// None if some member does not support eras.
+    claims: Option<BTreeMap<NodeId, Claim>>,
+    /// No member runs release 0.4 or older.
+    all_release_05: bool,
+}
+
+impl<'a> Comparison<'a> {
+    fn new(hellos: &'a BTreeMap<NodeId, Hello>) -> Comparison<'a> {
+        let claims = claims(hellos);
+        let all_support_eras = claims.len() == hellos.len();
+        Comparison {
+            hellos,
+            claims: all_support_eras.then_some(claims),
+            all_release_05: hellos.values().all(capabilities::is_release_05),
+        }
+    }
+
+    /// The member whose replica wins.
+    fn winner(&self) -> Option<NodeId> {
+        match &self.claims {
+            Some(claims) if self.all_release_05 && older_releases::has_era(claims) => {
+                replication::winner(claims)
+            }
+            claims => older_releases::winner(self.hellos, claims.as_ref()),
+        }
+    }
+
+    /// What happens to the replica of `node`, which differs from that of `winner`.
+    fn treatment(&self, winner: NodeId, node: NodeId) -> Treatment {
+        let Some(claims) = &self.claims else {
+            let is_forked = older_releases::is_forked(&self.hellos[&winner], &self.hellos[&node]);
+            return if is_forked { Treatment::Exclude } else { Treatment::Replace };
+        };
+
+        let must_merge = if self.all_release_05 {
+            replication::has_to_merge(claims, winner, node)
+        } else if claims[&winner].excludes(&claims[&node]) {
+            return Treatment::Exclude;
+        } else {
+            claims[&winner].must_merge(&claims[&node])
+        };
+        if must_merge { Treatment::Merge } else { Treatment::Replace }
+    }
+
+    /// The `incumbent` stays if it is a holder and can coordinate. Otherwise the first member that can coordinate
+    /// follows, holders before receivers. If none can, the first of them coordinates anyway.
+    fn choose_coordinator(&self, resolution: &Resolution, incumbent: NodeId) -> Option<NodeId> {
+        if resolution.holders.contains(&incumbent) && self.can_coordinate(incumbent) {
+            return Some(incumbent);
+        }
+
+        let candidates = || resolution.holders.iter().chain(&resolution.receivers).copied();
+        candidates().find(|&node| self.can_coordinate(node)).or_else(|| candidates().next())
+    }
+
+    fn can_coordinate(&self, node: NodeId) -> bool {
+        let Some(hello) = self.hellos.get(&node) else { return false };
+        hello.storage_ok && !hello.leaving && !self.is_being_fenced(node)
+    }
+
+    /// Whether a member is running a fence agent against `node`, which may lose power at any moment and does not know
+    /// of the order. Older releases do not consider this.
+    fn is_being_fenced(&self, node: NodeId) -> bool {
+        self.all_release_05
+            && self.hellos.values().any(|hello| hello.fence_targets.contains(&node.0))
+    }
+}
+
+/// Whether both positions are known and equal.
+fn same_position(first: Option<&Position>, second: Option<&Position>) -> bool {
+    first.is_some() && first == second
 }
 
 #[cfg(test)]

@@ -1,9 +1,11 @@
 //! Members that stay silent during a synchronization.
 //!
 //! Nothing is planned while members synchronize, so one hung daemon would block them all. After a timeout the others
-//! continue without it. All must decide the same, so the decision follows from the message order: one member names the
-//! nodes that it is missing ([`Silent`]), and those that have sent nothing up to that position are excluded. Their
-//! resources are treated like those of a lost node. When one of them speaks again, all synchronize anew.
+//! continue without it.
+//!
+//! All members must decide the same, so the decision follows from the message order: one member broadcasts the nodes
+//! that it is missing ([`Silent`]), and those that have sent nothing up to that message are excluded. Their resources
+//! are treated like those of a lost node. When an excluded member sends a `Hello`, all members synchronize again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,63 +23,74 @@ use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::wire::ring_to_wire;
 
-/// A shorter wait causes no warning.
+/// How long a synchronization may wait for a member before that is reported as a problem.
 const WARN_AFTER: Duration = Duration::from_secs(2);
-/// How often a member names the missing nodes again.
+/// The interval at which a member repeats its [`Silent`] message.
 const RETRY: Duration = Duration::from_secs(10);
 
+/// The timeout of the current phase of a synchronization, and the members that have exceeded it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Silence {
     /// Members that are excluded for their silence.
     pub(super) nodes: BTreeSet<NodeId>,
+    /// When the timeout was last restarted.
     waiting_since: Duration,
-    /// When this member names the nodes that it is missing.
+    /// When this member broadcasts the nodes that it is missing.
     pub(super) deadline: Option<Duration>,
 }
 
 impl Membership {
+    /// Starts the timeout of the current phase from the beginning.
     pub(super) fn restart_timeout(&mut self, env: Env<'_>) {
         let properties = Properties::in_force(env.cib.replica().cib());
-        let timeout = match self.phase {
+        let mut timeout = match self.phase {
             Phase::Exchange(_) => properties.finalization_timeout(),
             _ => properties.integration_timeout(),
         };
-        let limit = properties.node_pending_timeout();
+        if let Some(limit) = properties.node_pending_timeout() {
+            timeout = timeout.min(limit);
+        }
+
         self.silence.waiting_since = env.now;
-        self.silence.deadline = Some(env.now + limit.map_or(timeout, |limit| timeout.min(limit)));
+        self.silence.deadline = Some(env.now + timeout);
     }
 
-    /// Members that have not sent what the current phase needs, except those that nobody waits for.
+    /// The members for which the current phase is still waiting.
     pub(super) fn missing(&self) -> BTreeSet<NodeId> {
         match &self.phase {
-            Phase::Hellos(hellos) => {
-                let without: BTreeSet<u32> =
-                    hellos.values().flat_map(|hello| &hello.without).copied().collect();
-                let is_awaited =
-                    |node: &NodeId| !without.contains(&node.0) && !self.is_silent(*node);
-                self.members()
-                    .iter()
-                    .filter(|node| !hellos.contains_key(node))
-                    .copied()
-                    .filter(is_awaited)
-                    .collect()
-            }
+            Phase::Hellos(hellos) => self.missing_hellos(hellos),
             Phase::Exchange(exchange) => exchange.missing(),
             Phase::Starting | Phase::InSync | Phase::Excluded => BTreeSet::new(),
         }
     }
 
-    /// Names the missing members once the timeout has expired.
+    /// The members that have sent no `Hello`, except those that some member has already excluded for their silence.
+    fn missing_hellos(&self, hellos: &BTreeMap<NodeId, Hello>) -> BTreeSet<NodeId> {
+        let reported_silent: BTreeSet<u32> =
+            hellos.values().flat_map(|hello| &hello.without).copied().collect();
+
+        self.members()
+            .iter()
+            .copied()
+            .filter(|node| !hellos.contains_key(node))
+            .filter(|node| !reported_silent.contains(&node.0) && !self.is_silent(*node))
+            .collect()
+    }
+
+    /// Broadcasts the missing members once the timeout has expired.
     pub fn check_timeout(&mut self, env: Env<'_>, out: &mut Outbox) {
-        if self.silence.deadline.take_if(|deadline| env.now >= *deadline).is_none() {
+        let has_expired = self.silence.deadline.take_if(|deadline| env.now >= *deadline).is_some();
+        if !has_expired {
             return;
         }
         let missing = self.missing();
         if missing.is_empty() {
             return;
         }
-        // In case the others cannot continue now, or the message is lost.
+
+        // Retry later, in case the others cannot continue yet, or the message is lost.
         self.silence.deadline = Some(env.now + RETRY);
+
         if !missing.contains(&env.roster.local()) && self.can_continue_without(env, &missing) {
             out.send(Body::Silent(Silent {
                 ring: Some(ring_to_wire(self.ring())),
@@ -94,50 +107,56 @@ impl Membership {
             Phase::Exchange(exchange) => &exchange.hellos,
             _ => return false,
         };
+
         let votes = env.roster.votes(hellos.keys().filter(|node| !missing.contains(node)));
-        let is_enough = env.roster.is_two_node(self.view()) || votes > env.cib.total_votes() / 2;
+        let has_enough_votes =
+            env.roster.is_two_node(self.view()) || votes > env.cib.total_votes() / 2;
         let is_quorate = self.view().is_some_and(|view| view.quorate);
-        is_quorate && is_enough && hellos.values().all(|hello| hello.copy.is_some())
+        let all_understand_silent = hellos.values().all(|hello| hello.copy.is_some());
+        is_quorate && has_enough_votes && all_understand_silent
     }
 
-    /// A member's timeout has expired: excludes the named nodes that are still silent.
+    /// Handles the expiry of some member's timeout: excludes the nodes that it lists, if they are still silent.
     pub(super) fn on_silent(&mut self, env: Env<'_>, silent: &Silent, out: &mut Outbox) {
+        // The message applies only to the phase in which it was sent.
         let mut hellos = match (&self.phase, silent.exchanging) {
             (Phase::Hellos(hellos), false) => hellos.clone(),
             (Phase::Exchange(exchange), true) => exchange.hellos.clone(),
             _ => return,
         };
-        let mut nodes = self.missing();
-        nodes.retain(|node| silent.nodes.contains(&node.0));
-        if nodes.is_empty() {
+
+        let mut still_silent = self.missing();
+        still_silent.retain(|node| silent.nodes.contains(&node.0));
+        if still_silent.is_empty() {
             return;
         }
-        for node in &nodes {
-            let name = env.roster.name_of(*node);
-            let text = format!(
-                "{name} does not synchronize with the cluster: the other nodes continue without it"
-            );
-            let id = out.record(Entry::new(Code::Unresponsive, &name, text));
-            out.recorder.note_view_event(id);
+
+        for &node in &still_silent {
+            log_exclusion(&env.roster.name_of(node), out);
         }
-        self.silence.nodes.extend(&nodes);
-        if nodes.contains(&env.roster.local()) {
+        self.silence.nodes.extend(&still_silent);
+
+        if still_silent.contains(&env.roster.local()) {
+            // The others continue without this member. A new `Hello` gets it readmitted.
             self.held.clear();
             self.excluded.insert(env.roster.local());
             self.phase = Phase::Excluded;
             out.raise(Event::HelloDue);
         } else if silent.exchanging {
-            hellos.retain(|node, _| !nodes.contains(node));
+            // The silent members may be holders or receivers, so the resolution is computed again without them.
+            hellos.retain(|node, _| !still_silent.contains(node));
             out.raise(Event::HellosComplete(hellos));
         } else {
             self.check_hellos(out);
         }
     }
 
-    /// An excluded member has sent a `Hello`. All members see it at the same position, the sender included.
+    /// Synchronizes again, because a member that was excluded for its silence has sent a `Hello`. All members see that
+    /// at the same position, the sender included.
     pub(super) fn readmit(&mut self, env: Env<'_>, from: NodeId, hello: Hello, out: &mut Outbox) {
         self.silence.nodes.remove(&from);
         out.raise(Event::Readmitted(from));
+
         self.enter_phase(env, Phase::Hellos(BTreeMap::from([(from, hello)])));
         if from != env.roster.local() {
             out.raise(Event::HelloDue);
@@ -151,10 +170,20 @@ impl Membership {
         if missing.is_empty() || env.now < self.silence.waiting_since + WARN_AFTER {
             return None;
         }
+
         let nodes = env.roster.names(&missing);
-        Some(match self.can_continue_without(env, &missing) {
-            true => Trouble::WaitingForDaemon { nodes },
-            false => Trouble::NeedsDaemon { nodes },
-        })
+        if self.can_continue_without(env, &missing) {
+            Some(Trouble::WaitingForDaemon { nodes })
+        } else {
+            Some(Trouble::NeedsDaemon { nodes })
+        }
     }
+}
+
+fn log_exclusion(name: &str, out: &mut Outbox) {
+    let text = format!(
+        "{name} does not synchronize with the cluster: the other nodes continue without it"
+    );
+    let id = out.record(Entry::new(Code::Unresponsive, name, text));
+    out.recorder.note_view_event(id);
 }

@@ -1,4 +1,10 @@
 //! Synchronization: collecting the `Hello`s, and exchanging state if the replicas differ.
+//!
+//! 1. Every member broadcasts a [`Hello`]. From these, each computes the same [`Resolution`]: the *holders* have the
+//!    winning replica, and the *receivers* adopt it.
+//! 2. Each receiver broadcasts a [`Rejoin`] with what only it knows. If its commits have to be merged, that includes
+//!    its configuration, which is called a *branch*.
+//! 3. The first holder broadcasts the winning replica as a [`State`]: at once, or after it has merged all branches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +12,7 @@ use crm_core::cib::{Element, parse};
 use crm_core::model::status::{self, NodeState};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
-use crm_messaging::proto::peer::{Hello, Rejoin, Secret, State};
+use crm_messaging::proto::peer::{Hello, Part, Rejoin, Secret, State};
 
 use super::resolution::{Resolution, resolve};
 use super::transfer::Sending;
@@ -16,7 +22,7 @@ use crate::controller::outbox::Outbox;
 use crate::controller::replica::Replica;
 use crate::controller::wire::ring_from_wire;
 
-/// Messages that are held during a synchronization. With more, something is wrong with the other members.
+/// The most messages that are held during a synchronization. With more, something is wrong with the other members.
 const MAX_HELD: usize = 100_000;
 
 /// What the members have sent during one synchronization.
@@ -26,7 +32,7 @@ pub struct Exchange {
     pub resolution: Resolution,
     /// The replica of the first holder.
     pub state: Option<State>,
-    /// The length of that state, if it was sent in parts.
+    /// The length of `state` if it was sent in parts, and otherwise 0.
     parts_bytes: u64,
     /// The `node_state` that each receiver has sent for itself.
     pub(super) node_states: BTreeMap<NodeId, Option<Element>>,
@@ -58,6 +64,19 @@ impl Exchange {
         self.state.iter().flat_map(|state| &state.secrets).chain(&self.secrets)
     }
 
+    fn new(hellos: BTreeMap<NodeId, Hello>, resolution: Resolution) -> Exchange {
+        Exchange {
+            hellos,
+            resolution,
+            state: None,
+            parts_bytes: 0,
+            node_states: BTreeMap::new(),
+            secrets: Vec::new(),
+            branches: BTreeMap::new(),
+        }
+    }
+
+    /// Whether every member whose commits have to be merged has sent its `Rejoin`.
     fn has_all_branches(&self) -> bool {
         self.resolution.branches.iter().all(|node| self.node_states.contains_key(node))
     }
@@ -68,13 +87,41 @@ impl Exchange {
         if receivers.is_empty() {
             return BTreeSet::new();
         }
-        let holder = self
-            .resolution
-            .holders
-            .first()
-            .filter(|_| self.state.is_none() && self.has_all_branches());
-        let rejoining = receivers.iter().filter(|node| !self.node_states.contains_key(node));
-        holder.into_iter().chain(rejoining).copied().collect()
+
+        let mut missing = receivers.clone();
+        missing.retain(|node| !self.node_states.contains_key(node));
+
+        // The first holder cannot send its replica before it has all branches.
+        let is_state_due = self.state.is_none() && self.has_all_branches();
+        if is_state_due && let Some(&holder) = self.resolution.holders.first() {
+            missing.insert(holder);
+        }
+        missing
+    }
+
+    /// Records the `Rejoin` of a receiver. The first holder also keeps the branch in it, and starts the merge once it
+    /// has all branches.
+    fn add_rejoin(&mut self, local: NodeId, from: NodeId, rejoin: Rejoin, out: &mut Outbox) {
+        let node_state = parse(&rejoin.node_state).ok();
+        self.node_states.insert(from, node_state.clone());
+        self.secrets.extend(rejoin.secrets);
+
+        if !self.resolution.is_first_holder(local) || !self.resolution.branches.contains(&from) {
+            return;
+        }
+
+        if let Some(replica) = rejoin.branch {
+            // Every receiver has sent a `Hello`, so the default is never used.
+            let memory =
+                self.hellos.get(&from).map(|hello| hello.memory.clone()).unwrap_or_default();
+            self.branches.insert(from, Branch { replica, node_state, memory });
+        }
+        if self.has_all_branches() {
+            out.raise(Event::BranchesComplete {
+                holders: self.resolution.holders.clone(),
+                branches: self.branches.clone(),
+            });
+        }
     }
 }
 
@@ -101,72 +148,86 @@ impl Membership {
             Body::Silent(silent) => silent.ring,
             _ if self.is_in_sync() => return Some(body),
             _ => {
-                if !self.is_self_excluded() && self.held.len() < MAX_HELD {
-                    self.held.push(Held::Message(from, Box::new(body)));
-                }
+                self.hold_message(from, body);
                 return None;
             }
         };
+
         if ring_from_wire(ring.as_ref()) == self.ring() {
-            self.synchronize(env, from, body, out);
+            self.on_sync_message(env, from, body, out);
         }
         None
     }
 
-    fn synchronize(&mut self, env: Env<'_>, from: NodeId, body: Body, out: &mut Outbox) {
-        let (local, ring) = (env.roster.local(), self.ring());
-        match (body, &mut self.phase) {
-            (Body::Silent(silent), _) => self.on_silent(env, &silent, out),
-            (Body::Hello(hello), _) if self.silence.nodes.contains(&from) => {
-                self.readmit(env, from, hello, out)
-            }
-            (Body::Hello(hello), Phase::Hellos(hellos)) => {
-                hellos.insert(from, hello);
-                self.check_hellos(out);
-            }
-            (Body::State(state), Phase::Exchange(e))
-                if e.resolution.holders.first() == Some(&from) =>
-            {
-                e.parts_bytes = state.parts_bytes;
-                e.state = Some(self.transfer.assemble(from, state.parts_bytes).unwrap_or(state));
-                self.check_exchange(local, out);
-            }
-            (Body::Rejoin(rejoin), Phase::Exchange(e))
-                if e.resolution.receivers.contains(&from) =>
-            {
-                let rejoin: Rejoin =
-                    self.transfer.assemble(from, rejoin.parts_bytes).unwrap_or(rejoin);
-                let state = parse(&rejoin.node_state).ok();
-                e.node_states.insert(from, state.clone());
-                e.secrets.extend(rejoin.secrets);
-                let Resolution { holders, branches, .. } = &e.resolution;
-                if holders.first() == Some(&local) && branches.contains(&from) {
-                    let memory =
-                        e.hellos.get(&from).map(|hello| hello.memory.clone()).unwrap_or_default();
-                    let branch =
-                        rejoin.branch.map(|replica| Branch { replica, node_state: state, memory });
-                    e.branches.extend(branch.map(|branch| (from, branch)));
-                    if e.has_all_branches() {
-                        out.raise(Event::BranchesComplete {
-                            holders: holders.clone(),
-                            branches: e.branches.clone(),
-                        });
-                    }
-                }
-                self.check_exchange(local, out);
-            }
-            (Body::Part(part), Phase::Exchange(e)) => {
-                if e.resolution.receivers.contains(&from) || e.resolution.adopts(local) {
-                    self.transfer.receive(from, &part);
-                }
-                if from == local {
-                    self.transfer.send_part(ring, out);
-                }
-                // The timeout is for a sender that makes no progress.
-                self.restart_timeout(env);
-            }
+    /// Keeps a message until this member is in sync. An excluded member drops it.
+    fn hold_message(&mut self, from: NodeId, body: Body) {
+        if !self.is_self_excluded() && self.held.len() < MAX_HELD {
+            self.held.push(Held::Message(from, Box::new(body)));
+        }
+    }
+
+    /// Handles a synchronization message of the current ring. One that does not fit the current phase is ignored.
+    fn on_sync_message(&mut self, env: Env<'_>, from: NodeId, body: Body, out: &mut Outbox) {
+        let local = env.roster.local();
+        match body {
+            Body::Silent(silent) => self.on_silent(env, &silent, out),
+            Body::Hello(hello) => self.on_hello(env, from, hello, out),
+            Body::State(state) => self.on_state(local, from, state, out),
+            Body::Rejoin(rejoin) => self.on_rejoin(local, from, rejoin, out),
+            Body::Part(part) => self.on_part(env, from, &part, out),
             _ => {}
         }
+    }
+
+    fn on_hello(&mut self, env: Env<'_>, from: NodeId, hello: Hello, out: &mut Outbox) {
+        if self.is_silent(from) {
+            self.readmit(env, from, hello, out);
+        } else if let Phase::Hellos(hellos) = &mut self.phase {
+            hellos.insert(from, hello);
+            self.check_hellos(out);
+        }
+    }
+
+    /// Takes the winning replica, or the trailer that follows its parts.
+    fn on_state(&mut self, local: NodeId, from: NodeId, state: State, out: &mut Outbox) {
+        let Phase::Exchange(exchange) = &mut self.phase else { return };
+        if !exchange.resolution.is_first_holder(from) {
+            return;
+        }
+
+        exchange.parts_bytes = state.parts_bytes;
+        exchange.state = Some(self.transfer.assemble(from, state.parts_bytes).unwrap_or(state));
+        self.check_exchange(local, out);
+    }
+
+    /// Takes the `Rejoin` of a receiver, or the trailer that follows its parts.
+    fn on_rejoin(&mut self, local: NodeId, from: NodeId, rejoin: Rejoin, out: &mut Outbox) {
+        let Phase::Exchange(exchange) = &mut self.phase else { return };
+        if !exchange.resolution.receivers.contains(&from) {
+            return;
+        }
+
+        let rejoin = self.transfer.assemble(from, rejoin.parts_bytes).unwrap_or(rejoin);
+        exchange.add_rejoin(local, from, rejoin, out);
+        self.check_exchange(local, out);
+    }
+
+    fn on_part(&mut self, env: Env<'_>, from: NodeId, part: &Part, out: &mut Outbox) {
+        let Phase::Exchange(exchange) = &self.phase else { return };
+        let local = env.roster.local();
+
+        // All members need a receiver's `Rejoin`, but only those that adopt the winning replica need the `State`.
+        if exchange.resolution.receivers.contains(&from) || exchange.resolution.adopts(local) {
+            self.transfer.receive(from, part);
+        }
+
+        // The delivery of one of this member's own parts makes room for the next.
+        if from == local {
+            self.transfer.send_part(self.ring(), out);
+        }
+
+        // The timeout is for a sender that makes no progress.
+        self.restart_timeout(env);
     }
 
     pub(super) fn enter_phase(&mut self, env: Env<'_>, phase: Phase) {
@@ -174,6 +235,7 @@ impl Membership {
         self.restart_timeout(env);
     }
 
+    /// Raises [`Event::HellosComplete`] if no `Hello` is missing.
     pub(super) fn check_hellos(&self, out: &mut Outbox) {
         if let Phase::Hellos(hellos) = &self.phase
             && self.missing().is_empty()
@@ -191,14 +253,15 @@ impl Membership {
     pub fn compare(&mut self, hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
         let resolution = resolve(hellos);
         self.transfer.begin();
+
         self.silence.nodes =
             self.members().iter().filter(|node| !hellos.contains_key(node)).copied().collect();
-        self.excluded = &resolution.excluded | &self.silence.nodes;
-        self.capabilities.compare(hellos);
+        self.excluded = resolution.excluded.union(&self.silence.nodes).copied().collect();
+        self.capabilities.record_hellos(hellos);
         resolution
     }
 
-    /// The others continue without this member, under this coordinator.
+    /// Records that the others continue without this member, under this coordinator.
     pub fn exclude_self(&mut self, coordinator: Option<NodeId>) {
         self.phase = Phase::Excluded;
         self.coordinator = coordinator;
@@ -213,33 +276,28 @@ impl Membership {
         secrets: &[Secret],
         out: &mut Outbox,
     ) {
-        let (local, replica) = (env.roster.local(), env.cib.replica());
-        if resolution.holders.first() == Some(&local)
+        let local = env.roster.local();
+        let replica = env.cib.replica();
+
+        // With branches, the replica is sent only after they have been merged into it.
+        let sends_state_now = resolution.is_first_holder(local)
             && !resolution.receivers.is_empty()
-            && resolution.branches.is_empty()
-        {
+            && resolution.branches.is_empty();
+        if sends_state_now {
             self.send_state(replica, secrets, out);
         }
+
         if resolution.receivers.contains(&local) {
-            let own = status::node_state(replica.cib(), local).filter(|_| self.position.is_some());
+            // A daemon that has never been in sync has no node state of its own to report.
+            let node_state = match self.position {
+                Some(_) => status::node_state(replica.cib(), local).map(NodeState::xml),
+                None => None,
+            };
             let branch = resolution.branches.contains(&local).then_some(replica);
-            self.transfer.send_rejoin(
-                self.sending(),
-                own.map(NodeState::xml),
-                branch,
-                secrets.to_vec(),
-                out,
-            );
+            self.transfer.send_rejoin(self.sending(), node_state, branch, secrets.to_vec(), out);
         }
-        let exchange = Exchange {
-            hellos,
-            resolution,
-            state: None,
-            parts_bytes: 0,
-            node_states: BTreeMap::new(),
-            secrets: Vec::new(),
-            branches: BTreeMap::new(),
-        };
+
+        let exchange = Exchange::new(hellos, resolution);
         self.enter_phase(env, Phase::Exchange(Box::new(exchange)));
         self.check_exchange(local, out);
     }
@@ -253,53 +311,68 @@ impl Membership {
         Sending { ring: self.ring(), single_message: self.needs_single_message() }
     }
 
+    /// Ends the exchange if nothing is missing: raises [`Event::ExchangeComplete`], or excludes this member.
     fn check_exchange(&mut self, local: NodeId, out: &mut Outbox) {
-        if !matches!(&self.phase, Phase::Exchange(e) if e.missing().is_empty()) {
+        let is_complete =
+            matches!(&self.phase, Phase::Exchange(exchange) if exchange.missing().is_empty());
+        if !is_complete {
             return;
         }
-        let Phase::Exchange(mut e) = std::mem::take(&mut self.phase) else { return };
-        self.transfer.exclude_unreached(&self.capabilities, &mut e.resolution, e.parts_bytes);
-        self.excluded.extend(&e.resolution.excluded);
-        if e.resolution.excluded.contains(&local) {
-            return self.exclude_self(e.resolution.coordinator);
+        let Phase::Exchange(mut exchange) = std::mem::take(&mut self.phase) else { return };
+
+        let resolution = &mut exchange.resolution;
+        self.transfer.exclude_unreached(&self.capabilities, resolution, exchange.parts_bytes);
+        self.excluded.extend(&resolution.excluded);
+        if resolution.excluded.contains(&local) {
+            self.exclude_self(resolution.coordinator);
+            return;
         }
-        e.node_states.retain(|node, _| e.resolution.receivers.contains(node));
-        out.raise(Event::ExchangeComplete(e));
+
+        exchange.node_states.retain(|node, _| resolution.receivers.contains(node));
+        out.raise(Event::ExchangeComplete(exchange));
     }
 
-    /// Takes over the position of the holders, whose replica all members have now.
+    /// Takes over the position of the holders, whose replica all members have from here on.
     pub fn finish_exchange(&mut self, exchange: &Exchange, is_adopted: bool) -> Agreement {
         self.capabilities.finish_exchange(&exchange.hellos);
+
         // If a member of this ring was readmitted, the count of the ring's messages continues.
         let position = exchange.holders().next().and_then(|holder| holder.position.as_ref());
-        self.position = position.map(|at| (ring_from_wire(at.ring.as_ref()), at.applied));
-        self.last_quorate =
-            exchange.holders().map(|holder| holder.last_quorate).fold(self.last_quorate, u64::max);
+        self.position =
+            position.map(|position| (ring_from_wire(position.ring.as_ref()), position.applied));
+        for holder in exchange.holders() {
+            self.last_quorate = self.last_quorate.max(holder.last_quorate);
+        }
+
+        // The holders' record of clean departures replaces this member's own.
         self.left.clear();
-        let restarts =
-            |(_, hello): &(&NodeId, &Hello)| hello.leaving && hello.restarts.unwrap_or(true);
-        let is_active_fork = |node: &NodeId| {
-            self.capabilities.all_support(Capability::Release03)
-                && !self.is_unreached(*node)
-                && exchange.hellos.get(node).is_some_and(|hello| hello.last_quorate > 0)
-        };
+        let left = exchange.holders().flat_map(|holder| &holder.left).map(|&id| NodeId(id));
+
+        let restarting = exchange.hellos.iter().filter(|(_, hello)| is_about_to_restart(hello));
         Agreement {
             coordinator: exchange.resolution.coordinator,
             is_cold_start: exchange.resolution.is_cold_start,
             is_adopted,
-            left: exchange
-                .holders()
-                .flat_map(|holder| &holder.left)
-                .map(|&node| NodeId(node))
-                .collect(),
-            same_daemon: exchange.hellos.iter().filter(restarts).map(|(&node, _)| node).collect(),
-            active_forks: exchange
-                .resolution
-                .excluded
-                .iter()
-                .copied()
-                .filter(is_active_fork)
-                .collect(),
+            left: left.collect(),
+            same_daemon: restarting.map(|(&node, _)| node).collect(),
+            active_forks: self.active_forks(exchange),
         }
     }
+
+    /// The members that are excluded for a forked history, and whose daemon has had quorum.
+    fn active_forks(&self, exchange: &Exchange) -> BTreeSet<NodeId> {
+        if !self.capabilities.all_support(Capability::Release03) {
+            return BTreeSet::new();
+        }
+
+        let has_had_quorum =
+            |node: &NodeId| exchange.hellos.get(node).is_some_and(|hello| hello.last_quorate > 0);
+        let excluded = exchange.resolution.excluded.iter().copied();
+        excluded.filter(|node| !self.is_unreached(*node) && has_had_quorum(node)).collect()
+    }
+}
+
+/// Whether the sender is exiting in order to restart. That is assumed if its release does not report the reason.
+fn is_about_to_restart(hello: &Hello) -> bool {
+    hello.leaving && hello.restarts.unwrap_or(true)
 }

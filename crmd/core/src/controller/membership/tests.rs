@@ -93,7 +93,7 @@ fn capabilities_are_those_of_the_oldest_member() {
         [Capability::Eras, Capability::MergedCommits, Capability::Release02]
             .map(|one| c.all_support(one))
     };
-    capabilities.compare(&[(N1, new), (N2, Hello::default())].into());
+    capabilities.record_hellos(&[(N1, new), (N2, Hello::default())].into());
     capabilities.enter_sync([N1, N2].iter());
     assert_eq!(supported(&capabilities), [false; 3]);
     capabilities.retain(&[N1].into());

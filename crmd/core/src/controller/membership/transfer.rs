@@ -25,37 +25,43 @@ use crate::controller::cib::replica::{Replica, mark_to_wire};
 use crate::controller::outbox::Outbox;
 use crate::controller::wire::ring_to_wire;
 
-/// Bytes of one part.
+/// The bytes of one part.
 const PART: usize = 1 << 20;
-/// Parts in flight.
+/// How many parts are in flight at a time.
 pub const WINDOW: usize = 4;
+/// The bytes of a ring message that are reserved for the envelope.
+const ENVELOPE_ROOM: usize = 1024;
 /// The largest message that is transferred in parts.
 const MAX_TRANSFER: usize = 1024 << 20;
 
 /// Sizes in bytes. Tests use smaller ones.
 #[derive(Clone, Copy, Debug)]
 pub struct Sizes {
+    /// The size of one part.
     pub part: usize,
     /// What fits one message of the ring, with room for the envelope.
     pub single: usize,
+    /// The largest message that is transferred in parts.
     pub transfer: usize,
 }
 
 impl Default for Sizes {
     fn default() -> Sizes {
-        Sizes { part: PART, single: MAX_MESSAGE - 1024, transfer: MAX_TRANSFER }
+        Sizes { part: PART, single: MAX_MESSAGE - ENVELOPE_ROOM, transfer: MAX_TRANSFER }
     }
 }
 
 /// What this member still has to send.
 #[derive(Clone, Debug)]
 struct Outgoing {
+    /// The part of the encoded message that has not been sent yet.
     rest: Bytes,
+    /// Where `rest` begins in the encoded message.
     offset: usize,
     trailer: Body,
 }
 
-/// The circumstances of a transfer.
+/// The ring on which a message is sent, and whether it may be sent in parts.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sending {
     pub(super) ring: RingId,
@@ -68,6 +74,7 @@ pub(super) struct Sending {
 pub(super) struct Transfer {
     sizes: Sizes,
     outgoing: Option<Outgoing>,
+    /// The bytes that have arrived so far, by sender.
     incoming: BTreeMap<NodeId, Vec<u8>>,
     /// Members that are excluded because the state could not be transferred to them.
     unreached: BTreeSet<NodeId>,
@@ -90,12 +97,13 @@ impl Transfer {
         self.incoming.clear();
     }
 
-    /// An exchange begins.
+    /// Prepares for a new exchange.
     pub(super) fn begin(&mut self) {
         self.cancel();
         self.unreached.clear();
     }
 
+    /// Whether some member cannot receive parts, and has not been excluded for that.
     pub(super) fn needs_single_message(&self, capabilities: &Capabilities) -> bool {
         !capabilities.without_parts().is_subset(&self.unreached)
     }
@@ -110,34 +118,49 @@ impl Transfer {
         if part.offset == 0 {
             received.clear();
         }
+
         let fits = received.len() + part.data.len() <= self.sizes.transfer;
-        if fits && part.offset == received.len() as u64 {
+        let is_next_part = part.offset == received.len() as u64;
+        if fits && is_next_part {
             received.extend_from_slice(&part.data);
         }
     }
 
-    /// The message that a trailer announces as `bytes` long, if it is a trailer and all parts have arrived.
-    pub(super) fn assemble<M: Message + Default>(&mut self, from: NodeId, bytes: u64) -> Option<M> {
+    /// Decodes the parts that a member has sent, whose trailer announces `parts_bytes` bytes.
+    ///
+    /// Returns none if the message is no trailer (its `parts_bytes` is 0), or the parts are incomplete or unreadable.
+    pub(super) fn assemble<M: Message + Default>(
+        &mut self,
+        from: NodeId,
+        parts_bytes: u64,
+    ) -> Option<M> {
         let received = self.incoming.remove(&from)?;
-        (bytes > 0 && received.len() as u64 == bytes).then(|| M::decode(&received[..]).ok())?
+        if parts_bytes == 0 || received.len() as u64 != parts_bytes {
+            return None;
+        }
+        M::decode(&received[..]).ok()
     }
 
-    /// Excludes the members that cannot have received a state of `bytes` bytes in parts.
+    /// Excludes the receivers that cannot have received a state of `parts_bytes` bytes in parts. That length is 0 if
+    /// the state was a single message.
     pub(super) fn exclude_unreached(
         &mut self,
         capabilities: &Capabilities,
         resolution: &mut Resolution,
-        bytes: u64,
+        parts_bytes: u64,
     ) {
-        let older = capabilities.without_parts();
-        // An older holder would not do the same, and all must agree on who is a member.
-        if bytes == 0 || !resolution.holders.is_disjoint(&older) {
+        let older_members = capabilities.without_parts();
+        // An older holder would not exclude them, and all must agree on who is a member.
+        let has_older_holder = !resolution.holders.is_disjoint(&older_members);
+        if parts_bytes == 0 || has_older_holder {
             return;
         }
-        let is_reached =
-            |node: &NodeId| bytes <= self.sizes.transfer as u64 && !older.contains(node);
-        let (reached, unreached): (BTreeSet<NodeId>, _) =
+
+        let was_sent = parts_bytes <= self.sizes.transfer as u64;
+        let is_reached = |node: &NodeId| was_sent && !older_members.contains(node);
+        let (reached, unreached): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
             resolution.receivers.iter().copied().partition(is_reached);
+
         resolution.receivers = reached;
         resolution.excluded.extend(&unreached);
         if resolution.coordinator.is_some_and(|node| unreached.contains(&node)) {
@@ -155,22 +178,27 @@ impl Transfer {
         out: &mut Outbox,
     ) {
         let cib = replica.cib().to_string();
-        let room = match sending.single_message {
-            // An eighth is left for the secrets.
-            true => (self.sizes.single - self.sizes.single / 8).saturating_sub(cib.len()),
-            false => usize::MAX,
+        let room_for_revisions = if sending.single_message {
+            let room_for_secrets = self.sizes.single / 8;
+            (self.sizes.single - room_for_secrets).saturating_sub(cib.len())
+        } else {
+            usize::MAX
         };
         let ring = Some(ring_to_wire(sending.ring));
-        let state = State { ring, secrets, ..state_of(replica, cib, room) };
+        let state = State { ring, secrets, ..state_of(replica, cib, room_for_revisions) };
+
         let bytes = state.encoded_len();
         if bytes <= self.largest_single(sending) {
-            return out.send(Body::State(state));
+            out.send(Body::State(state));
+            return;
         }
+
         let trailer = State { ring, parts_bytes: bytes as u64, ..State::default() };
         self.send_in_parts(sending.ring, &state, Body::State(trailer), out);
     }
 
-    /// Sends what only this member knows: its operation history, its transient attributes, its secrets, and a `branch` to be merged.
+    /// Sends what only this member knows: its operation history and transient attributes (`node_state`), its secrets,
+    /// and its replica if that is a `branch` whose commits have to be merged.
     pub(super) fn send_rejoin(
         &mut self,
         sending: Sending,
@@ -180,29 +208,33 @@ impl Transfer {
         out: &mut Outbox,
     ) {
         let ring = Some(ring_to_wire(sending.ring));
+        // On the wire, an empty string stands for no node state.
         let node_state = node_state.map(ToString::to_string).unwrap_or_default();
-        let branch = branch.map(|replica| {
-            let mut cib = replica.cib().clone();
-            status::remove_section(&mut cib);
-            state_of(replica, cib.to_string(), usize::MAX)
-        });
+        let branch = branch.map(state_without_status);
         let rejoin = Rejoin { ring, node_state, secrets, branch, parts_bytes: 0 };
+
         let bytes = rejoin.encoded_len();
         if bytes <= self.largest_single(sending) {
-            return out.send(Body::Rejoin(rejoin));
+            out.send(Body::Rejoin(rejoin));
+            return;
         }
+
         let trailer = Body::Rejoin(Rejoin { ring, parts_bytes: bytes as u64, ..Rejoin::default() });
-        match sending.single_message {
-            // Every member must get the same. Without a history, the resources of this node are probed again.
-            true => out.send(trailer),
-            false => self.send_in_parts(sending.ring, &rejoin, trailer, out),
+        if sending.single_message {
+            // Every member must get the same, so none gets the contents. Without a history, the resources of this node
+            // are probed again.
+            out.send(trailer);
+        } else {
+            self.send_in_parts(sending.ring, &rejoin, trailer, out);
         }
     }
 
+    /// The size up to which a message is sent whole.
     fn largest_single(&self, sending: Sending) -> usize {
         if sending.single_message { self.sizes.single } else { self.sizes.part }
     }
 
+    /// Sends the first parts of a message. Of one that is too large even for that, only the trailer is sent.
     fn send_in_parts(
         &mut self,
         ring: RingId,
@@ -211,26 +243,40 @@ impl Transfer {
         out: &mut Outbox,
     ) {
         if message.encoded_len() > self.sizes.transfer {
-            return out.send(trailer);
+            out.send(trailer);
+            return;
         }
+
         self.outgoing = Some(Outgoing { rest: message.encode_to_vec().into(), offset: 0, trailer });
-        (0..WINDOW).for_each(|_| self.send_part(ring, out));
+        for _ in 0..WINDOW {
+            self.send_part(ring, out);
+        }
     }
 
     /// Sends the next part, if there is one, and the trailer after the last.
     pub(super) fn send_part(&mut self, ring: RingId, out: &mut Outbox) {
         let Some(outgoing) = &mut self.outgoing else { return };
-        let data = outgoing.rest.split_to(outgoing.rest.len().min(self.sizes.part));
+
+        let length = outgoing.rest.len().min(self.sizes.part);
+        let data = outgoing.rest.split_to(length);
         let offset = outgoing.offset as u64;
         outgoing.offset += data.len();
         out.send(Body::Part(Part { ring: Some(ring_to_wire(ring)), offset, data }));
+
         if let Some(finished) = self.outgoing.take_if(|outgoing| outgoing.rest.is_empty()) {
             out.send(finished.trailer);
         }
     }
 }
 
-/// A replica with the text `cib`, and with as many revisions as fit into `room` bytes.
+/// The message for a replica's configuration and all of its revisions.
+fn state_without_status(replica: &Replica) -> State {
+    let mut cib = replica.cib().clone();
+    status::remove_section(&mut cib);
+    state_of(replica, cib.to_string(), usize::MAX)
+}
+
+/// The message for a replica whose document is `cib`, with as many revisions as fit into `room` bytes.
 fn state_of(replica: &Replica, cib: String, room: usize) -> State {
     State {
         revisions: replica.revisions().to_wire(room),
@@ -244,9 +290,10 @@ fn state_of(replica: &Replica, cib: String, room: usize) -> State {
 
 /// The warning for a member that is excluded because the state could not be transferred to it.
 pub(super) fn warning(capabilities: &Capabilities, node: NodeId, name: &str) -> String {
-    let remedy = match capabilities.without_parts().contains(&node) {
-        true => "upgrade that node, or make the CIB smaller and restart its daemon",
-        false => "make the CIB smaller, then restart the daemon on that node",
+    let remedy = if capabilities.without_parts().contains(&node) {
+        "upgrade that node, or make the CIB smaller and restart its daemon"
+    } else {
+        "make the CIB smaller, then restart the daemon on that node"
     };
     format!("{name} cannot join, because the CIB is too large to transfer to it: {remedy}")
 }

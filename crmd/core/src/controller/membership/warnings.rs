@@ -1,0 +1,68 @@
+//! The problems that this member reports about its view.
+
+use crm_api::trouble::Trouble;
+use crm_messaging::group::NodeId;
+
+use super::{Env, transfer};
+use crate::controller::context::Context;
+
+/// The warnings about members that are awaited or excluded, and about missing quorum.
+pub fn warnings(cx: &Context) -> Vec<Trouble> {
+    let membership = &cx.membership;
+    let env = Env { now: cx.now.mono, roster: &cx.roster, cib: &cx.cib };
+    let mut warnings = Vec::new();
+
+    if let Some(warning) = membership.waiting_warning(env) {
+        warnings.push(warning);
+    }
+    if let Some(warning) = local_exclusion_warning(cx) {
+        warnings.push(warning);
+    }
+
+    for &node in membership.excluded.intersection(membership.members()) {
+        if node != cx.local() {
+            warnings.push(peer_exclusion_warning(cx, node));
+        }
+    }
+
+    if let Some(view) = cx.view()
+        && !view.quorate
+    {
+        warnings.push(Trouble::NoQuorum { votes: view.votes, expected: view.expected_votes });
+    }
+    warnings
+}
+
+/// Why this member is excluded, if it is.
+fn local_exclusion_warning(cx: &Context) -> Option<Trouble> {
+    let local = cx.local();
+    if !cx.membership.is_self_excluded() {
+        return failed_transfer_warning(cx, local);
+    }
+    if cx.membership.is_silent(local) {
+        return Some(Trouble::TooSlow);
+    }
+    Some(failed_transfer_warning(cx, local).unwrap_or(Trouble::ForkedHere))
+}
+
+/// Why another member is excluded.
+fn peer_exclusion_warning(cx: &Context, node: NodeId) -> Trouble {
+    if let Some(warning) = failed_transfer_warning(cx, node) {
+        warning
+    } else if cx.membership.is_silent(node) {
+        Trouble::Hangs { node: cx.name_of(node) }
+    } else {
+        Trouble::Forked { node: cx.name_of(node) }
+    }
+}
+
+/// The warning for a member that is excluded because the CIB is too large to transfer to it.
+fn failed_transfer_warning(cx: &Context, node: NodeId) -> Option<Trouble> {
+    let membership = &cx.membership;
+    if !membership.is_unreached(node) || !membership.is_excluded(node) {
+        return None;
+    }
+
+    let text = transfer::warning(&membership.capabilities, node, &cx.name_of(node));
+    Some(Trouble::Other(text))
+}

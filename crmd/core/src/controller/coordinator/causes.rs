@@ -1,4 +1,7 @@
-//! Which events the next transition answers, and the events of transitions.
+//! Links transitions to the events that caused them, for the event history.
+//!
+//! Events are referred to by their IDs. A [`Step`] is the message with which the coordinator reports the beginning or
+//! the end of a transition, and every member turns it into an event.
 
 use crm_api::event::Code;
 use crm_api::proto::Event;
@@ -6,105 +9,104 @@ use crm_messaging::proto::peer::Step;
 
 use crate::controller::recorder::Causes;
 
-/// Exists on every member, so that a new coordinator continues the chain of its predecessor.
+/// The events that have led to the current plans and transitions.
+///
+/// This exists on every member, so that a new coordinator continues the chain of its predecessor.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PlanCauses {
-    /// What has happened since the input of the newest plan was taken.
+    /// The events since the input of the newest plan was taken.
     due: Causes,
-    /// What the newest plan has seen.
+    /// The events that the newest plan has seen.
     planned: Causes,
-    /// The newest transition, until its work is done.
+    /// The event that began the newest transition, until its work is done. It is a cause of the next transition.
     unfinished: Option<u64>,
 }
 
 impl PlanCauses {
-    /// These events have made a plan due.
+    /// Records events that have made a plan due.
     pub(super) fn add(&mut self, events: &[u64]) {
         self.due.add(events.iter().copied());
     }
 
+    /// Attributes all events so far to the plan that starts.
     pub(super) fn start_plan(&mut self) {
         self.planned.add(self.due.take());
     }
 
-    /// The newest plan has found nothing to do.
+    /// Ends the chain of causes, because the newest plan has found nothing to do.
     pub(super) fn settle(&mut self) {
         self.planned.take();
         self.unfinished = None;
     }
 
-    /// The newest plan becomes the transition with this ID. Returns its causes.
-    pub(super) fn begin(&mut self, id: u64) -> Vec<u64> {
+    /// Records that the newest plan becomes the transition with this event ID. Returns the causes of that transition.
+    pub(super) fn begin_transition(&mut self, id: u64) -> Vec<u64> {
+        let previous_transition = self.unfinished.replace(id);
+
         let mut causes = Causes::default();
-        causes.add(self.unfinished.replace(id).into_iter().chain(self.planned.take()));
+        causes.add(previous_transition.into_iter().chain(self.planned.take()));
         causes.take()
     }
 
-    /// The coordinator has ended its transition.
-    pub(super) fn end(&mut self, is_continued: bool) {
-        self.unfinished = self.unfinished.filter(|_| is_continued);
+    /// Records the end of the newest transition. `is_continued` means that another one takes up its work.
+    pub(super) fn end_transition(&mut self, is_continued: bool) {
+        if !is_continued {
+            self.unfinished = None;
+        }
     }
 
-    /// Another member coordinates, and has sent this step.
+    /// Tracks the transitions of another member that coordinates, by a step that it has sent.
     pub(super) fn follow(&mut self, step: &Step) {
-        (self.due, self.planned) = Default::default();
+        self.forget_plans();
         match code_of(step) {
-            Code::TransitionBegun => self.unfinished = Some(step.id).filter(|id| *id != 0),
-            Code::TransitionEnded => self.end(step.is_continued),
+            Code::TransitionBegun => self.unfinished = (step.id != 0).then_some(step.id),
+            Code::TransitionEnded => self.end_transition(step.is_continued),
             _ => {}
         }
     }
 
-    /// This member does not coordinate.
+    /// Drops the causes of plans, because this member does not coordinate.
     pub(super) fn forget_plans(&mut self) {
-        (self.due, self.planned) = Default::default();
+        self.due = Causes::default();
+        self.planned = Causes::default();
     }
 
-    /// The causes of an action that starts now: its transition, or else what the coming plan will answer.
-    pub(super) fn of_action(&self, is_in_transition: bool) -> Vec<u64> {
-        match is_in_transition {
-            true => Vec::from_iter(self.unfinished),
-            false => [self.planned.ids(), self.due.ids()].concat(),
-        }
+    /// The cause of an action that starts within a transition: that transition.
+    pub(super) fn of_transition_action(&self) -> Vec<u64> {
+        self.unfinished.into_iter().collect()
+    }
+
+    /// The events that no transition has answered yet.
+    pub(super) fn of_coming_plan(&self) -> Vec<u64> {
+        [self.planned.ids(), self.due.ids()].concat()
     }
 }
 
+/// The kind of a step. Only those of a transition have a number, and only its beginning names the scheduler's input.
 fn code_of(step: &Step) -> Code {
-    match (step.number, step.input.is_empty()) {
-        (0, _) => Code::MultiplyActive,
-        (_, false) => Code::TransitionBegun,
-        (_, true) => Code::TransitionEnded,
+    if step.number == 0 {
+        Code::MultiplyActive
+    } else if step.input.is_empty() {
+        Code::TransitionEnded
+    } else {
+        Code::TransitionBegun
     }
 }
 
-/// The event for a step of `coordinator`.
+/// The event for a step that the node named `coordinator` has sent.
 pub(super) fn event(coordinator: &str, step: Step) -> Event {
     let code = code_of(&step);
-    let Step {
-        id,
-        causes,
-        reason,
-        resource,
-        number,
-        text,
-        input,
-        detail,
-        failed,
-        action_count,
-        fenced,
-        ..
-    } = step;
     Event {
-        id,
-        causes,
-        reason,
-        resource,
-        transition: number,
-        input,
-        detail,
-        failed,
-        action_count,
-        fenced,
-        ..Event::new(code, coordinator, text)
+        id: step.id,
+        causes: step.causes,
+        reason: step.reason,
+        resource: step.resource,
+        transition: step.number,
+        input: step.input,
+        detail: step.detail,
+        failed: step.failed,
+        action_count: step.action_count,
+        fenced: step.fenced,
+        ..Event::new(code, coordinator, step.text)
     }
 }

@@ -9,36 +9,109 @@ use crm_messaging::proto::peer::Step;
 
 use crate::controller::operations::every;
 
-/// How many actions a description lists.
-const DESCRIBED: usize = 100;
+/// The most actions, or multiply active resources, that are listed for one transition.
+const MAX_LISTED: usize = 100;
+/// The most actions that are sorted. Sorting more would delay the coordinator.
+const MAX_SORTED: usize = 2 * MAX_LISTED;
 
-/// The actions of a transition, one per line, without pseudo actions.
+/// A resource that a transition stops on several nodes, because it is active on all of them.
+pub(super) struct MultiplyActive {
+    pub(super) resource: String,
+    /// The line for the event history.
+    pub(super) text: String,
+}
+
+/// The fields of a [`Step`] that describe the actions of a transition. Pseudo actions are left out.
 pub(super) fn describe(graph: &Graph) -> Step {
-    let work = |a: &&Action| a.kind != ActionKind::Pseudo;
-    let actions: Vec<&Action> =
-        in_order(graph).into_iter().filter_map(|ix| graph.get(ix)).filter(work).collect();
+    let actions: Vec<&Action> = in_execution_order(graph)
+        .into_iter()
+        .filter_map(|index| graph.get(index))
+        .filter(|action| action.kind != ActionKind::Pseudo)
+        .collect();
+
     let mut lines: Vec<String> =
-        actions.iter().take(DESCRIBED).map(|a| describe_action(a)).collect();
-    if actions.len() > DESCRIBED {
-        lines.push(format!("and {} more", actions.len() - DESCRIBED));
+        actions.iter().copied().take(MAX_LISTED).map(describe_action).collect();
+    let mut action_count = None;
+    if actions.len() > MAX_LISTED {
+        lines.push(format!("and {} more", actions.len() - MAX_LISTED));
+        action_count = u32::try_from(actions.len()).ok();
     }
-    let fencing = actions.iter().filter(|a| a.operation == "stonith");
-    Step {
-        detail: lines.join("\n"),
-        action_count: u32::try_from(actions.len()).ok().filter(|_| actions.len() > DESCRIBED),
-        fenced: fencing.filter_map(|a| Some(a.node.as_ref()?.name.clone())).collect(),
-        ..Step::default()
-    }
+
+    let fenced = actions
+        .iter()
+        .filter(|action| action.operation == "stonith")
+        .filter_map(|action| action.node.as_ref())
+        .map(|node| node.name.clone())
+        .collect();
+
+    Step { detail: lines.join("\n"), action_count, fenced, ..Step::default() }
 }
 
-/// Whether a resource has migrated away from a node, where only its stop is left to do.
-fn has_migrated(cib: &Element, node: &str, resource: &str) -> bool {
-    let last = status::node_named(cib, node).and_then(|state| state.resource(resource)?.last());
-    last.is_some_and(|op| op.name() == "migrate_to" && op.has_succeeded())
+/// One line for an action, such as "start db on n1" or "fence n2".
+fn describe_action(action: &Action) -> String {
+    let verb = match action.operation.as_str() {
+        "stonith" => "fence",
+        operation => operation,
+    };
+    let mut line = verb.to_string();
+
+    if let Some(resource) = &action.resource {
+        line.push(' ');
+        line.push_str(resource.long_id.as_ref().unwrap_or(&resource.id));
+    }
+    line.push_str(&every(action.interval_ms()));
+
+    if let Some(node) = &action.node {
+        line.push_str(if verb == "fence" { " " } else { " on " });
+        line.push_str(&node.name);
+    }
+    line
 }
 
-/// Each resource that the transition stops on several nodes because it is active on all of them, with a line about it.
-pub(super) fn multiply_active(cib: &Element, graph: &Graph) -> Vec<(String, String)> {
+/// The actions of a graph, each after those that it waits for. A large transition is left unsorted.
+fn in_execution_order(graph: &Graph) -> Vec<ActionIx> {
+    let mut remaining: Vec<ActionIx> = graph.included().map(|(index, _)| index).collect();
+    if remaining.len() > MAX_SORTED {
+        return remaining;
+    }
+    remaining.sort_by_key(|index| graph.get(*index).map(|action| action.id));
+
+    let mut ordered = Vec::new();
+    while !remaining.is_empty() {
+        let is_ready =
+            |index: &ActionIx| !graph.inputs(*index).iter().any(|input| remaining.contains(input));
+        // In a cycle no action is ready, and the first is taken.
+        let next = remaining.iter().position(is_ready).unwrap_or(0);
+        ordered.push(remaining.remove(next));
+    }
+    ordered
+}
+
+/// The resources that a transition stops on several nodes, because they are active on all of them.
+pub(super) fn multiply_active(cib: &Element, graph: &Graph) -> Vec<MultiplyActive> {
+    let mut resources = Vec::new();
+    for (resource, mut nodes) in stops_by_resource(graph) {
+        if nodes.len() > 1 {
+            nodes.retain(|node| !has_migrated(cib, node, resource));
+        }
+        if nodes.len() <= 1 {
+            continue;
+        }
+
+        let nodes = Vec::from_iter(nodes).join(", ");
+        let text = format!(
+            "{resource} is active on more than one node ({nodes}), and is stopped on each to recover it"
+        );
+        resources.push(MultiplyActive { resource: resource.to_string(), text });
+        if resources.len() == MAX_LISTED {
+            break;
+        }
+    }
+    resources
+}
+
+/// The nodes on which a transition stops each resource.
+fn stops_by_resource(graph: &Graph) -> BTreeMap<&str, BTreeSet<&str>> {
     let mut stops: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (_, action) in graph.included() {
         if let (Some(resource), Some(node)) = (&action.owner, &action.node)
@@ -48,48 +121,13 @@ pub(super) fn multiply_active(cib: &Element, graph: &Graph) -> Vec<(String, Stri
             stops.entry(resource).or_default().insert(&node.name);
         }
     }
-    for (resource, nodes) in stops.iter_mut().filter(|(_, nodes)| nodes.len() > 1) {
-        nodes.retain(|node| !has_migrated(cib, node, resource));
-    }
-    let several = stops.into_iter().filter(|(_, nodes)| nodes.len() > 1);
-    let line = |(resource, nodes): (&str, BTreeSet<&str>)| {
-        let nodes = Vec::from_iter(nodes).join(", ");
-        let text = format!(
-            "{resource} is active on more than one node ({nodes}), and is stopped on each to recover it"
-        );
-        (resource.to_string(), text)
-    };
-    several.take(DESCRIBED).map(line).collect()
+    stops
 }
 
-fn describe_action(action: &Action) -> String {
-    let what = match action.operation.as_str() {
-        "stonith" => "fence",
-        other => other,
-    };
-    let interval = every(action.interval_ms());
-    let resource = action.resource.as_ref().map(|r| r.long_id.as_ref().unwrap_or(&r.id));
-    let resource = resource.map(|r| format!(" {r}")).unwrap_or_default();
-    let node = action.node.as_ref().map(|n| format!(" on {}", n.name)).unwrap_or_default();
-    let node = if what == "fence" { node.replacen(" on", "", 1) } else { node };
-    format!("{what}{resource}{interval}{node}")
-}
-
-/// The actions in execution order. A large transition is left unsorted, because sorting would delay the coordinator.
-fn in_order(graph: &Graph) -> Vec<ActionIx> {
-    let mut rest: Vec<ActionIx> = graph.included().map(|(ix, _)| ix).collect();
-    if rest.len() > 2 * DESCRIBED {
-        return rest;
-    }
-    rest.sort_by_key(|ix| graph.get(*ix).map(|a| a.id));
-    let mut ordered: Vec<ActionIx> = Vec::new();
-    while !rest.is_empty() {
-        let waits = |ix: &ActionIx| graph.inputs(*ix).iter().any(|i| rest.contains(i));
-        // A cycle cannot be sorted.
-        let next = rest.iter().position(|ix| !waits(ix)).unwrap_or(0);
-        ordered.push(rest.remove(next));
-    }
-    ordered
+/// Whether a resource has migrated away from a node, where only its stop is left to do.
+fn has_migrated(cib: &Element, node: &str, resource: &str) -> bool {
+    let last = status::node_named(cib, node).and_then(|state| state.resource(resource)?.last());
+    last.is_some_and(|operation| operation.name() == "migrate_to" && operation.has_succeeded())
 }
 
 #[cfg(test)]
@@ -125,7 +163,7 @@ mod tests {
         );
         let cib = parse(&text).unwrap();
         let found = multiply_active(&cib, &schedule(&Input::new(&cib, Moment::default())).graph);
-        found.into_iter().map(|(_, text)| text).collect()
+        found.into_iter().map(|resource| resource.text).collect()
     }
 
     #[test]

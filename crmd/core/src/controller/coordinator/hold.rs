@@ -1,4 +1,6 @@
-//! Periods in which nothing is planned, because absent nodes may be about to join or may still run resources.
+//! Holds: periods in which nothing is planned, because absent nodes may be about to join or may still run resources.
+//!
+//! A *cold start* is a view in which no member has had quorum since its daemon started.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,20 +15,163 @@ use crate::controller::membership::Exchange;
 use crate::controller::wire::ring_from_wire;
 
 /// How long a partition that regains quorum, or keeps its resources without it, waits for nodes that are still absent.
-const STRAGGLERS: Duration = Duration::from_millis(700);
-
+const STRAGGLER_WAIT: Duration = Duration::from_millis(700);
 /// How long a cold start waits for absent nodes if acting without them can do no harm.
-const COLD_START: Duration = Duration::from_millis(1500);
+const SHORT_COLD_START_WAIT: Duration = Duration::from_millis(1500);
 /// The default of `dc-deadtime`.
 const DEADTIME: Duration = Duration::from_secs(20);
 
-/// `elapsed` is the time since this daemon's first view.
+/// The reasons for which planning currently waits.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Hold {
+    /// Nothing is planned before this time.
+    until: Option<Duration>,
+    /// When the first view of a cold start was synchronized.
+    first_view: Option<Duration>,
+    /// Until when a silent member may be running resources that no replica knows of.
+    silent_until: Option<Duration>,
+    /// The nodes that the ring has dropped although their new daemon has been heard, and when their failure timeout
+    /// expires.
+    restarting: BTreeMap<NodeId, Duration>,
+}
+
+impl Hold {
+    /// When the next wait ends.
+    pub(super) fn wake_at(&self) -> Option<Duration> {
+        self.until.into_iter().chain(self.restarting.values().copied()).min()
+    }
+
+    /// Whether planning has to wait.
+    pub(super) fn is_active(&self, cx: &Context) -> bool {
+        let now = cx.now.mono;
+        if self.until.is_some_and(|until| now < until) {
+            return true;
+        }
+        self.restarting
+            .iter()
+            .any(|(node, until)| now < *until && cx.standing(*node) == Some(Standing::Lost))
+    }
+
+    /// Forgets the waits that have ended.
+    pub(super) fn expire(&mut self, cx: &Context) {
+        let now = cx.now.mono;
+        self.until = self.until.filter(|until| now < *until);
+        self.restarting.retain(|_, until| now < *until);
+    }
+
+    /// Waits for the `remaining` failure timeout of a node whose daemon has restarted, so that it is not fenced sooner
+    /// than a node that stays silent. Without fencing this is not needed, because a lease waits for the timeout anyway.
+    pub(super) fn await_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
+        if cx.is_fencing_enabled() {
+            self.restarting.insert(node, cx.now.mono + remaining);
+        }
+    }
+
+    /// Waits for absent nodes that may have a newer configuration.
+    pub(super) fn await_current_nodes(&mut self, cx: &Context) {
+        if configuration::has_resources(cx.document()) {
+            let wait = cx.properties().cold_start_wait().unwrap_or(DEADTIME);
+            self.extend_until(cx.now.mono + wait);
+        }
+    }
+
+    /// Replaces the end of the hold, even by an earlier time.
+    pub(super) fn pause_until(&mut self, until: Duration) {
+        self.until = Some(until);
+    }
+
+    /// Makes the hold last at least until this time.
+    fn extend_until(&mut self, until: Duration) {
+        self.until = self.until.max(Some(until));
+    }
+
+    pub(super) fn release(&mut self) {
+        self.until = None;
+        self.restarting.clear();
+    }
+
+    /// Decides how long planning waits in a view that has just been synchronized.
+    pub(super) fn after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
+        let now = cx.now.mono;
+        let gains_quorum = cx.has_quorum() && !had_quorum;
+        let loses_quorum = had_quorum && !cx.has_quorum();
+        self.restarting.retain(|node, _| !cx.is_member(*node));
+
+        if is_cold_start {
+            self.after_cold_start(cx);
+        } else if gains_quorum {
+            self.after_gaining_quorum(cx);
+        } else if loses_quorum && keeps_resources_without_quorum(cx) && cx.nodes().len() > 2 {
+            // The ring reports a loss of quorum with a view of this node alone, and finds the other survivors later.
+            self.extend_until(now + STRAGGLER_WAIT);
+        }
+
+        if gains_quorum && cx.relies_on_leases() {
+            // An absent node may have been in a quorum with some of these members, and may not have noticed yet that
+            // this quorum has ended.
+            self.extend_until(now + stopped_within(cx, absent_nodes(cx)));
+        }
+
+        if absent_nodes(cx).next().is_none() {
+            self.until = None;
+        }
+
+        if !cx.membership.silent_members().is_empty()
+            && let Some(silent_until) = self.silent_until
+        {
+            self.extend_until(silent_until);
+        }
+    }
+
+    fn after_cold_start(&mut self, cx: &Context) {
+        let now = cx.now.mono;
+        let first_view = *self.first_view.get_or_insert(now);
+        let until = now + cold_start_wait(cx, now - first_view);
+
+        // Nodes that were down before this daemon restarted are not about to start.
+        let may_start = absent_nodes(cx).any(|node| cx.standing(*node) != Some(Standing::Left));
+        self.until = may_start.then_some(until);
+    }
+
+    fn after_gaining_quorum(&mut self, cx: &Context) {
+        // The node that ran last may gain quorum soon after its start. An unknown node still gets the whole wait of the
+        // cold start before it is fenced.
+        let continues_cold_start = cx.replica().mark().is_last()
+            && absent_nodes(cx).any(|node| cx.standing(*node).is_none());
+        if !continues_cold_start {
+            self.until = None;
+        }
+
+        // Links recover one after the other, so an absent node may be only a moment behind.
+        self.extend_until(cx.now.mono + STRAGGLER_WAIT);
+    }
+
+    /// Decides how long planning waits if the members have synchronized without one that hangs.
+    ///
+    /// The resources of that member are known only if the winning status has had quorum up to this view. Otherwise the
+    /// member may have been in another quorum, of which no replica has a trace. Nothing is then planned until its
+    /// supervisor has stopped its resources or replaced its daemon.
+    pub(super) fn after_exchange(&mut self, cx: &Context, exchange: &Exchange) {
+        let silent = cx.membership.silent_members();
+        if !is_winning_status_current(exchange) && !silent.is_empty() && !cx.fences_unknown_nodes()
+        {
+            self.silent_until = Some(cx.now.mono + longest_lease(cx, silent) + HUNG_MARGIN);
+        }
+    }
+}
+
+/// The nodes that are not members, and have not been confirmed as off.
+fn absent_nodes(cx: &Context) -> impl Iterator<Item = &NodeId> {
+    cx.nodes().keys().filter(|node| !cx.is_member(**node) && !cx.cib.is_confirmed_off(**node))
+}
+
+/// How long a cold start waits for absent nodes. `elapsed` is the time since this daemon's first view.
 fn cold_start_wait(cx: &Context, elapsed: Duration) -> Duration {
     if let Some(configured) = cx.properties().cold_start_wait() {
         return configured;
     }
     if !configuration::has_resources(cx.document()) {
-        return COLD_START;
+        return SHORT_COLD_START_WAIT;
     }
     if cx.fences_unknown_nodes() {
         return DEADTIME;
@@ -36,113 +181,21 @@ fn cold_start_wait(cx: &Context, elapsed: Duration) -> Duration {
     if may_act_beside_others {
         // Every view of a partition that never gains quorum is a cold start. The time therefore counts from the first
         // one, or it would delay each later failover as well.
-        return DEADTIME.saturating_sub(elapsed).max(COLD_START);
+        return DEADTIME.saturating_sub(elapsed).max(SHORT_COLD_START_WAIT);
     }
-    COLD_START
+    SHORT_COLD_START_WAIT
 }
 
-/// Whether a partition without quorum keeps its resources running.
-fn keeps_resources(cx: &Context) -> bool {
+fn keeps_resources_without_quorum(cx: &Context) -> bool {
     cx.ignores_quorum() || cx.freezes_without_quorum()
 }
 
-#[derive(Clone, Debug, Default)]
-pub(super) struct Hold {
-    until: Option<Duration>,
-    /// When the first view of a cold start was synchronized.
-    first_view: Option<Duration>,
-    /// Until when a silent member may be running resources that no replica knows of.
-    silent_until: Option<Duration>,
-    /// The excluded nodes whose new daemon has been heard, and when their failure timeout expires.
-    restarting: BTreeMap<NodeId, Duration>,
-}
+/// Whether the holders of the winning replica come straight from the newest ring in which any member had quorum.
+fn is_winning_status_current(exchange: &Exchange) -> bool {
+    let Some(holder) = exchange.holders().next() else { return false };
+    let Some(position) = &holder.position else { return false };
 
-impl Hold {
-    pub(super) fn until(&self) -> Option<Duration> {
-        self.until.into_iter().chain(self.restarting.values().copied()).min()
-    }
-
-    pub(super) fn is_active(&self, cx: &Context) -> bool {
-        let is_awaited = |(node, until): (&NodeId, &Duration)| {
-            cx.now.mono < *until && cx.standing(*node) == Some(Standing::Lost)
-        };
-        self.until.is_some_and(|until| cx.now.mono < until)
-            || self.restarting.iter().any(is_awaited)
-    }
-
-    pub(super) fn expire(&mut self, cx: &Context) {
-        self.until.take_if(|until| cx.now.mono >= *until);
-        self.restarting.retain(|_, until| cx.now.mono < *until);
-    }
-
-    /// A node is not fenced sooner for having a new daemon than for staying silent. A lease waits for the timeout anyway.
-    pub(super) fn await_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
-        if cx.is_fencing_enabled() {
-            self.restarting.insert(node, cx.now.mono + remaining);
-        }
-    }
-
-    pub(super) fn await_current_nodes(&mut self, cx: &Context) {
-        if configuration::has_resources(cx.document()) {
-            let wait = cx.properties().cold_start_wait().unwrap_or(DEADTIME);
-            self.until = self.until.max(Some(cx.now.mono + wait));
-        }
-    }
-
-    pub(super) fn pause_until(&mut self, until: Duration) {
-        self.until = Some(until);
-    }
-
-    pub(super) fn release(&mut self) {
-        self.until = None;
-        self.restarting.clear();
-    }
-
-    pub(super) fn after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
-        let now = cx.now.mono;
-        self.restarting.retain(|node, _| !cx.is_member(*node));
-        let may_run = |node: &&_| !cx.is_member(**node) && !cx.cib.is_confirmed_off(**node);
-        let absent = || cx.nodes().keys().filter(may_run);
-        let gains_quorum = cx.has_quorum() && !had_quorum;
-        if is_cold_start {
-            // Nodes that were down before this daemon restarted are not about to start.
-            let is_waiting = absent().any(|node| cx.standing(*node) != Some(Standing::Left));
-            let elapsed = now - *self.first_view.get_or_insert(now);
-            self.until = is_waiting.then_some(now + cold_start_wait(cx, elapsed));
-        } else if gains_quorum {
-            // The last node may gain quorum soon after its start. An unknown node still gets the whole time before it is fenced.
-            let is_cold =
-                cx.replica().mark().is_last() && absent().any(|node| cx.standing(*node).is_none());
-            // Links recover one after the other, so an absent node may be only a moment behind.
-            self.until = self.until.filter(|_| is_cold).max(Some(now + STRAGGLERS));
-        } else if had_quorum && !cx.has_quorum() && keeps_resources(cx) && cx.nodes().len() > 2 {
-            // The ring reports a loss of quorum with a view of this node alone, and finds the other survivors afterwards.
-            self.until = self.until.max(Some(now + STRAGGLERS));
-        }
-        if gains_quorum && cx.relies_on_leases() {
-            // An absent node may have been in a quorum with some of these members, and need not have noticed its end yet.
-            self.until = self.until.max(Some(now + stopped_within(cx, absent())));
-        }
-        if absent().next().is_none() {
-            self.until = None;
-        }
-        if !cx.membership.silent_members().is_empty() {
-            self.until = self.until.max(self.silent_until);
-        }
-    }
-
-    /// The members have synchronized without one that hangs. Its resources are known only if the winning status has had
-    /// quorum up to this view. Otherwise it may have been in another quorum, of which no member has a trace, and nothing
-    /// is planned until its supervisor has stopped its resources or replaced its daemon.
-    pub(super) fn after_exchange(&mut self, cx: &Context, exchange: &Exchange) {
-        let latest = exchange.hellos.values().map(|hello| hello.last_quorate).max();
-        let is_current = exchange.holders().next().is_some_and(|holder| {
-            let ring = holder.position.as_ref().map(|at| ring_from_wire(at.ring.as_ref()).seq);
-            ring == Some(holder.last_quorate) && ring == latest
-        });
-        let silent = cx.membership.silent_members();
-        if !is_current && !silent.is_empty() && !cx.fences_unknown_nodes() {
-            self.silent_until = Some(cx.now.mono + longest_lease(cx, silent) + HUNG_MARGIN);
-        }
-    }
+    let previous_ring = ring_from_wire(position.ring.as_ref()).seq;
+    let newest_quorate_ring = exchange.hellos.values().map(|hello| hello.last_quorate).max();
+    previous_ring == holder.last_quorate && Some(previous_ring) == newest_quorate_ring
 }

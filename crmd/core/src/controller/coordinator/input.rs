@@ -13,36 +13,45 @@ use crate::controller::cib::calls::Host;
 use crate::controller::cib::configuration;
 use crate::controller::context::Context;
 
-/// The non-recurring operations whose result a member has yet to report: the node, the resource and the entry.
+/// The non-recurring operations whose result has yet to be reported, on the members and on the remote nodes whose
+/// connection a member holds. Each item is the node, the resource's ID, and the entry in the operation history.
 pub(super) fn pending(cx: &Context) -> impl Iterator<Item = (Host, &str, Operation<'_>)> {
     let cib = cx.document();
-    let members = cx.members().iter();
-    let members =
-        members.filter_map(|&node| Some((Host::Member(node), status::node_state(cib, node)?)));
-    let remote = remote_state::all(cib)
+    let members = cx
+        .members()
+        .iter()
+        .filter_map(|&node| Some((Host::Member(node), status::node_state(cib, node)?)));
+    let remote_nodes = remote_state::all(cib)
         .filter(|state| cx.supports_remote_nodes() && cx.holder_of(*state).is_some())
         .map(|state| (Host::Remote(state.name().into()), state.node()));
-    members.chain(remote).flat_map(|(host, state)| {
-        let once = state.pending().filter(|(_, op)| op.is_pending_once());
-        once.map(move |(resource, op)| (host.clone(), resource, op))
+
+    members.chain(remote_nodes).flat_map(|(node, state)| {
+        let non_recurring = state.pending().filter(|(_, operation)| operation.is_pending_once());
+        non_recurring.map(move |(resource, operation)| (node.clone(), resource, operation))
     })
+}
+
+pub(super) fn has_pending_operations(cx: &Context) -> bool {
+    pending(cx).next().is_some()
 }
 
 /// Whether an expected node has been lost, and this partition may fence it.
 pub(super) fn has_lost_node(cx: &Context) -> bool {
-    let is_lost = |&node: &NodeId| {
-        !cx.is_member(node)
-            && cx.standing(node) == Some(Standing::Lost)
-            && status::is_expected(cx.document(), node)
-    };
-    cx.may_act() && cx.is_fencing_enabled() && cx.nodes().keys().any(is_lost)
+    cx.may_act() && cx.is_fencing_enabled() && cx.nodes().keys().any(|&node| is_lost(cx, node))
 }
 
-/// Whether the entry of a member has been erased, and this view may restore it. No sensible plan can be made before.
-pub(super) fn misses_a_member(cx: &Context) -> bool {
-    // A removed node stays a member until it has handed over its resources.
-    let mut listed = cx.members().iter().filter(|node| cx.cib.is_listed(**node));
-    cx.may_commit() && listed.any(|node| !configuration::has_entry(cx.document(), *node))
+fn is_lost(cx: &Context, node: NodeId) -> bool {
+    !cx.is_member(node)
+        && cx.standing(node) == Some(Standing::Lost)
+        && status::is_expected(cx.document(), node)
+}
+
+/// Whether the configuration lacks the `node` entry of a member, and this view may restore it. No sensible plan can be
+/// made until it has.
+pub(super) fn is_member_entry_missing(cx: &Context) -> bool {
+    // A removed node stays a member until it has handed over its resources, and needs no entry.
+    let mut listed_members = cx.members().iter().filter(|node| cx.cib.is_listed(**node));
+    cx.may_commit() && listed_members.any(|node| !configuration::has_entry(cx.document(), *node))
 }
 
 /// Whether the configuration has the attribute `maintenance` for a node, with any value.
@@ -56,45 +65,59 @@ pub(super) fn add_cluster_facts(
     cib: &mut Element,
     settings: &Settings,
     is_listed: impl Fn(NodeId) -> bool,
-    watchdog: bool,
+    have_watchdog: bool,
 ) {
     let configuration = cib.child_or_insert("configuration");
-    let nodes = configuration.child_or_insert("nodes");
+
+    let entries = configuration.child_or_insert("nodes");
     for (&node, name) in &settings.nodes {
         let id = node.to_string();
-        match nodes.find_child_mut(|n| n.id() == Some(&id)) {
-            Some(node) => node.set_attr("uname", name),
-            None if !is_listed(node) => {}
-            None => nodes.push(Element::new("node").with("id", &id).with("uname", name)),
+        if let Some(entry) = entries.find_child_mut(|entry| entry.id() == Some(&id)) {
+            entry.set_attr("uname", name);
+        } else if is_listed(node) {
+            entries.push(Element::new("node").with("id", &id).with("uname", name));
         }
     }
-    let facts = [
-        (name::HAVE_WATCHDOG, if watchdog { "true" } else { "false" }),
+
+    let properties = [
+        (name::HAVE_WATCHDOG, if have_watchdog { "true" } else { "false" }),
         (name::VERSION, &settings.version),
         (name::INFRASTRUCTURE, "corosync"),
         (name::CLUSTER_NAME, &settings.cluster_name),
     ];
-    for (name, value) in facts {
-        // The administrator may have named the cluster otherwise.
-        written::maintain(configuration, name, value, name != name::CLUSTER_NAME);
+    for (property, value) in properties {
+        // The administrator may have given the cluster another name.
+        let replaces = property != name::CLUSTER_NAME;
+        written::maintain(configuration, property, value, replaces);
     }
 }
 
-/// The document with no resources but fence devices; none if these refer to something else. Everything that decides
-/// whether they are managed is kept, because no node is fenced if nothing is managed.
+/// The document without any resources but the fence devices. Returns none if one of those uses an `id-ref`, whose
+/// target may have been removed.
+///
+/// Everything that decides whether the devices are managed is kept, because no node is fenced if nothing is managed.
 pub(super) fn without_services(mut cib: Element) -> Option<Element> {
     let configuration = cib.child_mut("configuration")?;
     if let Some(constraints) = configuration.child_mut("constraints") {
         constraints.retain(|constraint| constraint.name() == "rsc_ticket");
     }
+
     let resources = configuration.child_mut("resources")?;
-    resources.retain(|top| top.descendants().any(|part| part.attr("class") == Some("stonith")));
-    if resources.descendants().any(|part| part.attr("id-ref").is_some()) {
+    resources.retain(contains_fence_device);
+    if resources.descendants().any(|element| element.attr("id-ref").is_some()) {
         return None;
     }
-    let primitives = resources.descendants().filter(|part| part.name() == "primitive");
-    let kept: Vec<String> = primitives.filter_map(Element::id).map(str::to_string).collect();
-    let is_kept = |it: ResourceHistory<'_>| kept.iter().any(|id| id == history::base(it.id()));
+
+    // The operation histories of the removed resources go too.
+    let primitives = resources.descendants().filter(|element| element.name() == "primitive");
+    let kept_ids: Vec<String> = primitives.filter_map(Element::id).map(str::to_string).collect();
+    let is_kept = |resource: ResourceHistory<'_>| {
+        kept_ids.iter().any(|id| id == history::base(resource.id()))
+    };
     StatusMut::new(&mut cib).change_nodes(|_| true, |mut state| state.retain_resources(is_kept));
     Some(cib)
+}
+
+fn contains_fence_device(resource: &Element) -> bool {
+    resource.descendants().any(|element| element.attr("class") == Some("stonith"))
 }

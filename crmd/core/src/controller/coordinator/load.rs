@@ -12,42 +12,58 @@ use crate::controller::context::Context;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 
-/// The limit of each member that has one.
+/// The limit of a member that accepts any number of operations.
+pub(super) const UNLIMITED: u32 = 0;
+
+/// How many operations each busy member accepts at a time.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Loads(BTreeMap<NodeId, u32>);
 
 impl Loads {
+    /// Broadcasts this node's limit at a load of `percent` of its cores, if that limit has changed.
     pub(super) fn publish(&self, cx: &Context, percent: u32, cores: u32, out: &mut Outbox) {
-        let threshold = cx.properties().load_threshold();
-        let operations = threshold.map_or(0, |threshold| limit(percent, threshold, cores));
-        let published = self.0.get(&cx.local()).copied().unwrap_or(0);
-        // A member from before eras does not know this message.
+        let operations = match cx.properties().load_threshold() {
+            Some(threshold) => limit(percent, threshold, cores),
+            None => UNLIMITED,
+        };
+        let published = self.0.get(&cx.local()).copied().unwrap_or(UNLIMITED);
+
+        // A release from before eras does not know this message.
         if cx.all_support(Capability::Eras) && cx.is_in_sync() && operations != published {
             out.send(Body::Load(Load { operations }));
         }
     }
 
-    /// 0 means no limit.
+    /// Records the limit of a member, which may be [`UNLIMITED`].
     pub(super) fn set(&mut self, node: NodeId, operations: u32) {
-        match operations {
-            0 => self.0.remove(&node),
-            _ => self.0.insert(node, operations),
-        };
+        if operations == UNLIMITED {
+            self.0.remove(&node);
+        } else {
+            self.0.insert(node, operations);
+        }
     }
 
+    /// The limits by node name.
     pub(super) fn limits(&self, cx: &Context) -> BTreeMap<String, usize> {
-        let by_name = |(&node, &operations)| {
-            (cx.name_of(node), usize::try_from(operations).unwrap_or(usize::MAX))
-        };
-        self.0.iter().map(by_name).collect()
+        let mut limits = BTreeMap::new();
+        for (&node, &operations) in &self.0 {
+            limits.insert(cx.name_of(node), usize::try_from(operations).unwrap_or(usize::MAX));
+        }
+        limits
     }
 }
 
-/// One operation per core from the threshold on, half as many from 1.5 times the threshold, and one at a time from
-/// twice the threshold; 0 means no limit. As in Pacemaker, a threshold of 0 turns that off.
+/// How many operations a node accepts at a time: one per core from the threshold on, half as many from 1.5 times the
+/// threshold, and a single one from twice the threshold.
 fn limit(percent: u32, threshold: u32, cores: u32) -> u32 {
-    match (u64::from(percent) * 100).checked_div(threshold.into()).unwrap_or(0) {
-        0..100 => 0,
+    // As in Pacemaker, a threshold of 0 turns throttling off.
+    if threshold == 0 {
+        return UNLIMITED;
+    }
+
+    let percent_of_threshold = u64::from(percent) * 100 / u64::from(threshold);
+    match percent_of_threshold {
+        0..100 => UNLIMITED,
         100..150 => cores.max(1),
         150..200 => (cores / 2).max(1),
         _ => 1,

@@ -1,8 +1,13 @@
 //! The coordinator (DC): it plans when something has changed, and executes the resulting transitions.
 //!
-//! [`Coordinator`] exists only on the member that coordinates, and starts anew after every view change: pending
-//! operations are in the status, and everything but their notifications follows from it (D4). [`Coordination`] is the
-//! interface on every member, with the little that has to outlive a coordinator.
+//! A *plan* is one run of the scheduler, and a *transition* is the execution of its graph. A *hold* is a period in
+//! which nothing is planned.
+//!
+//! [`Coordinator`] exists only on the member that coordinates, and starts from scratch after every view change. That is
+//! safe because pending operations are in the status, so they are not ordered again (invariant D4). Only their clone
+//! notifications do not follow from the status, and are carried over.
+//!
+//! [`Coordination`] is the interface on every member, with the little that has to outlive a coordinator.
 
 mod active;
 mod causes;
@@ -10,6 +15,7 @@ mod describe;
 mod hold;
 mod input;
 mod load;
+mod orders;
 mod overdue;
 pub(super) mod plan_rules;
 mod planner;
@@ -36,13 +42,15 @@ use active::Coordinator;
 pub use transitions::Round;
 use transitions::Transitions;
 
-/// Nodes times top-level resources from which a plan takes more than a few milliseconds.
+/// The size of a cluster, as nodes times top-level resources, from which a plan takes more than a few milliseconds.
 const LARGE_CLUSTER: usize = 1000;
 
 /// What the coordinator is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
+    /// A transition is running.
     Executing,
+    /// Planning is on hold.
     WaitingForNodes,
     /// A plan is due or being made, or results are outstanding that will lead to one.
     Planning,
@@ -53,13 +61,13 @@ pub enum Activity {
 #[derive(Clone, Debug)]
 struct Lineage {
     causes: causes::PlanCauses,
-    /// The newest transition that this member knows of.
-    transition: u64,
-    /// The newest plan of this daemon.
-    plan: u64,
+    /// The number of the newest transition that this member knows of.
+    last_transition: u64,
+    /// The generation of this daemon's newest plan.
+    last_plan: u64,
 }
 
-/// The coordinator, if this member is it, and what outlives it.
+/// The coordinator if this member has that role, and the state that outlives it.
 #[derive(Clone, Debug)]
 pub struct Coordination {
     active: Option<Coordinator>,
@@ -72,6 +80,7 @@ pub struct Coordination {
     handed_over_in: Option<RingId>,
     /// No member had had quorum before the current view.
     is_cold_start: bool,
+    /// [`LARGE_CLUSTER`], except in tests.
     large_cluster: usize,
 }
 
@@ -82,8 +91,8 @@ impl Coordination {
             interrupted: Transitions::default(),
             lineage: Lineage {
                 causes: causes::PlanCauses::default(),
-                transition: last_transition,
-                plan: 0,
+                last_transition,
+                last_plan: 0,
             },
             hold: hold::Hold::default(),
             loads: load::Loads::default(),
@@ -98,24 +107,32 @@ impl Coordination {
         self.large_cluster = 0;
     }
 
+    /// Whether this member is running a coordinator.
     pub fn is_active(&self) -> bool {
         self.active.is_some()
     }
 
-    /// None unless this member coordinates.
+    /// What the coordinator is doing; none unless this member coordinates.
     pub fn activity(&self, cx: &Context) -> Option<Activity> {
-        self.active.as_ref().map(|dc| dc.activity(cx, &self.hold))
+        self.active.as_ref().map(|coordinator| coordinator.activity(cx, &self.hold))
     }
 
     pub fn wake_at(&self) -> Option<Duration> {
-        self.active.as_ref()?.wake_at().into_iter().chain(self.hold.until()).min()
+        let coordinator = self.active.as_ref()?;
+        [coordinator.wake_at(), self.hold.wake_at()].into_iter().flatten().min()
     }
 
     /// The warning while planning waits for absent nodes.
     pub fn hold_warning(&self, cx: &Context) -> Option<Trouble> {
+        if !self.is_active() || !self.hold.is_active(cx) {
+            return None;
+        }
+
         let absent: Vec<&NodeId> = cx.nodes().keys().filter(|node| !cx.is_member(**node)).collect();
-        let is_waiting = self.is_active() && self.hold.is_active(cx) && !absent.is_empty();
-        is_waiting.then(|| Trouble::WaitingForNodes { nodes: cx.roster.names(absent) })
+        if absent.is_empty() {
+            return None;
+        }
+        Some(Trouble::WaitingForNodes { nodes: cx.roster.names(absent) })
     }
 
     /// Why the last scheduler run has failed.
@@ -130,7 +147,8 @@ impl Coordination {
         self.hold.after_view(cx, had_quorum, is_cold_start);
     }
 
-    /// A stale partition that has just gained quorum gives the absent nodes time to return, or to take the vote back.
+    /// Holds planning in a partition that has just gained quorum and is stale, which means that an absent node may have
+    /// newer commits. That gives the absent nodes time to return, or to reclaim the vote.
     pub fn hold_if_stale(&mut self, cx: &Context, had_quorum: bool) {
         if !had_quorum && cx.is_stale() {
             self.hold.await_current_nodes(cx);
@@ -147,7 +165,7 @@ impl Coordination {
         self.hold.after_exchange(cx, exchange);
     }
 
-    /// The next view excludes a node whose new daemon is heard. Planning waits for it, for at most `remaining`.
+    /// Holds planning for at most `remaining`, because the next view drops a node whose new daemon has been heard.
     pub fn hold_for_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
         self.hold.await_new_daemon(cx, node, remaining);
     }
@@ -156,24 +174,30 @@ impl Coordination {
         self.hold.release();
     }
 
+    /// Ends this member's coordinator, if it has one, and keeps its transitions for [`Self::take_over_after_view`].
     pub fn step_down(&mut self) {
-        if let Some(mut dc) = self.active.take() {
-            self.interrupted = std::mem::take(dc.transitions_mut());
+        if let Some(mut coordinator) = self.active.take() {
+            self.interrupted = std::mem::take(coordinator.transitions_mut());
         }
     }
 
-    /// Begins to coordinate if the view's agreement names this member. `changes` are the events of the view.
-    pub fn take_over_after_view(&mut self, cx: &Context, is_cold_start: bool, changes: Vec<u64>) {
-        self.note_takeover(cx, &changes);
+    /// Begins to coordinate if the view's agreement names this member. `events` are the IDs of the view's events.
+    pub fn take_over_after_view(&mut self, cx: &Context, is_cold_start: bool, events: Vec<u64>) {
+        self.note_takeover(cx, &events);
         self.is_cold_start = is_cold_start;
-        self.active = cx
-            .is_coordinator()
-            .then(|| Coordinator::new("the membership has changed").with_newcomers(cx));
+
         let interrupted = std::mem::take(&mut self.interrupted);
-        // A partition without quorum may have to stop its resources, which must not wait for notifications.
-        if let Some(dc) = self.active.as_mut().filter(|_| cx.has_quorum()) {
-            *dc.transitions_mut() = interrupted.after_view(cx);
+        if !cx.is_coordinator() {
+            self.active = None;
+            return;
         }
+
+        let mut coordinator = Coordinator::new("the membership has changed").with_newcomers(cx);
+        // A partition without quorum may have to stop its resources, which must not wait for notifications.
+        if cx.has_quorum() {
+            *coordinator.transitions_mut() = interrupted.after_view(cx);
+        }
+        self.active = Some(coordinator);
     }
 
     /// Begins to coordinate if the previous coordinator has named this member.
@@ -183,27 +207,34 @@ impl Coordination {
             cx.is_coordinator().then(|| Coordinator::new("the coordinator has handed over"));
     }
 
+    /// Makes `events` the causes of the first plan, if this member is the new coordinator.
     fn note_takeover(&mut self, cx: &Context, events: &[u64]) {
-        match cx.is_coordinator() {
-            true => self.lineage.causes.add(events),
-            false => self.lineage.causes.forget_plans(),
+        if cx.is_coordinator() {
+            self.lineage.causes.add(events);
+        } else {
+            self.lineage.causes.forget_plans();
         }
     }
 
     /// The IDs of the events that have led to an action which starts now.
     pub fn causes(&self) -> Vec<u64> {
         let is_in_transition =
-            self.active.as_ref().is_some_and(|dc| dc.transitions().has_current());
-        self.lineage.causes.of_action(is_in_transition)
+            self.active.as_ref().is_some_and(|coordinator| coordinator.transitions().has_current());
+        if is_in_transition {
+            self.lineage.causes.of_transition_action()
+        } else {
+            self.lineage.causes.of_coming_plan()
+        }
     }
 
-    /// The coordinator reports the start or the end of a transition.
+    /// Records the coordinator's report of the start or the end of a transition.
     pub fn on_step(&mut self, cx: &Context, from: NodeId, step: Step, out: &mut Outbox) {
         if !cx.is_from_coordinator(from, step.ring.as_ref()) {
             return;
         }
+
         // A successor continues the count.
-        self.lineage.transition = self.lineage.transition.max(step.number);
+        self.lineage.last_transition = self.lineage.last_transition.max(step.number);
         if from != cx.local() {
             self.lineage.causes.follow(&step);
         }
@@ -220,10 +251,10 @@ impl Coordination {
     }
 
     pub fn forget_load_of(&mut self, node: NodeId) {
-        self.loads.set(node, 0);
+        self.loads.set(node, load::UNLIMITED);
     }
 
-    /// A node that has joined knows no loads, so all members publish theirs again.
+    /// Forgets all limits, so that the members publish theirs again for a node that has joined.
     pub fn forget_loads(&mut self) {
         self.loads = load::Loads::default();
     }
@@ -235,52 +266,55 @@ impl Coordination {
 
     // On the coordinator. Elsewhere these do nothing.
 
+    /// Reacts to a change in the cluster. If that requests a plan, the current events become its causes.
     pub fn on_change(&mut self, cx: &Context, change: Change, out: &mut Outbox) {
-        if let Some(dc) = &mut self.active {
-            let requests = dc.plan_requests();
-            dc.on_change(cx, change, &mut self.hold, out);
-            if dc.plan_requests() != requests {
-                self.lineage.causes.add(out.recorder.current());
-            }
+        let Some(coordinator) = &mut self.active else { return };
+
+        let requests_before = coordinator.plan_requests();
+        coordinator.on_change(cx, change, &mut self.hold, out);
+        if coordinator.plan_requests() != requests_before {
+            self.lineage.causes.add(out.recorder.current());
         }
     }
 
-    /// The scheduler has finished.
+    /// Takes the scheduler's result.
     pub fn on_planned(&mut self, cx: &Context, planned: Planned, out: &mut Outbox) {
-        if let Some(dc) = &mut self.active {
-            dc.on_planned(cx, planned, &mut self.lineage, out);
+        if let Some(coordinator) = &mut self.active {
+            coordinator.on_planned(cx, planned, &mut self.lineage, out);
         }
     }
 
-    /// Hands over to a healthy member if this one's disk has failed. A running fence device is waited for, because the
-    /// successor would run it again.
+    /// Hands over to a healthy member if this one's disk has failed. The handover waits for a running fence device,
+    /// because the successor would run it again.
     pub fn hand_over(&mut self, cx: &Context, is_device_running: bool, out: &mut Outbox) {
-        // A member from before eras would ignore the message.
-        let can_hand_over = cx.all_support(Capability::Eras)
-            && !is_device_running
-            && self.handed_over_in != Some(cx.ring());
-        if self.is_active()
-            && can_hand_over
-            && cx.cib.has_failed_disk(cx.local())
-            && let Some(successor) = cx.membership.best_candidate(&cx.cib)
-        {
-            self.handed_over_in = Some(cx.ring());
-            out.send(Body::HandOver(HandOver { ring: cx.wire_ring(), to: successor.0 }));
+        if !self.is_active() || !cx.cib.has_failed_disk(cx.local()) {
+            return;
         }
+
+        // A release from before eras would ignore the message.
+        let is_supported = cx.all_support(Capability::Eras);
+        let has_handed_over = self.handed_over_in == Some(cx.ring());
+        if !is_supported || is_device_running || has_handed_over {
+            return;
+        }
+
+        let Some(successor) = cx.membership.best_candidate(&cx.cib) else { return };
+        self.handed_over_in = Some(cx.ring());
+        out.send(Body::HandOver(HandOver { ring: cx.wire_ring(), to: successor.0 }));
     }
 
     /// Commits the node entries and the properties that the cluster maintains, if they are missing or outdated.
     pub fn commit_cluster_facts(&mut self, cx: &Context, have_watchdog: bool, out: &mut Outbox) {
-        if let Some(dc) = &mut self.active {
-            dc.commit_cluster_facts(cx, have_watchdog, self.is_cold_start, out);
+        if let Some(coordinator) = &mut self.active {
+            coordinator.commit_cluster_facts(cx, have_watchdog, self.is_cold_start, out);
         }
     }
 
     /// Ends an expired hold, triggers time-based plans, and fails actions that have timed out.
     pub fn check_timers(&mut self, cx: &Context, out: &mut Outbox) {
-        if let Some(dc) = &mut self.active {
+        if let Some(coordinator) = &mut self.active {
             self.hold.expire(cx);
-            dc.check_timers(cx, out);
+            coordinator.check_timers(cx, out);
         }
     }
 
@@ -291,20 +325,22 @@ impl Coordination {
         ordered: impl Iterator<Item = &'a str>,
         out: &mut Outbox,
     ) {
-        if let Some(dc) = self.active.as_mut().filter(|_| !self.hold.is_active(cx)) {
-            dc.fence_ahead_of_plan(cx, self.large_cluster, ordered, out);
+        if let Some(coordinator) = &mut self.active
+            && !self.hold.is_active(cx)
+        {
+            coordinator.fence_ahead_of_plan(cx, self.large_cluster, ordered, out);
         }
     }
 
     /// Gives up on operations of earlier coordinators whose results have not arrived.
     pub fn check_overdue(&mut self, cx: &Context, out: &mut Outbox) {
-        if let Some(dc) = &mut self.active {
-            dc.check_overdue(cx, out);
+        if let Some(coordinator) = &mut self.active {
+            coordinator.check_overdue(cx, out);
         }
     }
 
-    /// Starts the actions that are ready, up to the next fencing action, which it returns. The caller starts that one and
-    /// calls again with the same `round`, until the result is none.
+    /// Starts the actions that are ready, up to the next fencing action, which it returns. The caller starts that one
+    /// and calls again with the same `round`, until the result is none.
     pub fn start_actions(
         &mut self,
         cx: &Context,
@@ -314,10 +350,10 @@ impl Coordination {
         self.active.as_mut()?.transitions_mut().start_actions(cx, round, out)
     }
 
-    /// Aborts and ends transitions as their time comes.
+    /// Aborts the current transition if a plan is due, and ends the transitions that have finished.
     pub fn end_transitions(&mut self, cx: &Context, out: &mut Outbox) {
-        if let Some(dc) = &mut self.active {
-            dc.end_transitions(cx, &mut self.hold, &mut self.lineage, out);
+        if let Some(coordinator) = &mut self.active {
+            coordinator.end_transitions(cx, &mut self.hold, &mut self.lineage, out);
         }
     }
 
@@ -330,35 +366,40 @@ impl Coordination {
         to_evacuate: &[&str],
         out: &mut Outbox,
     ) {
-        if let Some(dc) = &mut self.active {
-            dc.start_planning(cx, &self.hold, must_stop, to_evacuate, &mut self.lineage, out);
+        if let Some(coordinator) = &mut self.active {
+            coordinator.start_planning(
+                cx,
+                &self.hold,
+                must_stop,
+                to_evacuate,
+                &mut self.lineage,
+                out,
+            );
         }
     }
 
     /// The attributes that record a planned unfencing: its time, and the digests by which the scheduler detects that
     /// the devices have changed.
     pub fn unfencing_attributes(&self, cx: &Context, target: &str) -> Vec<AttributeChange> {
-        let Some(action) =
-            self.active.as_ref().and_then(|dc| dc.transitions().unfencing_of(target))
-        else {
+        let Some(coordinator) = &self.active else { return Vec::new() };
+        let Some(action) = coordinator.transitions().unfencing_of(target) else {
             return Vec::new();
         };
-        let change = |name: &str, value: &str| AttributeChange {
-            node: target.to_string(),
-            name: name.to_string(),
-            value: Some(value.to_string()),
-            ..AttributeChange::default()
-        };
+
+        let now_s = cx.now.wall_ms / 1000;
+        let mut changes = vec![set_attribute(target, "#node-unfenced", &now_s.to_string())];
+
         let digests = [("#digests-all", "digests_all"), ("#digests-secure", "digests_secure")];
-        let digests =
-            digests.iter().filter_map(|(name, meta)| Some(change(name, action.meta(meta)?)));
-        [change("#node-unfenced", &(cx.now.wall_ms / 1000).to_string())]
-            .into_iter()
-            .chain(digests)
-            .collect()
+        for (attribute, meta_attribute) in digests {
+            if let Some(digest) = action.meta(meta_attribute) {
+                changes.push(set_attribute(target, attribute, digest));
+            }
+        }
+        changes
     }
 
-    /// A client waits until the cluster is idle. If too many do, returns the oldest, which has to be answered now.
+    /// Adds a client that waits until the cluster is idle. If too many do, returns the oldest, which has to be answered
+    /// at once.
     pub fn add_idle_waiter(&mut self, asker: Asker) -> Option<Asker> {
         self.active.as_mut()?.add_idle_waiter(asker)
     }
@@ -368,7 +409,19 @@ impl Coordination {
     }
 
     pub fn take_idle_waiters(&mut self) -> Vec<Asker> {
-        self.active.as_mut().map(Coordinator::take_idle_waiters).unwrap_or_default()
+        match &mut self.active {
+            Some(coordinator) => coordinator.take_idle_waiters(),
+            None => Vec::new(),
+        }
+    }
+}
+
+fn set_attribute(node: &str, name: &str, value: &str) -> AttributeChange {
+    AttributeChange {
+        node: node.to_string(),
+        name: name.to_string(),
+        value: Some(value.to_string()),
+        ..AttributeChange::default()
     }
 }
 
@@ -384,13 +437,12 @@ pub fn accept_hand_over(
         return None;
     }
     cx.update(|status| status.set_coordinator(Some(successor)));
-    let (old, new) = (cx.name_of(from), cx.name_of(successor));
-    out.log(
-        "dc",
-        &new,
-        "",
-        format!("{new} is now the coordinator (DC): the disk of {old} cannot be written"),
-    );
+
+    let old_name = cx.name_of(from);
+    let new_name = cx.name_of(successor);
+    let text =
+        format!("{new_name} is now the coordinator (DC): the disk of {old_name} cannot be written");
+    out.log("dc", &new_name, "", text);
     Some(successor)
 }
 

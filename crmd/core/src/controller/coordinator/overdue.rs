@@ -1,5 +1,8 @@
-//! Results that never arrive, because their daemon or their message was lost. The resource's state is then unknown, and
-//! it is probed again. A stop on a member has failed instead, because that node cannot be relied on to probe either (R8).
+//! Operations whose result never arrives, because their daemon or their message was lost.
+//!
+//! The resource's state is then unknown, and it is probed again. A stop on a member counts as failed instead, because
+//! that node cannot be relied on to probe either. That keeps invariant R8: after a stop with an unknown result, the
+//! resource is blocked or its node is fenced.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,8 +23,17 @@ use crate::controller::outbox::Outbox;
 
 /// How often the coordinator looks for operations that it has not ordered itself.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// A delay that moves the check to the next tick.
+const NEXT_TICK: Duration = Duration::from_millis(1);
 
-/// Pending operations that no transition waits for. Those of a transition have their deadlines there.
+/// A pending operation that no transition of this coordinator waits for.
+struct Inherited<'a> {
+    node: Host,
+    resource: &'a str,
+    transition_key: &'a str,
+}
+
+/// The deadlines of [`Inherited`] operations. Those of the other operations are kept by their transitions.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Overdue {
     /// By transition key.
@@ -30,9 +42,10 @@ pub(super) struct Overdue {
 }
 
 impl Overdue {
-    /// Postpones the check to the next tick. It reads every history, and an order to fence should not wait for that.
+    /// Postpones the check to the next tick. The check reads every operation history, which should not delay an order
+    /// to fence.
     pub(super) fn postpone(&mut self, now: Duration) {
-        self.check_at = now + Duration::from_millis(1);
+        self.check_at = now + NEXT_TICK;
     }
 
     pub(super) fn wake_at(&self) -> Duration {
@@ -51,55 +64,82 @@ impl Overdue {
             return;
         }
         self.check_at = now + CHECK_INTERVAL;
-        let inherited: Vec<(Host, &str, &str)> = pending(cx)
-            .filter_map(|(node, resource, op)| Some((node, resource, op.transition_key()?)))
-            .filter(|(_, _, key)| !is_awaited(key))
-            .collect();
-        self.deadlines.retain(|known, _| inherited.iter().any(|(_, _, key)| key == known));
+
+        let inherited = inherited_operations(cx, is_awaited);
+        self.deadlines
+            .retain(|key, _| inherited.iter().any(|operation| operation.transition_key == key));
         if inherited.is_empty() {
             return;
         }
+
+        // The timeout of an order from another coordinator is not recorded, so the longest one is assumed.
         let timeout = longest_timeout(cx.document()) + cx.properties().cluster_delay();
-        for (node, resource, key) in inherited {
-            if now >= *self.deadlines.entry(key.to_string()).or_insert(now + timeout) {
-                give_up(cx, &node, resource, out);
+        for operation in inherited {
+            let key = operation.transition_key.to_string();
+            let deadline = *self.deadlines.entry(key).or_insert(now + timeout);
+            if now >= deadline {
+                give_up(cx, &operation.node, operation.resource, out);
             }
         }
     }
 }
 
+fn inherited_operations(cx: &Context, is_awaited: impl Fn(&str) -> bool) -> Vec<Inherited<'_>> {
+    let mut inherited = Vec::new();
+    for (node, resource, operation) in pending(cx) {
+        if let Some(transition_key) = operation.transition_key()
+            && !is_awaited(transition_key)
+        {
+            inherited.push(Inherited { node, resource, transition_key });
+        }
+    }
+    inherited
+}
+
 /// Abandons the pending operation of a resource, whose result has not arrived.
 pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbox) {
+    // Of several pending operations, a stop takes precedence.
     let pending = history::pending(cx.document(), node).filter(|(id, _)| *id == resource);
-    let Some((_, op)) = pending.min_by_key(|(_, op)| op.name() != "stop") else {
+    let Some((_, operation)) = pending.min_by_key(|(_, operation)| operation.name() != "stop")
+    else {
         return;
     };
-    let (name, operation) = (cx.name_of_host(node), op.name());
-    let reason =
-        format!("{name} did not report the result of the {operation} of {resource} in time");
-    let has_failed = operation == "stop"
+
+    let node_name = cx.name_of_host(node);
+    let operation_name = operation.name();
+    let reason = format!(
+        "{node_name} did not report the result of the {operation_name} of {resource} in time"
+    );
+
+    let is_failed_stop = operation_name == "stop"
         && matches!(node, Host::Member(_))
         && cx.all_support(Capability::Release04);
-    match op.transition_key().filter(|_| has_failed) {
-        Some(key) => out.send(Body::Failure(Failure {
+    if is_failed_stop && let Some(key) = operation.transition_key() {
+        out.send(Body::Failure(Failure {
             resource: resource.into(),
-            node: name,
+            node: node_name,
             reason,
             time_s: cx.now.wall_ms / 1000,
             stop_key: key.into(),
             ..Failure::default()
-        })),
-        None => operations::abandon(cx, node, resource, reason, out),
+        }));
+    } else {
+        operations::abandon(cx, node, resource, reason, out);
     }
 }
 
-/// The longest timeout of any configured operation. That of an order from another coordinator is not recorded.
+/// The longest timeout of any configured operation, and at least the default timeout.
 fn longest_timeout(cib: &Element) -> Duration {
-    let configuration = cib.child("configuration").into_iter().flat_map(Element::descendants);
-    let timeouts = configuration.filter_map(|e| match (e.name(), e.attr("name")) {
-        ("op", _) => milliseconds(e.attr("timeout")?),
-        ("nvpair", Some("timeout")) => milliseconds(e.attr("value")?),
+    let elements = cib.child("configuration").into_iter().flat_map(Element::descendants);
+    let longest_ms = elements.filter_map(configured_timeout_ms).fold(DEFAULT_TIMEOUT_MS, u64::max);
+    Duration::from_millis(longest_ms)
+}
+
+/// The timeout that an element of the configuration sets, if it does.
+fn configured_timeout_ms(element: &Element) -> Option<u64> {
+    match (element.name(), element.attr("name")) {
+        ("op", _) => milliseconds(element.attr("timeout")?),
+        ("nvpair", Some("timeout")) => milliseconds(element.attr("value")?),
         _ => None,
-    });
-    Duration::from_millis(timeouts.max().unwrap_or(0).max(DEFAULT_TIMEOUT_MS))
+    }
 }

@@ -1,4 +1,8 @@
-//! When the scheduler runs, and whether its result is still usable. Every change is planned for within a bounded time.
+//! Decides when the scheduler runs, and whether its result is still usable.
+//!
+//! A change makes a plan *due*. The planner delays the scheduler briefly, so that one plan serves a burst of changes,
+//! and discards a plan that an urgent change has outdated meanwhile. Both are limited, so that every change is planned
+//! for within a bounded time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,17 +10,17 @@ use std::time::Duration;
 use crm_core::model::status::history;
 use crm_core::transition::Graph;
 
-use super::input::{has_lost_node, pending};
-use super::transitions::DRAIN;
+use super::input::{has_lost_node, has_pending_operations};
+use super::transitions::DRAIN_TIME;
 use crate::controller::Planned;
 use crate::controller::context::Context;
 
 /// The minimum interval between plans for changes that come in bursts.
-const SPACING: Duration = Duration::from_millis(250);
-/// The same for commits, if nothing else has changed.
+const BURST_SPACING: Duration = Duration::from_millis(250);
+/// The minimum interval between plans for commits, if nothing else has changed.
 const COMMIT_SPACING: Duration = Duration::from_millis(50);
 /// For this long, a plan that is outdated when it is ready is discarded and made again. After that, the next one is
-/// used except for what is known to have changed, because something always changes in a busy cluster.
+/// used except for what is known to be [`Stale`], because something always changes in a busy cluster.
 const RERUN_LIMIT: Duration = Duration::from_secs(1);
 /// How soon stops that wait for probes are planned again.
 const PROBE_RECHECK: Duration = Duration::from_millis(100);
@@ -24,21 +28,51 @@ const PROBE_RECHECK: Duration = Duration::from_millis(100);
 /// How soon a change has to be planned for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Urgency {
-    /// When the current transition has ended.
+    /// The plan can wait until the current transition has ended.
     Later,
-    /// Such changes come in bursts, and the current plan stays safe.
+    /// The current plan stays safe, and such changes come in bursts. See [`BURST_SPACING`].
     Soon,
     /// The current plan may be wrong.
     Now,
 }
 
+/// What a plan is requested for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trigger {
+    Commit,
+    Other,
+}
+
 /// A plan that has to be made.
 #[derive(Clone, Debug)]
 struct Due {
+    /// The reason of the first request.
     reason: String,
+    /// The time of the first request; zero for the first plan of a coordinator.
     since: Duration,
+    /// The highest urgency of all requests.
     urgency: Urgency,
     is_for_commits_only: bool,
+}
+
+/// When and why a due plan aborts a transition that is still running.
+pub(super) struct Interruption<'a> {
+    pub(super) at: Duration,
+    pub(super) reason: &'a str,
+}
+
+/// Both clocks, read at the same moment.
+#[derive(Clone, Copy, Debug, Default)]
+struct Clocks {
+    mono: Duration,
+    wall_s: u64,
+}
+
+impl Clocks {
+    /// The monotonic time by which the wall clock has passed the second `wall_s`.
+    fn mono_after(self, wall_s: u64) -> Duration {
+        self.mono + Duration::from_secs(wall_s.saturating_sub(self.wall_s) + 1)
+    }
 }
 
 /// What has changed since the input of the newest plan was taken.
@@ -53,30 +87,33 @@ pub(super) struct Stale {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Planner {
     due: Option<Due>,
-    /// The generation of the plan that the scheduler is working on.
-    running: Option<u64>,
+    /// How often a plan has been requested.
+    requests: u64,
     /// When the due plan may be made, if it has to wait.
     not_before: Option<Duration>,
     /// When the last plan was made for changes of [`Urgency::Soon`].
-    last_soon: Option<Duration>,
+    last_burst_plan: Option<Duration>,
     /// When the last plan was made for commits.
-    last_commits: Option<Duration>,
+    last_commit_plan: Option<Duration>,
+
+    /// The generation of the plan that the scheduler is working on.
+    running: Option<u64>,
     /// When the first scheduler run since the last usable plan began.
     trying_since: Option<Duration>,
+    /// Why that run began.
+    reason: String,
     stale: Stale,
-    /// When the plan changes by time alone, in seconds of the epoch.
+    /// Why the last scheduler run has failed.
+    error: Option<String>,
+
+    /// When the plan changes by time alone, in seconds since the Unix epoch.
     recheck_by_s: Option<u64>,
     /// When `cluster-recheck-interval` expires.
     recheck_at: Option<Duration>,
     /// Stops were omitted to wait for probes, and are planned again at this time.
     probes_recheck_at: Option<Duration>,
-    /// The monotonic time and the wall clock in seconds, when the timers were last checked.
-    clocks: (Duration, u64),
-    error: Option<String>,
-    /// How often a plan has been asked for.
-    requests: u64,
-    /// Why the first scheduler run since the last usable plan began.
-    reason: String,
+    /// When the timers were last checked.
+    clocks: Clocks,
 }
 
 impl Planner {
@@ -91,6 +128,7 @@ impl Planner {
         Planner { due: Some(due), ..Planner::default() }
     }
 
+    /// Whether a plan is being made, is due, or will be due when stops have waited for probes.
     pub(super) fn is_busy(&self) -> bool {
         self.running.is_some() || self.due.is_some() || self.probes_recheck_at.is_some()
     }
@@ -112,58 +150,62 @@ impl Planner {
     }
 
     pub(super) fn wake_at(&self) -> Option<Duration> {
-        let (mono, wall_s) = self.clocks;
-        let by_clock =
-            self.recheck_by_s.map(|at| mono + Duration::from_secs(at.saturating_sub(wall_s) + 1));
-        [by_clock, self.recheck_at, self.probes_recheck_at, self.not_before]
-            .into_iter()
-            .flatten()
-            .min()
+        let timers = [
+            self.recheck_by_s.map(|wall_s| self.clocks.mono_after(wall_s)),
+            self.recheck_at,
+            self.probes_recheck_at,
+            self.not_before,
+        ];
+        timers.into_iter().flatten().min()
     }
 
-    /// When and why the due plan aborts a transition that is still running.
-    pub(super) fn interruption(&self) -> Option<(Duration, &str)> {
+    /// When and why the due plan aborts a transition that is still running; none if it waits for the transition's end.
+    pub(super) fn interruption(&self) -> Option<Interruption<'_>> {
         let due = self.due.as_ref()?;
         let at = match due.urgency {
             Urgency::Later => return None,
-            Urgency::Soon => self.last_soon.map_or(Duration::ZERO, |at| at + SPACING),
+            Urgency::Soon => self.last_burst_plan.map_or(Duration::ZERO, |at| at + BURST_SPACING),
             Urgency::Now => Duration::ZERO,
         };
-        Some((at, &due.reason))
+        Some(Interruption { at, reason: &due.reason })
     }
 
     /// Makes a plan due.
     pub(super) fn request(&mut self, cx: &Context, reason: &str, urgency: Urgency) {
-        self.add_due(cx, reason, urgency, false);
+        self.add_due(cx, reason, urgency, Trigger::Other);
     }
 
-    /// The same for a commit. One plan serves a burst of them.
+    /// Makes a plan due for a commit. One plan serves a burst of them.
     pub(super) fn request_for_commit(&mut self, cx: &Context, reason: &str) {
-        self.add_due(cx, reason, Urgency::Now, true);
+        self.add_due(cx, reason, Urgency::Now, Trigger::Commit);
     }
 
-    fn add_due(&mut self, cx: &Context, reason: &str, urgency: Urgency, is_commit: bool) {
-        let new = || Due {
-            reason: reason.to_string(),
-            since: cx.now.mono,
-            urgency,
-            is_for_commits_only: is_commit,
-        };
+    fn add_due(&mut self, cx: &Context, reason: &str, urgency: Urgency, trigger: Trigger) {
         self.requests += 1;
-        let due = self.due.get_or_insert_with(new);
-        due.urgency = due.urgency.max(urgency);
-        due.is_for_commits_only &= is_commit;
+        let is_commit = trigger == Trigger::Commit;
+
+        if let Some(due) = &mut self.due {
+            due.urgency = due.urgency.max(urgency);
+            due.is_for_commits_only &= is_commit;
+        } else {
+            self.due = Some(Due {
+                reason: reason.to_string(),
+                since: cx.now.mono,
+                urgency,
+                is_for_commits_only: is_commit,
+            });
+        }
     }
 
-    /// A plan that is being made does not know what has just happened to this resource.
+    /// Marks a resource as stale in the plan that is being made, which does not know what has just happened to it.
     pub(super) fn note_resource(&mut self, resource: &str) {
         if self.running.is_some() {
             self.stale.resources.insert(history::base(resource).to_string());
         }
     }
 
-    /// A plan that is being made has seen a monitor of this resource as pending, and would order it again. The resource is
-    /// left to the plan after that.
+    /// Handles the first result of a resource's monitor. A plan that is being made has seen that monitor as pending,
+    /// and would order it again, so the resource is left to the following plan.
     pub(super) fn note_first_run(&mut self, cx: &Context, resource: &str) {
         if self.running.is_some() {
             self.note_resource(resource);
@@ -171,34 +213,40 @@ impl Planner {
         }
     }
 
-    /// A plan that is being made may fence this node, which has just been done.
+    /// Records that a node has just been fenced, because a plan that is being made may fence it again.
     pub(super) fn note_fenced(&mut self, node: &str) {
         if self.running.is_some() {
             self.stale.fenced.insert(node.to_string());
         }
     }
 
+    /// Arranges another plan for stops that were omitted to wait for probes.
     pub(super) fn await_probes(&mut self, cx: &Context) {
         self.probes_recheck_at = Some(cx.now.mono + PROBE_RECHECK);
     }
 
     /// Runs the timers. Returns whether time alone has made the last plan outdated.
-    pub(super) fn is_recheck_due(&mut self, cx: &Context) -> bool {
-        let (now, wall_s) = (cx.now.mono, cx.now.wall_ms / 1000);
-        self.clocks = (now, wall_s);
-        let has_waited = self.probes_recheck_at.take_if(|at| now >= *at).is_some();
-        let is_due = self.recheck_by_s.is_some_and(|at| wall_s >= at)
+    pub(super) fn check_timers(&mut self, cx: &Context) -> bool {
+        let now = cx.now.mono;
+        let wall_s = cx.now.wall_ms / 1000;
+        self.clocks = Clocks { mono: now, wall_s };
+
+        let has_waited_for_probes = self.probes_recheck_at.take_if(|at| now >= *at).is_some();
+        let is_outdated = self.recheck_by_s.is_some_and(|at| wall_s >= at)
             || self.recheck_at.is_some_and(|at| now >= at);
-        if is_due {
-            (self.recheck_by_s, self.recheck_at) = (None, None);
-        } else if has_waited {
+
+        if is_outdated {
+            self.recheck_by_s = None;
+            self.recheck_at = None;
+        } else if has_waited_for_probes {
             self.request(cx, "stops have waited for probes", Urgency::Later);
         }
-        is_due
+        is_outdated
     }
 
-    /// Returns whether the scheduler has to run now, for the plan with this generation.
-    pub(super) fn start(
+    /// Starts the due plan under this `generation`, unless it has to wait. Returns whether the caller has to run the
+    /// scheduler.
+    pub(super) fn try_start(
         &mut self,
         cx: &Context,
         is_blocked: impl FnOnce() -> bool,
@@ -207,44 +255,63 @@ impl Planner {
     ) -> bool {
         let now = cx.now.mono;
         self.not_before = None;
-        let Some(due) = self.due.as_ref().filter(|_| self.running.is_none() && !is_blocked())
-        else {
+
+        let Some(due) = &self.due else { return false };
+        if self.running.is_some() || is_blocked() {
             return false;
-        };
-        let earliest = self.earliest(cx, due, must_stop);
+        }
+
+        let earliest = self.earliest_start(cx, due, must_stop);
         if now < earliest {
             self.not_before = Some(earliest);
             return false;
         }
+
         if due.urgency == Urgency::Soon {
-            self.last_soon = Some(now);
+            self.last_burst_plan = Some(now);
         }
         if due.is_for_commits_only {
-            self.last_commits = Some(now);
+            self.last_commit_plan = Some(now);
         }
         if self.trying_since.is_none() {
+            self.trying_since = Some(now);
             self.reason.clone_from(&due.reason);
         }
-        (self.due, self.running, self.stale) = (None, Some(generation), Stale::default());
-        self.trying_since.get_or_insert(now);
+
+        self.due = None;
+        self.running = Some(generation);
+        self.stale = Stale::default();
         true
     }
 
-    /// A plan waits briefly for outstanding results and for further changes, unless a node has to be fenced or the
-    /// partition has to stop its resources.
-    fn earliest(&self, cx: &Context, due: &Due, must_stop: bool) -> Duration {
-        if due.since.is_zero() || must_stop || has_lost_node(cx) {
+    /// When the due plan may start. It waits briefly for outstanding results and for further changes, unless it is the
+    /// coordinator's first, a node has to be fenced, or the partition has to stop its resources.
+    fn earliest_start(&self, cx: &Context, due: &Due, must_stop: bool) -> Duration {
+        let is_first_plan = due.since.is_zero();
+        if is_first_plan || must_stop || has_lost_node(cx) {
             return Duration::ZERO;
         }
-        // A plan that is being made again has waited already.
-        let delay = self.trying_since.is_none().then(|| cx.properties().transition_delay());
-        let waits = [
-            Some(due.since + delay.unwrap_or_default()),
-            pending(cx).next().map(|_| due.since + DRAIN),
-            self.last_soon.filter(|_| due.urgency == Urgency::Soon).map(|at| at + SPACING),
-            self.last_commits.filter(|_| due.is_for_commits_only).map(|at| at + COMMIT_SPACING),
-        ];
-        waits.into_iter().flatten().max().unwrap_or_default()
+
+        let mut earliest = due.since;
+        // A plan that is being made again has already waited for `transition-delay`.
+        if self.trying_since.is_none() {
+            earliest += cx.properties().transition_delay();
+        }
+        if has_pending_operations(cx) {
+            earliest = earliest.max(due.since + DRAIN_TIME);
+        }
+
+        if due.urgency == Urgency::Soon
+            && let Some(last) = self.last_burst_plan
+        {
+            earliest = earliest.max(last + BURST_SPACING);
+        }
+        if due.is_for_commits_only
+            && let Some(last) = self.last_commit_plan
+        {
+            earliest = earliest.max(last + COMMIT_SPACING);
+        }
+        earliest
     }
 
     /// Takes the scheduler's result. Returns none if it was not awaited, or is outdated and will be made again.
@@ -253,14 +320,21 @@ impl Planner {
         cx: &Context,
         planned: Planned,
     ) -> Option<Result<Graph, String>> {
-        self.running.take_if(|generation| *generation == planned.generation)?;
-        self.error = planned.graph.as_ref().err().cloned();
-        let Ok(graph) = &planned.graph else { return Some(planned.graph) };
-        let now = cx.now.mono;
-        let is_outdated = self.due.as_ref().is_some_and(|due| due.urgency == Urgency::Now);
-        if is_outdated && self.trying_since.is_none_or(|since| now < since + RERUN_LIMIT) {
+        if self.running != Some(planned.generation) {
             return None;
         }
+        self.running = None;
+
+        self.error = planned.graph.as_ref().err().cloned();
+        let Ok(graph) = &planned.graph else { return Some(planned.graph) };
+
+        let now = cx.now.mono;
+        let is_outdated = self.due.as_ref().is_some_and(|due| due.urgency == Urgency::Now);
+        let may_rerun = self.trying_since.is_none_or(|since| now < since + RERUN_LIMIT);
+        if is_outdated && may_rerun {
+            return None;
+        }
+
         self.trying_since = None;
         self.recheck_at = cx.properties().recheck_interval().map(|interval| now + interval);
         self.recheck_by_s = graph.settings.recheck_by.and_then(|at| u64::try_from(at).ok());

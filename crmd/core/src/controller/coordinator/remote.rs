@@ -17,20 +17,27 @@ pub(super) fn node_of<'a>(cx: &Context, action: &'a Action) -> Option<&'a str> {
     node_among(cx.nodes(), action)
 }
 
-/// Executes an [`ANNOUNCE`] action.
+/// Executes an [`ANNOUNCE`] action: broadcasts that its guest is fenced, and which nodes enter or leave maintenance.
 pub(super) fn announce(cx: &Context, action: &Action, out: &mut Outbox) {
-    let fenced = node_of(cx, action).map(|guest| (guest, Kind::GuestFenced));
-    let maintenance = action.maintenance.iter().map(|(node, is_on)| {
-        (node.as_str(), if *is_on { Kind::MaintenanceOn } else { Kind::MaintenanceOff })
-    });
-    for (node, kind) in fenced.into_iter().chain(maintenance).filter(|_| cx.supports_remote_nodes())
-    {
-        out.send(Body::Remote(RemoteChange {
-            node: node.into(),
-            kind: kind.into(),
-            ring: cx.wire_ring(),
-            time_s: cx.now.wall_ms / 1000,
-            ..RemoteChange::default()
-        }));
+    if !cx.supports_remote_nodes() {
+        return;
     }
+
+    if let Some(guest) = node_of(cx, action) {
+        send_change(cx, guest, Kind::GuestFenced, out);
+    }
+    for (node, is_in_maintenance) in &action.maintenance {
+        let kind = if *is_in_maintenance { Kind::MaintenanceOn } else { Kind::MaintenanceOff };
+        send_change(cx, node, kind, out);
+    }
+}
+
+fn send_change(cx: &Context, node: &str, kind: Kind, out: &mut Outbox) {
+    out.send(Body::Remote(RemoteChange {
+        node: node.into(),
+        kind: kind.into(),
+        ring: cx.wire_ring(),
+        time_s: cx.now.wall_ms / 1000,
+        ..RemoteChange::default()
+    }));
 }

@@ -1,4 +1,6 @@
-//! Commits that put the date rules of property sets into effect. `crm_core::model::properties::clock` has the reasons.
+//! Puts the date rules of cluster property sets into effect, by a commit whenever one has a new result.
+//!
+//! `crm_core::model::properties::clock` explains why that takes a commit.
 
 use std::time::Duration;
 
@@ -11,14 +13,16 @@ use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::replica::Chain;
 
-/// Rules have a resolution of one second, and a `date_spec` does not announce its next change.
+/// How often the rules are evaluated. They have a resolution of one second, and a `date_spec` does not announce its
+/// next change.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// When the rules of the property sets have to be evaluated.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RuleClock {
     /// The configuration that was examined last.
     examined: Option<Chain>,
-    /// When it is examined again; none if it has no such rules.
+    /// When it is examined again; none if its property sets have no rules.
     due: Option<Duration>,
 }
 
@@ -27,23 +31,27 @@ impl RuleClock {
         self.due
     }
 
+    /// Evaluates the rules if the configuration has changed or the interval has passed, and commits a new result.
     pub(super) fn advance(&mut self, cx: &Context, out: &mut Outbox) {
-        let (chain, cib) = (cx.replica().chain(), cx.document());
+        let configuration = cx.replica().chain();
+        let has_changed = self.examined != Some(configuration);
         let is_due = self.due.is_some_and(|at| cx.now.mono >= at);
-        if self.examined.replace(chain) == Some(chain) && !is_due {
+        if !has_changed && !is_due {
             return;
         }
-        self.due = Properties::in_force(cib).has_rules().then_some(cx.now.mono + INTERVAL);
-        if self.due.is_some()
-            && cx.may_commit()
-            && let Some(new) = clock::advanced(cib, cx.moment())
-        {
-            let mut note = by_cluster("crmd");
-            note.reason = "the rule of a property set has a new result".into();
-            out.raise(Event::ClusterCommit {
-                patch: Patch::between(cib, &new),
-                note: Box::new(note),
-            });
+
+        let cib = cx.document();
+        let has_rules = Properties::in_force(cib).has_rules();
+        self.examined = Some(configuration);
+        self.due = has_rules.then_some(cx.now.mono + INTERVAL);
+        if !has_rules || !cx.may_commit() {
+            return;
         }
+
+        let Some(updated) = clock::advanced(cib, cx.moment()) else { return };
+        let patch = Patch::between(cib, &updated);
+        let mut note = by_cluster("crmd");
+        note.reason = "the rule of a property set has a new result".into();
+        out.raise(Event::ClusterCommit { patch, note: Box::new(note) });
     }
 }

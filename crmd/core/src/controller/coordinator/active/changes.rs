@@ -1,0 +1,132 @@
+//! How the coordinator reacts to a change in the cluster: which actions it completes, and how soon it plans again.
+
+use crm_core::transition::Ending;
+use crm_messaging::proto::peer::Result as OpResult;
+
+use super::Coordinator;
+use crate::controller::cib::calls::{self, Host};
+use crate::controller::context::Context;
+use crate::controller::coordinator::hold::Hold;
+use crate::controller::coordinator::input;
+use crate::controller::coordinator::planner::Urgency;
+use crate::controller::events::Change;
+use crate::controller::outbox::Outbox;
+
+impl Coordinator {
+    pub fn on_change(&mut self, cx: &Context, change: Change, hold: &mut Hold, out: &mut Outbox) {
+        match change {
+            Change::Urgent { reason } => self.replan(cx, &reason),
+            Change::Configuration => {
+                let reason = "the configuration has changed";
+                self.planner.request_for_commit(cx, reason);
+                self.transitions.abort(reason);
+            }
+            Change::Attribute { name } => {
+                let reason = format!("the attribute {name} has changed");
+                self.planner.request(cx, &reason, Urgency::Soon);
+            }
+
+            Change::Result { result, failed: false, is_first_run: true } => {
+                self.on_monitor_started(cx, &result);
+            }
+            Change::Result { result, failed, .. } => self.on_result(cx, &result, failed),
+            Change::History { resource } => self.planner.note_resource(&resource),
+            Change::RecurringEnded { node, resource, reason } => {
+                let was_awaited =
+                    self.transitions.fail_recurring(&cx.name_of_host(&node), &resource);
+                if was_awaited {
+                    self.replan(cx, &reason);
+                }
+            }
+            Change::OrderRefused { key, reason } => {
+                self.transitions.finish(cx, &key, Ending::Failed);
+                self.replan(cx, reason);
+                // A refusal takes no time, so the next plan would follow at once and could repeat the order.
+                self.check_for_loop(cx, hold, out);
+            }
+            Change::StatusActionDone { key } => {
+                self.transitions.finish(cx, &key, Ending::Done);
+                // The plan that ordered this action was based on the history that the action has erased.
+                self.planner.request(cx, "the history has changed", Urgency::Later);
+            }
+
+            Change::LinkEnded { node } => self.on_link_ended(cx, &node),
+            Change::Connected { node } => self.newcomers.add(Host::Remote(node), cx.now.mono),
+
+            Change::FencingRecorded { target, action, success } => {
+                self.on_fencing_recorded(cx, &target, &action, success);
+            }
+            Change::FencingAbandoned { target, action, reason } => {
+                self.transitions.finish_fencing(&target, &action, Ending::Failed);
+                self.replan(cx, &reason);
+            }
+        }
+    }
+
+    /// Handles the first result of a recurring monitor, if it is the expected one.
+    ///
+    /// The plan that ordered the monitor has assumed this result, even if it has not waited for it. Another plan would
+    /// abort unrelated actions, and would loop where the scheduler moves instances back and forth.
+    fn on_monitor_started(&mut self, cx: &Context, result: &OpResult) {
+        if self.transitions.owns(cx, &result.key) {
+            self.planner.note_first_run(cx, &result.resource);
+        }
+        self.transitions.on_result(cx, &result.key, None);
+    }
+
+    /// A result either completes an action of the current transition as expected, or requires a new plan.
+    fn on_result(&mut self, cx: &Context, result: &OpResult, failed: bool) {
+        self.planner.note_resource(&result.resource);
+        if result.operation == "stop" && calls::is_connection(result.agent.as_ref()) {
+            // Without fencing, only the stop of its connection frees the resources of a lost remote node.
+            self.planner.request(cx, "a connection has stopped", Urgency::Later);
+        }
+
+        if failed && calls::is_discovery(result) {
+            let reason = format!("{} was found running", result.resource);
+            self.planner.request(cx, &reason, Urgency::Now);
+            self.transitions.on_discovery(cx, &result.key, &reason);
+            return;
+        }
+
+        let outcome = if failed { "failed" } else { "has a new result" };
+        let reason = format!("{} {outcome}", result.operation_key);
+        let failure = failed.then_some(reason.as_str());
+        let was_awaited = self.transitions.on_result(cx, &result.key, failure);
+
+        if failed || !was_awaited {
+            self.replan(cx, &reason);
+        } else if result.operation == "delete" {
+            // The resource has another agent, which has to probe it before it is started.
+            self.replan(cx, &format!("the history of {} has been erased", result.resource));
+        }
+    }
+
+    /// The link to a remote node has ended, so the operations in progress there will get no result.
+    fn on_link_ended(&mut self, cx: &Context, node: &str) {
+        let reason = format!("the connection to {node} has changed");
+        let had_operations = self.transitions.fail_operations_on(node);
+        if had_operations {
+            self.replan(cx, &reason);
+        } else {
+            self.planner.request(cx, &reason, Urgency::Later);
+        }
+    }
+
+    fn on_fencing_recorded(&mut self, cx: &Context, target: &str, action: &str, success: bool) {
+        let is_fenced = success && action != "on";
+        if is_fenced {
+            self.planner.note_fenced(target);
+        }
+
+        let ending = if success { Ending::Done } else { Ending::Failed };
+        let was_awaited = self.transitions.finish_fencing(target, action, ending);
+
+        if !success || !was_awaited {
+            self.replan(cx, "a node has been fenced, or could not be");
+        } else if is_fenced && input::configures_maintenance(cx, target) {
+            // The plan that ordered the fencing has left the node's resources unmanaged.
+            self.planner.request(cx, "a node in maintenance has been fenced", Urgency::Later);
+        }
+    }
+}

@@ -1,0 +1,334 @@
+//! The state that exists only on the coordinator, and how its planner and its transitions work together.
+//!
+//! The coordinator runs in a cycle: a change makes a plan due (`changes.rs`), the scheduler makes the plan
+//! (`plans.rs`), and the plan is executed as a transition, which ends here.
+//!
+//! A slow operation delays only what depends on it. An aborted transition gets a moment to finish the actions that it
+//! has started. The next plan is then made while the rest are still running, and omits only the resources that are
+//! related to them.
+
+mod changes;
+mod fence_ahead;
+mod plans;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crm_core::cib::Patch;
+use crm_core::model::status;
+use crm_messaging::group::ListId;
+use crm_messaging::proto::peer::Step;
+use crm_messaging::proto::peer::envelope::Body;
+
+use super::hold::Hold;
+use super::input::{self, has_pending_operations, is_member_entry_missing};
+use super::overdue::{self, Overdue};
+use super::planner::{Interruption, Planner, Urgency};
+use super::rule_clock::RuleClock;
+use super::transitions::{Ended, Transitions};
+use super::{Activity, Lineage};
+use crate::controller::cib::calls::Host;
+use crate::controller::commits::by_cluster;
+use crate::controller::context::Context;
+use crate::controller::events::Event;
+use crate::controller::outbox::Outbox;
+use crate::controller::recorder;
+use crate::controller::replica::Chain;
+use crate::controller::requests::Asker;
+
+/// How long planning pauses after transitions have been found to loop.
+const LOOP_PAUSE: Duration = Duration::from_secs(2);
+/// The longest time that stops wait for the probes of a node that has just joined.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The most clients that may wait for the cluster to become idle.
+const MAX_IDLE_WAITERS: usize = 1024;
+
+/// The coordinator (DC) of one view.
+#[derive(Clone, Debug)]
+pub(super) struct Coordinator {
+    planner: Planner,
+    transitions: Transitions,
+    overdue: Overdue,
+    rule_clock: RuleClock,
+    /// The inputs with which [`Self::commit_cluster_facts`] last ran.
+    checked_facts: Option<FactInputs>,
+    newcomers: Newcomers,
+    /// [`Self::fence_ahead_of_plan`] has run, which it does only once.
+    has_fenced_ahead: bool,
+    /// The clients that wait for the cluster to become idle, oldest first.
+    idle_waiters: Vec<Asker>,
+}
+
+/// What the node entries and the properties that the cluster maintains depend on.
+#[derive(Clone, Copy, Debug)]
+struct FactInputs {
+    have_watchdog: bool,
+    configuration: Chain,
+    /// A new node can be a member before its node list is in effect, and gets its entry only then.
+    node_list: ListId,
+}
+
+impl FactInputs {
+    /// Whether the facts have to be checked again, after a check with the `previous` inputs.
+    fn require_check_after(&self, previous: &FactInputs, cx: &Context) -> bool {
+        if self.have_watchdog != previous.have_watchdog {
+            return true;
+        }
+        let has_changed =
+            self.configuration != previous.configuration || self.node_list != previous.node_list;
+        has_changed && is_member_entry_missing(cx)
+    }
+}
+
+/// The nodes for whose probes stops wait: members that had no operation history when this coordinator began, and
+/// remote nodes that have connected since.
+#[derive(Clone, Debug, Default)]
+struct Newcomers {
+    nodes: BTreeSet<Host>,
+    /// When stops no longer wait for them.
+    until: Duration,
+}
+
+impl Newcomers {
+    /// Adds a node, and restarts the timeout.
+    fn add(&mut self, node: Host, now: Duration) {
+        if now >= self.until {
+            self.nodes.clear();
+        }
+        self.nodes.insert(node);
+        self.until = now + PROBE_TIMEOUT;
+    }
+
+    /// The nodes, until the timeout has expired.
+    fn awaited(&self, now: Duration) -> Option<&BTreeSet<Host>> {
+        (now < self.until).then_some(&self.nodes)
+    }
+}
+
+impl Coordinator {
+    /// A coordinator whose first plan is due for this `reason`.
+    pub(super) fn new(reason: &str) -> Coordinator {
+        Coordinator {
+            planner: Planner::new(reason),
+            transitions: Transitions::default(),
+            overdue: Overdue::default(),
+            rule_clock: RuleClock::default(),
+            checked_facts: None,
+            newcomers: Newcomers::default(),
+            has_fenced_ahead: false,
+            idle_waiters: Vec::new(),
+        }
+    }
+
+    /// Makes stops wait for the probes of the members that have no operation history yet.
+    pub(super) fn with_newcomers(self, cx: &Context) -> Coordinator {
+        let members = cx.members().iter().copied();
+        let unprobed = members.filter(|node| !status::is_known_to_run(cx.document(), *node));
+        let newcomers = Newcomers {
+            nodes: unprobed.map(Host::Member).collect(),
+            until: cx.now.mono + PROBE_TIMEOUT,
+        };
+        Coordinator { newcomers, ..self }
+    }
+
+    pub(super) fn transitions(&self) -> &Transitions {
+        &self.transitions
+    }
+
+    pub(super) fn transitions_mut(&mut self) -> &mut Transitions {
+        &mut self.transitions
+    }
+
+    /// How often a plan has been requested.
+    pub(super) fn plan_requests(&self) -> u64 {
+        self.planner.requests()
+    }
+
+    pub(super) fn scheduler_error(&self) -> Option<String> {
+        self.planner.error().map(|error| format!("no plan could be made: {error}"))
+    }
+
+    pub(super) fn activity(&self, cx: &Context, hold: &Hold) -> Activity {
+        if !self.transitions.is_empty() {
+            Activity::Executing
+        } else if hold.is_active(cx) {
+            Activity::WaitingForNodes
+        } else if self.planner.is_busy() || has_pending_operations(cx) {
+            Activity::Planning
+        } else {
+            Activity::Idle
+        }
+    }
+
+    pub(super) fn wake_at(&self) -> Option<Duration> {
+        let timers = [
+            self.planner.wake_at(),
+            self.transitions.wake_at(),
+            self.interruption().map(|interruption| interruption.at),
+            self.rule_clock.wake_at(),
+            Some(self.overdue.wake_at()),
+        ];
+        timers.into_iter().flatten().min()
+    }
+
+    /// When and why the current transition is aborted for a change that could wait a moment.
+    fn interruption(&self) -> Option<Interruption<'_>> {
+        if !self.transitions.is_progressing() {
+            return None;
+        }
+        self.planner.interruption()
+    }
+
+    /// Adds a client that waits until the cluster is idle. If too many do, removes and returns the oldest.
+    pub(super) fn add_idle_waiter(&mut self, asker: Asker) -> Option<Asker> {
+        if !self.idle_waiters.contains(&asker) {
+            self.idle_waiters.push(asker);
+        }
+        if self.idle_waiters.len() > MAX_IDLE_WAITERS {
+            return Some(self.idle_waiters.remove(0));
+        }
+        None
+    }
+
+    pub(super) fn has_idle_waiters(&self) -> bool {
+        !self.idle_waiters.is_empty()
+    }
+
+    pub(super) fn take_idle_waiters(&mut self) -> Vec<Asker> {
+        std::mem::take(&mut self.idle_waiters)
+    }
+
+    /// Aborts the current transition, and makes a plan due.
+    fn replan(&mut self, cx: &Context, reason: &str) {
+        self.planner.request(cx, reason, Urgency::Now);
+        self.transitions.abort(reason);
+    }
+
+    /// Counts a transition that has done something, and pauses planning if such transitions keep repeating.
+    fn check_for_loop(&mut self, cx: &Context, hold: &mut Hold, out: &mut Outbox) {
+        let is_looping = self.transitions.note_productive(cx.now.mono);
+        if is_looping {
+            hold.pause_until(cx.now.mono + LOOP_PAUSE);
+            out.warn("transitions keep repeating without the cluster becoming idle: pausing");
+        }
+    }
+
+    /// Commits the node entries and the properties that the cluster maintains, if they are missing or outdated.
+    pub(super) fn commit_cluster_facts(
+        &mut self,
+        cx: &Context,
+        have_watchdog: bool,
+        is_cold_start: bool,
+        out: &mut Outbox,
+    ) {
+        let inputs = FactInputs {
+            have_watchdog,
+            configuration: cx.replica().chain(),
+            node_list: cx.roster.agreed(),
+        };
+        let previous = self.checked_facts.replace(inputs);
+        if previous.is_some_and(|previous| !inputs.require_check_after(&previous, cx)) {
+            return;
+        }
+
+        let mut updated = cx.document().clone();
+        let is_listed = |node| cx.cib.is_listed(node);
+        input::add_cluster_facts(&mut updated, cx.settings(), is_listed, have_watchdog);
+        if is_cold_start {
+            // The count of status updates restarts, so only a new epoch keeps the version from decreasing
+            // (invariant C2). This change forces a commit, which fills in the time.
+            updated.set_attr("cib-last-written", "");
+        }
+
+        let patch = Patch::between(cx.document(), &updated);
+        if !patch.is_empty() {
+            out.raise(Event::ClusterCommit { patch, note: Box::new(by_cluster("crmd")) });
+        }
+    }
+
+    /// Triggers time-based commits and plans, and fails the actions that have timed out.
+    pub(super) fn check_timers(&mut self, cx: &Context, out: &mut Outbox) {
+        self.rule_clock.advance(cx, out);
+
+        let is_plan_outdated = self.planner.check_timers(cx);
+        if is_plan_outdated {
+            self.replan(cx, "time has passed");
+        }
+
+        self.fail_late_actions(cx, out);
+    }
+
+    fn fail_late_actions(&mut self, cx: &Context, out: &mut Outbox) {
+        let late_actions = self.transitions.fail_late_actions(cx.now.mono);
+        if late_actions.is_empty() {
+            return;
+        }
+
+        let keys: Vec<&str> = late_actions.iter().map(|action| action.key.as_str()).collect();
+        out.warn(format!("timed out waiting for the result of {}", keys.join(", ")));
+        self.replan(cx, "an action has timed out");
+
+        for action in late_actions {
+            if let Some(node) = &action.node
+                && let Some(host) = cx.host_named(&node.name)
+                && let Some(resource) = &action.resource
+            {
+                overdue::give_up(cx, &host, &resource.id, out);
+            }
+        }
+    }
+
+    /// Gives up on late operations that no transition of this coordinator waits for.
+    pub(super) fn check_overdue(&mut self, cx: &Context, out: &mut Outbox) {
+        self.overdue.check(cx, |key| self.transitions.owns(cx, key), out);
+    }
+
+    /// Aborts the current transition if a due plan has waited long enough, and ends the transitions that have finished.
+    pub(super) fn end_transitions(
+        &mut self,
+        cx: &Context,
+        hold: &mut Hold,
+        lineage: &mut Lineage,
+        out: &mut Outbox,
+    ) {
+        let now = cx.now.mono;
+
+        // This comes after the first actions have started, so that every plan makes progress.
+        if let Some(interruption) = self.interruption()
+            && now >= interruption.at
+        {
+            let reason = interruption.reason.to_string();
+            self.transitions.abort(&reason);
+        }
+
+        if self.transitions.drop_finished_tails() {
+            let reason = "the last operation of an earlier transition has finished";
+            self.planner.request(cx, reason, Urgency::Soon);
+        }
+
+        let Some(ended) = self.transitions.end_current(now) else { return };
+        if let Some(reason) = &ended.abort_reason {
+            self.planner.request(cx, reason, Urgency::Now);
+        }
+        if ended.completed_actions > 0 {
+            self.check_for_loop(cx, hold, out);
+        }
+        self.announce_end(cx, &ended, lineage, out);
+    }
+
+    /// Reports the end of a transition to all members.
+    fn announce_end(&self, cx: &Context, ended: &Ended, lineage: &mut Lineage, out: &mut Outbox) {
+        let is_continued = ended.is_reduced || ended.has_failed() || self.planner.is_busy();
+        lineage.causes.end_transition(is_continued);
+
+        out.send(Body::Step(Step {
+            number: ended.number,
+            text: ended.description(),
+            failed: ended.has_failed(),
+            is_continued,
+            causes: vec![recorder::transition_id(&cx.settings().incarnation, ended.number)],
+            ring: cx.wire_ring(),
+            ..Step::default()
+        }));
+    }
+}

@@ -1,0 +1,240 @@
+//! Starts the scheduler, and turns its result into a transition.
+
+use crm_core::transition::Graph;
+use crm_messaging::invariant;
+use crm_messaging::proto::peer::Step;
+use crm_messaging::proto::peer::envelope::Body;
+use crm_rules::limits::limits;
+use crm_rules::plan::{Busy, Verdict};
+
+use super::Coordinator;
+use crate::controller::context::Context;
+use crate::controller::coordinator::Lineage;
+use crate::controller::coordinator::describe::{MultiplyActive, describe, multiply_active};
+use crate::controller::coordinator::hold::Hold;
+use crate::controller::coordinator::input::{
+    has_pending_operations, is_member_entry_missing, pending,
+};
+use crate::controller::coordinator::plan_rules::Live;
+use crate::controller::events::Event;
+use crate::controller::outbox::Outbox;
+use crate::controller::{Effect, Planned, Series, recorder};
+
+/// What the members learn about a new transition.
+struct Announcement {
+    /// The generation of the plan, which identifies the scheduler's input.
+    generation: u64,
+    /// The series of files in which that input is kept.
+    series: Series,
+    /// Why the plan was made.
+    reason: String,
+    summary: String,
+    /// The fields of the message that describe the actions.
+    actions: Step,
+}
+
+impl Coordinator {
+    /// Runs the scheduler if a plan is due and nothing blocks it.
+    pub fn start_planning(
+        &mut self,
+        cx: &Context,
+        hold: &Hold,
+        must_stop: bool,
+        to_evacuate: &[&str],
+        lineage: &mut Lineage,
+        out: &mut Outbox,
+    ) {
+        // Invariant D1: only the coordinator that all members agree on may plan.
+        let coordinates = cx.is_in_sync() && cx.is_coordinator();
+        let is_blocked = || {
+            !invariant!(coordinates, "D1: a member plans that is not the synchronized coordinator")
+                || self.transitions.has_current()
+                || hold.is_active(cx)
+                || is_member_entry_missing(cx)
+        };
+
+        let generation = lineage.last_plan + 1;
+        if !self.planner.try_start(cx, is_blocked, must_stop, generation) {
+            return;
+        }
+
+        lineage.last_plan = generation;
+        lineage.causes.start_plan();
+        let cib = Live { to_evacuate, ..Live::new(cx) }.situation().scheduler_input();
+        out.push(Effect::Plan { generation, cib, now_s: cx.now.wall_ms / 1000 });
+    }
+
+    /// Takes the scheduler's result, and begins a transition if it is usable and has something to do.
+    pub fn on_planned(
+        &mut self,
+        cx: &Context,
+        planned: Planned,
+        lineage: &mut Lineage,
+        out: &mut Outbox,
+    ) {
+        let generation = planned.generation;
+        let Some(result) = self.planner.finish(cx, planned) else { return };
+        let graph = match result {
+            Ok(graph) => graph,
+            Err(error) => {
+                self.report_scheduler_error(cx, generation, error, lineage, out);
+                return;
+            }
+        };
+
+        out.raise(Event::FencingPlanned(planned_fencing(&graph)));
+        if graph.is_empty() {
+            // Operations that are still running will lead to another plan for the same causes.
+            if self.transitions.is_empty() && !has_pending_operations(cx) {
+                lineage.causes.settle();
+            }
+            return;
+        }
+
+        self.begin_transition(cx, generation, graph, lineage, out);
+    }
+
+    /// Announces a failed scheduler run as a transition without actions, so that its input is kept.
+    fn report_scheduler_error(
+        &self,
+        cx: &Context,
+        generation: u64,
+        error: String,
+        lineage: &mut Lineage,
+        out: &mut Outbox,
+    ) {
+        let announcement = Announcement {
+            generation,
+            series: Series::Error,
+            reason: self.planner.reason().to_string(),
+            summary: format!("no plan could be made: {error}"),
+            actions: Step::default(),
+        };
+        announce(cx, announcement, lineage, out);
+        out.warn(error);
+    }
+
+    /// Applies the plan rules to a graph, and executes what they leave of it.
+    fn begin_transition(
+        &mut self,
+        cx: &Context,
+        generation: u64,
+        mut graph: Graph,
+        lineage: &mut Lineage,
+        out: &mut Outbox,
+    ) {
+        // The rules first revise the graph.
+        let live = Live { unprobed: self.newcomers.awaited(cx.now.mono), ..Live::new(cx) };
+        let situation = live.situation().with_busy(self.busy(cx));
+        let revision_verdict = situation.revise(&mut graph);
+
+        let action_count = graph.work();
+        let actions = describe(&graph);
+        let multiply_active = multiply_active(cx.document(), &graph);
+
+        // They then select the actions that may run in this transition.
+        let (executor, selection_verdict) = situation.executor(graph, limits(cx.document()));
+        let verdict = revision_verdict.max(selection_verdict);
+        if verdict == Verdict::AwaitsProbes {
+            self.planner.await_probes(cx);
+        }
+
+        let is_reduced = verdict != Verdict::Complete;
+        if is_reduced && !executor.has_work() {
+            // The outstanding results lead to the next plan.
+            return;
+        }
+
+        for resource in multiply_active {
+            report_multiply_active(cx, resource, lineage, out);
+        }
+
+        let plural = if action_count == 1 { "" } else { "s" };
+        let announcement = Announcement {
+            generation,
+            series: if actions.fenced.is_empty() { Series::Input } else { Series::Warn },
+            reason: self.planner.reason().to_string(),
+            summary: format!("{action_count} action{plural}"),
+            actions,
+        };
+        let number = announce(cx, announcement, lineage, out);
+        self.transitions.begin(executor, number, is_reduced);
+    }
+
+    /// What is running, or has changed since the input of the newest plan was taken.
+    fn busy(&self, cx: &Context) -> Busy {
+        let stale = self.planner.stale();
+        let resources = stale.resources.iter().cloned().chain(self.transitions.tail_resources());
+        let mut busy = Busy {
+            resources: resources.collect(),
+            fenced: stale.fenced.clone(),
+            ..Busy::default()
+        };
+
+        for (node, resource, _) in pending(cx) {
+            busy.add(resource, &cx.name_of_host(&node));
+        }
+        busy
+    }
+}
+
+/// Numbers a transition, keeps its input on this node, and reports it to all members. Returns its number.
+fn announce(
+    cx: &Context,
+    announcement: Announcement,
+    lineage: &mut Lineage,
+    out: &mut Outbox,
+) -> u64 {
+    let Announcement { generation, series, reason, summary, actions } = announcement;
+
+    lineage.last_transition += 1;
+    let number = lineage.last_transition;
+    out.push(Effect::KeepInput { generation, series, number });
+
+    let id = recorder::transition_id(&cx.settings().incarnation, number);
+    out.send(Body::Step(Step {
+        id,
+        causes: lineage.causes.begin_transition(id),
+        reason,
+        number,
+        text: format!("transition {number}: {summary}"),
+        input: series.name(number),
+        failed: series == Series::Error,
+        ring: cx.wire_ring(),
+        ..actions
+    }));
+    number
+}
+
+/// Reports to all members that a resource is active on several nodes.
+fn report_multiply_active(
+    cx: &Context,
+    multiply_active: MultiplyActive,
+    lineage: &Lineage,
+    out: &mut Outbox,
+) {
+    // Without a number, a step is neither the beginning nor the end of a transition.
+    out.send(Body::Step(Step {
+        resource: multiply_active.resource,
+        text: multiply_active.text,
+        causes: lineage.causes.of_coming_plan(),
+        failed: true,
+        ring: cx.wire_ring(),
+        ..Step::default()
+    }));
+}
+
+/// The target and the action (such as `reboot`) of each fencing action in a graph.
+fn planned_fencing(graph: &Graph) -> Vec<(String, String)> {
+    let mut planned = Vec::new();
+    for (_, action) in graph.included() {
+        if action.operation == "stonith"
+            && let Some(target) = &action.node
+        {
+            // The scheduler sets this on every fencing action.
+            let fence_action = action.meta("stonith_action").unwrap_or_default();
+            planned.push((target.name.clone(), fence_action.to_string()));
+        }
+    }
+    planned
+}

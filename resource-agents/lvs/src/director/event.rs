@@ -1,54 +1,55 @@
-//! What happened, for the log.
+//! The events that a director logs.
 
 use std::fmt;
 use std::net::SocketAddr;
 
 use crate::table::ServiceId;
 
-/// Something that changed who gets connections.
+/// A change in how the connections of a virtual service are distributed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// Of which service.
+    /// The virtual service.
     pub service: ServiceId,
-    /// Which server.
+    /// The real server, or the fallback server if the change concerns that.
     pub server: Option<SocketAddr>,
-    /// What.
+    /// What has changed.
     pub what: Change,
 }
 
-/// What changed.
+/// The kinds of events. "Sorry server" is keepalived's name for the fallback server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// It serves.
+    /// The server has passed its checks.
     Up,
-    /// It has no check, and is assumed to serve.
+    /// The server has no check, and is assumed to be up.
     Unchecked,
-    /// It does not, and why.
+    /// The server has failed a check, for this reason.
     Down(String),
-    /// A check has changed its weight to this.
+    /// A check has changed the server's weight to this value.
     Weight(u32),
-    /// It was taken out by hand.
+    /// An administrator has taken the server out of service.
     Out,
-    /// It was brought back by hand.
+    /// An administrator has put the server back into service.
     In,
-    /// Nobody else serves.
+    /// The fallback server takes over, because no real server is available.
     Sorry,
-    /// Servers are up, but too few.
+    /// The fallback server takes over, because the available real servers are too few for the quorum.
     NoQuorum,
-    /// Somebody else serves again.
+    /// The real servers take over from the fallback server again.
     NotSorry,
 }
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { service, server, what } = self;
-        let server = server.map(|at| at.to_string()).unwrap_or_default();
+        let server = server.map(|address| address.to_string()).unwrap_or_default();
+
         match what {
             Change::Up => write!(f, "{service}: {server} serves"),
             Change::Unchecked => {
                 write!(f, "{service}: {server} gets connections, but is not checked")
             }
-            Change::Down(why) => write!(f, "{service}: {server} is down: {why}"),
+            Change::Down(reason) => write!(f, "{service}: {server} is down: {reason}"),
             Change::Weight(weight) => write!(f, "{service}: {server} now has weight {weight}"),
             Change::Out => write!(f, "{service}: {server} was taken out by hand"),
             Change::In => write!(f, "{service}: {server} is no longer taken out"),

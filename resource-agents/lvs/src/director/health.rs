@@ -1,85 +1,97 @@
-//! When a server counts as well or down.
+//! Decides from the results of checks whether a real server is up or down.
 
 use std::time::Instant;
 
 use crate::probe::Outcome;
 
-/// What is thought of a server.
+/// Whether a server counts as up or down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// No check has ended yet.
+    /// No check has finished yet.
     Unknown,
-    /// It serves.
+    /// The server passes its checks.
     Up,
-    /// It does not.
+    /// The server fails a check.
     Down,
 }
 
-/// The results of a server's checks.
+/// The health of a server, according to one of its checks or to all of them.
 #[derive(Clone, Debug)]
 pub struct Health {
-    /// What is thought of it.
+    /// The current verdict.
     pub verdict: Verdict,
     /// Why the last check failed, if it did.
     pub reason: Option<String>,
-    /// Since when it is thought so.
+    /// When the verdict last changed.
     pub since: Instant,
-    /// Results in a row that speak against it.
-    against: u32,
+    /// How many consecutive results have contradicted the verdict.
+    contradictions: u32,
 }
 
 impl Health {
-    /// A server that got connections when it was found is well until checks say otherwise.
+    /// The initial health. A server that already `serves` connections counts as up until its checks fail.
     pub fn new(serves: bool, now: Instant) -> Self {
         let verdict = if serves { Verdict::Up } else { Verdict::Unknown };
-        Self { verdict, reason: None, since: now, against: 0 }
+        Self { verdict, reason: None, since: now, contradictions: 0 }
     }
 
-    /// Takes a result; whether it changed the verdict. The first result of a server of which nothing is
-    /// known decides at once: a director that takes over must not wait.
+    /// Records the result of a check, and returns whether the verdict has changed.
+    ///
+    /// It takes `fall` consecutive failures to mark a server down, and `rise` successes to mark it up. An unknown
+    /// verdict is decided by the first result, because a director that takes over must not wait.
     pub fn learn(&mut self, outcome: Outcome, fall: u32, rise: u32, now: Instant) -> bool {
-        let (said, needed) = match outcome {
+        let (observed, threshold) = match outcome {
             Ok(()) => (Verdict::Up, rise),
             Err(_) => (Verdict::Down, fall),
         };
         self.reason = outcome.err();
-        if said == self.verdict {
-            self.against = 0;
+        if observed == self.verdict {
+            self.contradictions = 0;
             return false;
         }
-        self.against += 1;
-        if self.verdict != Verdict::Unknown && self.against < needed {
+
+        self.contradictions += 1;
+        if self.verdict != Verdict::Unknown && self.contradictions < threshold {
             return false;
         }
-        *self = Self { verdict: said, reason: self.reason.take(), since: now, against: 0 };
+
+        self.verdict = observed;
+        self.since = now;
+        self.contradictions = 0;
         true
     }
 
-    /// Becomes what the checks of a server say together: it is up only if all of them pass.
+    /// Sets the health of a server to that of its worst check, so that it is up only if all checks pass.
     pub fn combine<'a>(&mut self, checks: impl Iterator<Item = &'a Self>, now: Instant) {
-        let badness = |health: &&Self| match health.verdict {
-            Verdict::Up => (0, health.reason.is_some()),
-            Verdict::Unknown => (1, false),
-            Verdict::Down => (2, health.reason.is_some()),
-        };
-        let Some(worst) = checks.max_by_key(badness) else { return };
-        // A server that is down stays so until its other checks have reported.
+        let Some(worst) = checks.max_by_key(|check| check.severity()) else { return };
+        // A server that is down stays down until its other checks have reported.
         if worst.verdict == Verdict::Unknown {
             return;
         }
+
         self.reason.clone_from(&worst.reason);
         if self.verdict != worst.verdict {
-            (self.verdict, self.since) = (worst.verdict, now);
+            self.verdict = worst.verdict;
+            self.since = now;
         }
     }
 
-    /// Whether the last results speak against the verdict.
-    pub fn is_doubtful(&self) -> bool {
-        self.against > 0
+    /// A sort key, from best to worst. With equal verdicts, a check whose last run has failed is the worse one.
+    fn severity(&self) -> (u8, bool) {
+        match self.verdict {
+            Verdict::Up => (0, self.reason.is_some()),
+            Verdict::Unknown => (1, false),
+            Verdict::Down => (2, self.reason.is_some()),
+        }
     }
 
-    /// Well, and nothing speaks against it.
+    /// Whether the latest result contradicts the verdict.
+    pub fn is_doubtful(&self) -> bool {
+        self.contradictions > 0
+    }
+
+    /// Whether the verdict is up, and the latest result does not contradict it.
     pub fn is_clearly_up(&self) -> bool {
-        self.verdict == Verdict::Up && self.against == 0
+        self.verdict == Verdict::Up && self.contradictions == 0
     }
 }

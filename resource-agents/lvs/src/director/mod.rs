@@ -1,4 +1,13 @@
-//! Who gets connections: decisions from the results of checks. No clock, no sockets.
+//! Decides from the results of health checks which real servers get connections, and with which weights.
+//!
+//! This module reads no clock and does no I/O. The caller runs the checks that are [due](Director::due), passes their
+//! results to [`Director::learn`], and writes the resulting [changes](Director::changes) to the kernel.
+//!
+//! - The *fallback server* of a service gets its connections while too few real servers are available.
+//! - In a *slow start*, the weight of a server that has come back grows in steps.
+//! - A *quiescent* server stays in the table with weight 0 while it is down, so that its connections can finish.
+//!
+//! Services, servers and checks are identified by their indexes in the configuration.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -8,23 +17,27 @@ use std::time::{Duration, Instant};
 
 use crate::config::{Check, Config, Coverage, Quorum, VirtualService};
 use crate::probe::Weighed;
-use crate::table::{Pool, Table};
+use crate::table::{Pool, Server, Table};
 
 mod event;
 mod health;
 pub mod report;
 mod selector;
+mod server;
 
 pub use event::{Change, Event};
 pub use health::{Health, Verdict};
 pub use selector::Selector;
+use server::{CheckState, ServerState};
 
-/// Steps in which a server that comes back gets its share.
-const STEPS: u32 = 10;
-/// The largest weight that the kernel takes.
-const HEAVIEST: u32 = 65_535;
+/// The number of steps in which a slow start raises a weight.
+const SLOW_START_STEPS: u32 = 10;
+/// The largest weight that the kernel accepts.
+const MAX_WEIGHT: u32 = 65_535;
+/// The fractional part of the golden ratio. Its multiples spread evenly over an interval, however many there are.
+const GOLDEN_RATIO_FRACTION: f64 = 0.618_034;
 
-/// A check of a real server of a service, by their places in the configuration.
+/// Identifies one check of one real server of one service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Target {
     service: usize,
@@ -35,365 +48,365 @@ pub struct Target {
 /// A check that is due.
 #[derive(Clone, Debug)]
 pub struct Job {
-    /// Of whom.
+    /// Identifies the check when its result is passed to [`Director::learn`].
     pub target: Target,
-    /// What is asked.
+    /// The check to run.
     pub check: Arc<Check>,
-    /// A connection is enough this time.
+    /// This run only has to open a connection.
     pub connect_only: bool,
-}
-
-/// What is known from one check of a real server.
-struct Checked {
-    check: Arc<Check>,
-    health: Health,
-    /// Checks by a mere connection since the last question.
-    connects: u32,
-    /// What it adds to the weight of the server.
-    weight: i64,
-}
-
-/// What is known of a real server.
-struct Watched {
-    at: SocketAddr,
-    /// Its configured weight.
-    weight: u32,
-    checks: Vec<Checked>,
-    /// What follows from all of them.
-    health: Health,
-    /// Since when it has been taken out by hand.
-    out: Option<Instant>,
-    /// It came back then, and does not have its full share yet.
-    back: Option<Instant>,
-}
-
-impl Watched {
-    fn serves(&self) -> bool {
-        self.health.verdict == Verdict::Up && self.out.is_none()
-    }
-
-    /// Its weight while it is up.
-    fn full_weight(&self) -> u32 {
-        let change = self.checks.iter().fold(0, |sum: i64, c| sum.saturating_add(c.weight));
-        let weight = change.saturating_add(self.weight.into());
-        u32::try_from(weight.clamp(0, i32::MAX.into())).unwrap_or(0)
-    }
 }
 
 /// The state of all services.
 pub struct Director {
     config: Config,
-    watched: Vec<Vec<Watched>>,
-    /// Services whose fallback server answers.
-    sorry: BTreeSet<usize>,
+    /// The real servers of each service.
+    servers: Vec<Vec<ServerState>>,
+    /// The services whose fallback server is in use.
+    on_fallback: BTreeSet<usize>,
+    /// The checks and when they are due, earliest first. A running check is not in the queue.
     queue: BinaryHeap<Reverse<(Instant, Target)>>,
     /// For a check that is run, the targets in other services that share its results.
     sharing: BTreeMap<Target, Vec<Target>>,
+    /// The services that the next call of [`Director::changes`] returns.
     changed: BTreeSet<usize>,
-    /// Services with servers that get more soon, and when.
-    warming: BTreeMap<usize, Instant>,
+    /// The services that have a server in a slow start, and the time of the next step.
+    slow_start_steps: BTreeMap<usize, Instant>,
 }
 
 impl Director {
-    /// Begins with what the kernel has: servers that get connections go on until checks say otherwise.
-    pub fn new(config: Config, present: &Table, now: Instant) -> Self {
+    /// Starts from the kernel's table: a server that gets connections there keeps them until its checks fail.
+    pub fn new(config: Config, kernel_table: &Table, now: Instant) -> Self {
+        let mut servers = Vec::new();
+        let mut on_fallback = BTreeSet::new();
+        for (index, service) in config.services.iter().enumerate() {
+            let is_serving = |address| gets_connections(kernel_table, service, address);
+            let states: Vec<_> = service
+                .servers
+                .iter()
+                .map(|real| ServerState::new(real, is_serving(real.at), now))
+                .collect();
+
+            let has_real_server = states.iter().any(ServerState::serves);
+            if !has_real_server && service.fallback.is_some_and(|(address, _)| is_serving(address))
+            {
+                on_fallback.insert(index);
+            }
+            servers.push(states);
+        }
+
         let mut director = Self {
-            watched: Vec::new(),
-            sorry: BTreeSet::new(),
+            servers,
+            on_fallback,
             queue: BinaryHeap::new(),
             sharing: BTreeMap::new(),
             changed: (0..config.services.len()).collect(),
-            warming: BTreeMap::new(),
+            slow_start_steps: BTreeMap::new(),
             config,
         };
-        let mut first_users = BTreeMap::new();
-        for (at, service) in director.config.services.iter().enumerate() {
-            let there = present.get(&service.id).map(|pool| &pool.servers);
-            let serves = |at: &SocketAddr| {
-                there.and_then(|servers| servers.get(at)).is_some_and(|server| server.weight > 0)
-            };
-            let watched = service.servers.iter().map(|real| Watched {
-                at: real.at,
-                weight: real.server.weight,
-                checks: Vec::from_iter(real.checks.iter().map(|check| Checked {
-                    check: Arc::clone(check),
-                    health: Health::new(serves(&real.at), now),
-                    connects: 0,
-                    weight: 0,
-                })),
-                health: Health::new(serves(&real.at), now),
-                out: None,
-                back: None,
-            });
-            let watched: Vec<_> = watched.collect();
-            let alone = !watched.iter().any(Watched::serves);
-            if alone && service.fallback.is_some_and(|(at, _)| serves(&at)) {
-                director.sorry.insert(at);
-            }
-            for (server, real) in service.servers.iter().enumerate() {
-                for (check, shared) in real.checks.iter().enumerate() {
-                    let target = Target { service: at, server, check };
-                    match *first_users.entry(Arc::as_ptr(shared)).or_insert(target) {
-                        first if first == target => director.queue.push(Reverse((now, target))),
-                        first => director.sharing.entry(first).or_default().push(target),
-                    }
-                }
-            }
-            director.watched.push(watched);
-        }
+        director.queue_first_checks(now);
         director
     }
 
-    /// What is configured.
+    /// Makes every check due. A check that several targets share is run only for the first of them.
+    fn queue_first_checks(&mut self, now: Instant) {
+        let mut first_targets = BTreeMap::new();
+        for (service, states) in self.servers.iter().enumerate() {
+            for (server, state) in states.iter().enumerate() {
+                for (check, check_state) in state.checks.iter().enumerate() {
+                    let target = Target { service, server, check };
+                    let identity = Arc::as_ptr(&check_state.check);
+                    let first = *first_targets.entry(identity).or_insert(target);
+
+                    if first == target {
+                        self.queue.push(Reverse((now, target)));
+                    } else {
+                        self.sharing.entry(first).or_default().push(target);
+                    }
+                }
+            }
+        }
+    }
+
+    /// The configuration in force.
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// The next check that is due. Its result has to come, or there is none of this server any more.
+    /// Takes the next check that is due. It is not scheduled again until its result is passed to [`Director::learn`].
     pub fn due(&mut self, now: Instant) -> Option<Job> {
-        let Reverse((when, target)) = *self.queue.peek()?;
-        if when > now {
+        let Reverse((due_at, target)) = *self.queue.peek()?;
+        if due_at > now {
             return None;
         }
         self.queue.pop();
-        let checked = self.checked(target)?;
-        let check = Arc::clone(&checked.check);
-        // After a failure only a whole question counts.
-        let connect_only = checked.connects < check.connects && checked.health.is_clearly_up();
-        checked.connects = if connect_only { checked.connects + 1 } else { 0 };
+
+        let state = self.check_state(target)?;
+        let check = Arc::clone(&state.check);
+        // After a failure, only a full check counts.
+        let connect_only = state.connect_only_runs < check.connects && state.health.is_clearly_up();
+        state.connect_only_runs = if connect_only { state.connect_only_runs + 1 } else { 0 };
+
         Some(Job { target, check, connect_only })
     }
 
-    fn checked(&mut self, target: Target) -> Option<&mut Checked> {
-        self.watched.get_mut(target.service)?.get_mut(target.server)?.checks.get_mut(target.check)
+    fn check_state(&mut self, target: Target) -> Option<&mut CheckState> {
+        self.servers.get_mut(target.service)?.get_mut(target.server)?.checks.get_mut(target.check)
     }
 
-    /// When something is to be done again.
+    /// When the next check or the next step of a slow start is due.
     pub fn next(&self) -> Option<Instant> {
-        let check = self.queue.peek().map(|Reverse((when, _))| *when);
-        check.into_iter().chain(self.warming.values().copied()).min()
+        let next_check = self.queue.peek().map(|Reverse((due_at, _))| *due_at);
+        self.slow_start_steps.values().copied().chain(next_check).min()
     }
 
-    /// Takes the result of a check: what it adds to the weight of the server, or why it failed.
+    /// Records the result of a check, and schedules its next run. The result is an adjustment of the server's weight,
+    /// or the reason for the failure.
     pub fn learn(&mut self, target: Target, outcome: &Weighed, now: Instant) -> Vec<Event> {
-        let Some(checked) = self.checked(target) else { return Vec::new() };
-        let is_first = checked.health.verdict == Verdict::Unknown;
+        let Some(state) = self.check_state(target) else { return Vec::new() };
+        let is_first_result = state.health.verdict == Verdict::Unknown;
+
         let mut events = self.record(target, outcome, now);
-        for other in self.sharing.get(&target).cloned().unwrap_or_default() {
-            events.extend(self.record(other, outcome, now));
+        if let Some(sharing_targets) = self.sharing.get(&target).cloned() {
+            for other in sharing_targets {
+                events.extend(self.record(other, outcome, now));
+            }
         }
-        if let Some(Checked { check, health, .. }) = self.checked(target) {
-            let pause = if health.is_doubtful() { check.retry } else { check.interval };
-            let pause = if is_first { Self::phase(target, pause) } else { pause };
+
+        if let Some(CheckState { check, health, .. }) = self.check_state(target) {
+            let mut pause = if health.is_doubtful() { check.retry } else { check.interval };
+            if is_first_result {
+                pause = staggered(target, pause);
+            }
             self.queue.push(Reverse((now + pause, target)));
         }
         events
     }
 
+    /// Applies the result of a check to one server.
     fn record(&mut self, target: Target, outcome: &Weighed, now: Instant) -> Vec<Event> {
         let Target { service, server, check } = target;
-        let watched = &mut self.watched[service][server];
-        let (before, old_weight) = (watched.health.verdict, watched.full_weight());
-        let checked = &mut watched.checks[check];
-        checked.weight = *outcome.as_ref().unwrap_or(&checked.weight);
-        checked.health.learn(
-            outcome.clone().map(drop),
-            checked.check.fall,
-            checked.check.rise,
-            now,
-        );
-        watched.health.combine(watched.checks.iter().map(|checked| &checked.health), now);
-        let (at, weight) = (watched.at, watched.full_weight());
-        let coverage = self.config.services[service].servers[server].coverage();
-        let mut changes = Vec::new();
-        match watched.health.verdict {
-            verdict if verdict == before => {}
-            Verdict::Up if coverage == Coverage::Checked => changes.push(Change::Up),
-            Verdict::Up => changes.push(Change::Unchecked),
-            _ => changes.push(Change::Down(watched.health.reason.clone().unwrap_or_default())),
+        let state = &mut self.servers[service][server];
+        let old_verdict = state.health.verdict;
+        let old_weight = state.full_weight();
+
+        state.record(check, outcome, now);
+        let verdict = state.health.verdict;
+        let weight = state.full_weight();
+        let address = state.address;
+
+        let mut events = Vec::new();
+        if verdict != old_verdict {
+            events.push(self.event(service, address, self.verdict_change(service, server)));
         }
-        if before == Verdict::Down && watched.health.verdict == Verdict::Up {
-            self.welcome(service, server, now);
+        if weight != old_weight {
+            events.push(self.event(service, address, Change::Weight(weight)));
         }
-        changes.extend((weight != old_weight).then_some(Change::Weight(weight)));
-        let mut events: Vec<_> =
-            changes.into_iter().map(|what| self.event(service, Some(at), what)).collect();
+
+        if old_verdict == Verdict::Down && verdict == Verdict::Up {
+            self.begin_slow_start(service, server, now);
+        }
         if !events.is_empty() {
-            events.extend(self.settle(service));
+            self.reevaluate(service, &mut events);
         }
         events
     }
 
-    /// The first checks are all made at once; the later ones spread over the interval. Multiples of the
-    /// golden ratio do that for any number of servers.
-    fn phase(target: Target, pause: Duration) -> Duration {
-        let number = (target.service * 7 + target.server + 1) as f64;
-        pause.mul_f64((number * 0.618_034).fract())
+    /// Describes the new verdict on a server.
+    fn verdict_change(&self, service: usize, server: usize) -> Change {
+        let health = &self.servers[service][server].health;
+        let coverage = self.config.services[service].servers[server].coverage();
+        match health.verdict {
+            Verdict::Up if coverage == Coverage::Checked => Change::Up,
+            Verdict::Up => Change::Unchecked,
+            _ => Change::Down(health.reason.clone().unwrap_or_default()),
+        }
     }
 
-    /// Takes servers out by hand, or brings back those that are no longer named.
+    /// Takes the selected servers out of service, and restores all others.
     pub fn set_out(&mut self, out: &[Selector], now: Instant) -> Vec<Event> {
         let mut events = Vec::new();
-        for service in 0..self.watched.len() {
-            let mut moved = false;
-            for server in 0..self.watched[service].len() {
-                let watched = &mut self.watched[service][server];
-                let wanted = out.iter().any(|selector| selector.matches(watched.at));
-                if watched.out.is_some() == wanted {
+        for service in 0..self.servers.len() {
+            let mut has_changed = false;
+            for server in 0..self.servers[service].len() {
+                let state = &mut self.servers[service][server];
+                let address = state.address;
+                let is_selected = out.iter().any(|selector| selector.matches(address));
+                if state.out_since.is_some() == is_selected {
                     continue;
                 }
-                watched.out = wanted.then_some(now);
-                moved = true;
-                let at = watched.at;
-                let what = if wanted { Change::Out } else { Change::In };
-                events.push(self.event(service, Some(at), what));
-                if !wanted {
-                    self.welcome(service, server, now);
+
+                has_changed = true;
+                if is_selected {
+                    state.out_since = Some(now);
+                    events.push(self.event(service, address, Change::Out));
+                } else {
+                    state.out_since = None;
+                    events.push(self.event(service, address, Change::In));
+                    self.begin_slow_start(service, server, now);
                 }
             }
-            if moved {
-                events.extend(self.settle(service));
+
+            if has_changed {
+                self.reevaluate(service, &mut events);
             }
         }
         events
     }
 
-    /// A server is back: it gets its share slowly if that is wanted.
-    fn welcome(&mut self, service: usize, server: usize, now: Instant) {
-        let time = self.config.services[service].slow_start;
-        let watched = &mut self.watched[service][server];
-        if time > Duration::ZERO && watched.serves() {
-            watched.back = Some(now);
-            self.warming.insert(service, now + time / STEPS);
+    /// Begins the slow start of a server that has come back, if the service has slow starts.
+    fn begin_slow_start(&mut self, service: usize, server: usize, now: Instant) {
+        let duration = self.config.services[service].slow_start;
+        let state = &mut self.servers[service][server];
+        if duration > Duration::ZERO && state.serves() {
+            state.slow_start_since = Some(now);
+            self.slow_start_steps.insert(service, now + duration / SLOW_START_STEPS);
         }
     }
 
-    /// Decides about the fallback server after something has changed.
-    fn settle(&mut self, service: usize) -> Option<Event> {
+    /// Marks a service as changed, and switches to or from its fallback server if necessary.
+    fn reevaluate(&mut self, service: usize, events: &mut Vec<Event>) {
         self.changed.insert(service);
-        let (fallback, _) = self.config.services[service].fallback?;
-        let all = &self.watched[service];
-        let decided = all
-            .iter()
-            .all(|watched| watched.out.is_some() || watched.health.verdict != Verdict::Unknown);
-        let was = self.sorry.contains(&service);
-        let mut serving = all.iter().filter(|watched| watched.serves());
-        let enough = match self.config.services[service].quorum {
-            None => serving.next().is_some(),
-            Some(Quorum { weight, hysteresis }) => {
-                let needed = if was { weight + hysteresis } else { weight - hysteresis };
-                serving.map(|watched| u64::from(watched.full_weight())).sum::<u64>() >= needed
-            }
-        };
-        let now = !enough && (decided || was);
-        if was == now {
-            return None;
+        let Some((fallback, _)) = self.config.services[service].fallback else { return };
+
+        // The fallback server does not take over while a real server is still waiting for its first verdict.
+        let servers = &self.servers[service];
+        let uses_fallback = self.on_fallback.contains(&service);
+        let needs_fallback = !self.has_enough_servers(service)
+            && (uses_fallback || servers.iter().all(ServerState::is_decided));
+        if needs_fallback == uses_fallback {
+            return;
         }
-        if now {
-            self.sorry.insert(service);
+
+        let change = if needs_fallback {
+            self.on_fallback.insert(service);
+            if servers.iter().any(ServerState::serves) { Change::NoQuorum } else { Change::Sorry }
         } else {
-            self.sorry.remove(&service);
-        }
-        let what = match now {
-            true if all.iter().any(Watched::serves) => Change::NoQuorum,
-            true => Change::Sorry,
-            false => Change::NotSorry,
+            self.on_fallback.remove(&service);
+            Change::NotSorry
         };
-        Some(self.event(service, Some(fallback), what))
+        events.push(self.event(service, fallback, change));
     }
 
-    fn event(&self, service: usize, server: Option<SocketAddr>, what: Change) -> Event {
-        Event { service: self.config.services[service].id, server, what }
+    /// Whether the serving real servers reach the service's quorum. Without a quorum, one server is enough.
+    fn has_enough_servers(&self, service: usize) -> bool {
+        let mut serving = self.servers[service].iter().filter(|server| server.serves());
+        let Some(Quorum { weight, hysteresis }) = self.config.services[service].quorum else {
+            return serving.next().is_some();
+        };
+
+        let uses_fallback = self.on_fallback.contains(&service);
+        let needed = if uses_fallback { weight + hysteresis } else { weight - hysteresis };
+        let available: u64 = serving.map(|server| u64::from(server.full_weight())).sum();
+        available >= needed
     }
 
-    /// Whether connections can be answered as well as is known by now.
+    fn event(&self, service: usize, server: SocketAddr, change: Change) -> Event {
+        Event { service: self.config.services[service].id, server: Some(server), what: change }
+    }
+
+    /// Whether every service has a real server that is serving, or none whose first check is still outstanding.
     pub fn is_ready(&self) -> bool {
-        self.watched.iter().all(|all| {
-            let decided = |w: &Watched| w.out.is_some() || w.health.verdict != Verdict::Unknown;
-            all.iter().any(Watched::serves) || all.iter().all(decided)
+        self.servers.iter().all(|servers| {
+            servers.iter().any(ServerState::serves) || servers.iter().all(ServerState::is_decided)
         })
     }
 
-    /// All services are to be looked at again.
+    /// Marks all services as changed, so that the next call of [`Director::changes`] returns them all.
     pub fn doubt_all(&mut self) {
-        self.changed = (0..self.watched.len()).collect();
+        self.changed = (0..self.servers.len()).collect();
     }
 
-    /// How the services that have changed since the last call should be in the kernel.
+    /// The wanted state in the kernel of the services that have changed since the last call.
     pub fn changes(&mut self, now: Instant) -> Table {
-        let warmer: Vec<_> =
-            self.warming.iter().filter(|(_, at)| **at <= now).map(|(s, _)| *s).collect();
-        for service in warmer {
-            self.warm(service, now);
+        let due_steps = self.slow_start_steps.iter().filter(|(_, due_at)| **due_at <= now);
+        let due_services: Vec<usize> = due_steps.map(|(service, _)| *service).collect();
+        for service in due_services {
+            self.advance_slow_starts(service, now);
         }
-        let changed = std::mem::take(&mut self.changed);
-        changed.into_iter().map(|at| (self.config.services[at].id, self.pool(at, now))).collect()
+
+        std::mem::take(&mut self.changed)
+            .into_iter()
+            .map(|service| (self.config.services[service].id, self.pool(service, now)))
+            .collect()
     }
 
-    /// The next step of a service's slow starts.
-    fn warm(&mut self, service: usize, now: Instant) {
+    /// Takes the next step of a service's slow starts.
+    fn advance_slow_starts(&mut self, service: usize, now: Instant) {
         self.changed.insert(service);
-        let time = self.config.services[service].slow_start;
-        for watched in &mut self.watched[service] {
-            watched.back = watched.back.filter(|back| watched.serves_since(*back, now) < time);
+
+        let duration = self.config.services[service].slow_start;
+        for server in &mut self.servers[service] {
+            server.end_slow_start_after(duration, now);
         }
-        if self.watched[service].iter().any(|watched| watched.back.is_some()) {
-            self.warming.insert(service, now + time / STEPS);
+
+        if has_slow_start(&self.servers[service]) {
+            self.slow_start_steps.insert(service, now + duration / SLOW_START_STEPS);
         } else {
-            self.warming.remove(&service);
+            self.slow_start_steps.remove(&service);
         }
     }
 
-    fn pool(&self, at: usize, now: Instant) -> Pool {
-        let service = &self.config.services[at];
-        let all = &self.watched[at];
-        let scale = scale(service, all);
+    /// The wanted state of a service in the kernel.
+    fn pool(&self, service: usize, now: Instant) -> Pool {
+        let config = &self.config.services[service];
+        let states = &self.servers[service];
+        let uses_fallback = self.on_fallback.contains(&service);
+        let scale = weight_scale(config, states);
+
         let mut servers = BTreeMap::new();
-        for (real, watched) in service.servers.iter().zip(all) {
-            let full = watched.full_weight().saturating_mul(scale);
-            // Without a quorum the fallback server replaces the servers that are left.
-            let replaced = self.sorry.contains(&at) && watched.serves() && full > 0;
-            let weight = match watched.health.verdict {
-                _ if replaced && !real.quiescent => continue,
-                _ if replaced => 0,
-                // What it has may end.
-                Verdict::Up if watched.out.is_some() => 0,
-                Verdict::Up => match watched.back {
-                    Some(back) if full > 0 => {
-                        let part = watched.serves_since(back, now).as_secs_f64()
-                            / service.slow_start.as_secs_f64();
-                        ((f64::from(full) * part.clamp(0.0, 1.0)) as u32).max(1)
-                    }
-                    _ => full,
-                },
-                _ if real.quiescent => 0,
-                _ => continue,
+        for (real, state) in config.servers.iter().zip(states) {
+            let full_weight = state.full_weight().saturating_mul(scale);
+            // When the quorum is lost, the fallback server replaces the real servers that are left.
+            let is_replaced = uses_fallback && state.serves() && full_weight > 0;
+
+            let weight = if is_replaced || state.health.verdict != Verdict::Up {
+                if !real.quiescent {
+                    continue;
+                }
+                0
+            } else if state.out_since.is_some() {
+                // The server stays in the table, so that its connections can finish.
+                0
+            } else {
+                state.ramped_weight(full_weight, config.slow_start, now)
             };
-            servers.insert(real.at, crate::table::Server { weight, ..real.server });
+            servers.insert(real.at, Server { weight, ..real.server });
         }
-        match service.fallback {
-            Some((address, server)) if self.sorry.contains(&at) => {
-                servers.insert(address, server);
+
+        if let Some((address, fallback)) = config.fallback {
+            if uses_fallback {
+                servers.insert(address, fallback);
+            } else if config.fallback_quiescent {
+                servers.entry(address).or_insert(Server { weight: 0, ..fallback });
             }
-            Some((address, server)) if service.fallback_quiescent => {
-                servers.entry(address).or_insert(crate::table::Server { weight: 0, ..server });
-            }
-            _ => {}
         }
-        Pool { service: service.service.clone(), servers }
+        Pool { service: config.service.clone(), servers }
     }
 }
 
-impl Watched {
-    fn serves_since(&self, back: Instant, now: Instant) -> Duration {
-        if self.serves() { now.saturating_duration_since(back) } else { Duration::MAX }
-    }
+/// Whether the table sends new connections of a service to the server at `address`.
+fn gets_connections(table: &Table, service: &VirtualService, address: SocketAddr) -> bool {
+    let server = table.get(&service.id).and_then(|pool| pool.servers.get(&address));
+    server.is_some_and(|server| server.weight > 0)
 }
 
-/// While a server warms up all weights are ten times theirs, so that there is something to grow.
-fn scale(service: &VirtualService, all: &[Watched]) -> u32 {
-    let fits = service.servers.iter().all(|real| real.server.weight <= HEAVIEST / STEPS);
-    if fits && all.iter().any(|watched| watched.back.is_some()) { STEPS } else { 1 }
+/// Shortens the pause after the first run of a check. The first runs all start at once, and this spreads the later
+/// ones over the interval.
+fn staggered(target: Target, pause: Duration) -> Duration {
+    let position = (target.service * 7 + target.server + 1) as f64;
+    pause.mul_f64((position * GOLDEN_RATIO_FRACTION).fract())
+}
+
+fn has_slow_start(servers: &[ServerState]) -> bool {
+    servers.iter().any(|server| server.slow_start_since.is_some())
+}
+
+/// The factor for all weights of a service. They are multiplied during a slow start, so that even a weight of 1 can
+/// grow in steps, unless that would exceed the kernel's limit.
+fn weight_scale(service: &VirtualService, servers: &[ServerState]) -> u32 {
+    let largest_scalable = MAX_WEIGHT / SLOW_START_STEPS;
+    let can_scale = service.servers.iter().all(|real| real.server.weight <= largest_scalable);
+    if can_scale && has_slow_start(servers) { SLOW_START_STEPS } else { 1 }
 }
 
 #[cfg(test)]

@@ -1,57 +1,59 @@
-//! What a director says of itself when it is asked.
+//! The status of the virtual services and real servers, as a director reports it.
 
 use std::net::SocketAddr;
 use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Director, Verdict};
-use crate::config::Coverage;
+use super::Director;
+use super::health::Verdict;
+use super::server::ServerState;
+use crate::config::{Coverage, RealServer};
 
-/// All services.
+/// The status of a virtual service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceReport {
-    /// What clients connect to.
+    /// The protocol and address to which clients connect.
     pub service: String,
-    /// The fallback server answers.
+    /// The fallback server, while it is in use.
     pub fallback: Option<SocketAddr>,
-    /// Its servers.
+    /// The real servers.
     pub servers: Vec<ServerReport>,
 }
 
-/// What is thought of a real server.
+/// The status of a real server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerReport {
-    /// Which.
+    /// The server's address.
     pub server: SocketAddr,
-    /// Its weight when it serves.
+    /// Its weight while it is up.
     pub weight: u32,
-    /// Whether it serves.
+    /// Whether it gets connections.
     pub state: State,
-    /// Whether that is the result of a check. Directors of release 0.4 and older do not report it.
+    /// Whether the state is the result of a check. Directors of release 0.4 and older do not report this.
     pub coverage: Option<Coverage>,
     /// Why its last check failed, if it did.
     pub reason: Option<String>,
-    /// For so many seconds it has been so.
+    /// How long it has been in this state.
     pub seconds: u64,
 }
 
-/// Whether a server serves.
+/// Whether a real server gets connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
-    /// Not known yet.
+    /// Its first checks have not finished.
     Checking,
-    /// It does.
+    /// It passes its checks.
     Up,
     /// Its checks fail.
     Down,
-    /// It was taken out by hand.
+    /// An administrator has taken it out of service.
     Out,
 }
 
 impl State {
-    /// In a word.
+    /// The name of the state, for display.
     pub fn word(self) -> &'static str {
         match self {
             Self::Checking => "checking",
@@ -63,31 +65,39 @@ impl State {
 }
 
 impl Director {
-    /// Everything that is known.
+    /// The status of all services, in the order of the configuration.
     pub fn report(&self, now: Instant) -> Vec<ServiceReport> {
-        let services = self.config.services.iter().zip(&self.watched).enumerate();
-        let report = services.map(|(at, (service, all))| {
-            let servers = service.servers.iter().zip(all).map(|(real, watched)| ServerReport {
-                server: real.at,
-                weight: watched.full_weight(),
-                state: match watched.health.verdict {
-                    _ if watched.out.is_some() => State::Out,
-                    Verdict::Unknown => State::Checking,
-                    Verdict::Up => State::Up,
-                    Verdict::Down => State::Down,
-                },
-                coverage: Some(real.coverage()),
-                reason: watched.health.reason.clone(),
-                seconds: now
-                    .saturating_duration_since(watched.out.unwrap_or(watched.health.since))
-                    .as_secs(),
-            });
-            ServiceReport {
-                service: service.id.to_string(),
-                fallback: service.fallback.map(|(at, _)| at).filter(|_| self.sorry.contains(&at)),
-                servers: servers.collect(),
-            }
-        });
-        report.collect()
+        (0..self.config.services.len()).map(|service| self.service_report(service, now)).collect()
+    }
+
+    fn service_report(&self, service: usize, now: Instant) -> ServiceReport {
+        let config = &self.config.services[service];
+        let fallback = match config.fallback {
+            Some((address, _)) if self.on_fallback.contains(&service) => Some(address),
+            _ => None,
+        };
+
+        let servers = config.servers.iter().zip(&self.servers[service]);
+        let servers = servers.map(|(real, server)| server_report(real, server, now)).collect();
+        ServiceReport { service: config.id.to_string(), fallback, servers }
+    }
+}
+
+fn server_report(real: &RealServer, server: &ServerState, now: Instant) -> ServerReport {
+    let state = match server.health.verdict {
+        _ if server.out_since.is_some() => State::Out,
+        Verdict::Unknown => State::Checking,
+        Verdict::Up => State::Up,
+        Verdict::Down => State::Down,
+    };
+    let since = server.out_since.unwrap_or(server.health.since);
+
+    ServerReport {
+        server: real.at,
+        weight: server.full_weight(),
+        state,
+        coverage: Some(real.coverage()),
+        reason: server.health.reason.clone(),
+        seconds: now.saturating_duration_since(since).as_secs(),
     }
 }

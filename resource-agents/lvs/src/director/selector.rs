@@ -1,24 +1,24 @@
-//! Real servers that an administrator names.
+//! How an administrator selects real servers: `ADDRESS` or `ADDRESS:PORT`.
 
 use std::net::{IpAddr, SocketAddr};
 use std::str::FromStr;
 
-/// A server on all its ports, or on one.
+/// Selects the real servers at an IP address, on one port or on all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Selector {
-    /// Its address.
+    /// The IP address.
     pub ip: IpAddr,
-    /// One of its ports only.
+    /// The port; `None` selects all ports.
     pub port: Option<u16>,
 }
 
 impl Selector {
-    /// Whether a server is meant.
-    pub fn matches(&self, at: SocketAddr) -> bool {
-        at.ip() == self.ip && self.port.is_none_or(|port| port == at.port())
+    /// Whether the real server with this address is selected.
+    pub fn matches(&self, server: SocketAddr) -> bool {
+        server.ip() == self.ip && self.port.is_none_or(|port| port == server.port())
     }
 
-    /// Whether it names every server that the other one names.
+    /// Whether this selects every server that `other` selects.
     pub fn covers(&self, other: &Self) -> bool {
         self.ip == other.ip && (self.port.is_none() || self.port == other.port)
     }
@@ -28,11 +28,12 @@ impl FromStr for Selector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if let Ok(at) = text.parse::<SocketAddr>() {
-            return Ok(Self { ip: at.ip(), port: Some(at.port()) });
+        if let Ok(address) = text.parse::<SocketAddr>() {
+            return Ok(Self { ip: address.ip(), port: Some(address.port()) });
         }
-        let bare = text.trim_start_matches('[').trim_end_matches(']');
-        let ip = bare.parse().map_err(|_| {
+
+        let without_brackets = text.trim_start_matches('[').trim_end_matches(']');
+        let ip = without_brackets.parse().map_err(|_| {
             format!(
                 "\"{text}\" names no real server: give its address, with :PORT for one service only"
             )

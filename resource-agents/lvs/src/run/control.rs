@@ -1,9 +1,13 @@
-//! Questions to a running director, over a socket that only root can use: a line of JSON each way.
+//! The control socket of a running director: the protocol, the server and the client.
+//!
+//! A client connects to a Unix socket that only root can use, sends a [`Request`] as one line of JSON, and receives an
+//! [`Answer`] in the same form.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
-use std::os::unix::net::UnixStream as Stream;
+use std::os::unix::net::UnixStream as BlockingStream;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -14,70 +18,70 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use super::{Message, Role, Source, SyncProblem};
 use crate::director::report::ServiceReport;
 
-/// Where directors have their sockets.
+/// The directory in which directors have their sockets.
 pub const PLACE: &str = "/run/crm/lvs";
-/// Bytes of a question.
-const QUESTION: u64 = 256 << 10;
-/// Bytes of an answer.
-const ANSWER: u64 = 64 << 20;
-/// Time for either.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// Conversations at a time.
-const CLIENTS: usize = 16;
+/// The maximum size of a request.
+const MAX_REQUEST_BYTES: u64 = 256 << 10;
+/// The maximum size of an answer.
+const MAX_ANSWER_BYTES: u64 = 64 << 20;
+/// The timeout for a whole exchange in the server, and for each read or write in the client.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// How many clients are served at once.
+const MAX_CLIENTS: usize = 16;
 
-/// What a director can be asked.
+/// A request to a director.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Request {
-    /// What it knows.
+    /// Return a status report.
     Report,
-    /// To distribute, or to stop that and wait.
+    /// Become the active director or a backup.
     Role(Role),
-    /// To take out these servers and no others.
+    /// Take these real servers out of service, and restore the others.
     Out(Vec<String>),
-    /// To read its configuration again. The answer has the result.
+    /// Reload the configuration. The answer has the result.
     Read,
-    /// To go by another configuration. If that is wrong the old one stays in force.
+    /// Switch to another configuration. If it is invalid, the old one stays in force.
     Source(Source),
-    /// To apply those of the resource's parameters that have changed.
+    /// Apply those of the resource's parameters that have changed.
     Update {
         /// Where the configuration comes from.
         source: Source,
-        /// The servers that are taken out.
+        /// The real servers that are taken out of service.
         out: Vec<String>,
         /// The interface and ID for connection synchronization.
         sync: Option<(String, u8)>,
     },
 }
 
-/// What it says.
+/// A director's answer to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Answer {
-    /// All it knows.
+    /// The requested status report.
     Report(Report),
-    /// It did it.
+    /// The request was carried out.
     Done,
-    /// It did not, and why.
+    /// The request has failed for this reason.
     Refused(String),
 }
 
-/// What a director knows.
+/// The status of a director.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// Its name.
+    /// The director's name.
     pub name: String,
-    /// What it does.
+    /// Whether it is active or a backup.
     pub role: Role,
-    /// Connections can be answered as well as is known by now.
+    /// Every service has a real server that is serving, or none whose first check is still outstanding.
     pub ready: bool,
-    /// Its configuration.
+    /// Its configuration file, if it has one.
     pub file: Option<PathBuf>,
-    /// What is wrong with that as it is now; then an older one is in force.
+    /// Why the last reload failed. An older configuration is then in force.
     pub problem: Option<String>,
     /// Why its connections are not synchronized as configured.
     pub sync_problem: Option<SyncProblem>,
-    /// What the kernel has refused.
+    /// The changes that the kernel has refused.
     #[serde(default)]
     pub refusals: Vec<super::Refusal>,
     /// The parameters that none of its checks reads.
@@ -87,72 +91,87 @@ pub struct Report {
     pub services: Vec<ServiceReport>,
 }
 
-/// Opens the socket. One that is there is of a director that was killed: the caller has made sure.
+/// The socket of the director with this name.
+pub(super) fn socket_path(place: &Path, name: &str) -> PathBuf {
+    place.join(format!("{name}.sock"))
+}
+
+/// Creates the socket, replacing one that a killed director has left. The caller must have made sure that no director
+/// of this name is running.
 pub fn listen(path: &Path) -> Result<UnixListener, String> {
-    let failed = |error| format!("{}: {error}", path.display());
+    let with_path = |error| format!("{}: {error}", path.display());
+
     let _ = std::fs::remove_file(path);
-    let listener = UnixListener::bind(path).map_err(failed)?;
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).map_err(failed)?;
+    let listener = UnixListener::bind(path).map_err(with_path)?;
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).map_err(with_path)?;
     Ok(listener)
 }
 
-/// Passes questions on, and answers back.
-pub(super) async fn serve(listener: UnixListener, tell: mpsc::Sender<Message>) {
-    let places = std::sync::Arc::new(Semaphore::new(CLIENTS));
-    while let Ok(place) = std::sync::Arc::clone(&places).acquire_owned().await {
+/// Accepts clients, and serves each in a task of its own.
+pub(super) async fn serve(listener: UnixListener, event_loop: mpsc::Sender<Message>) {
+    let permits = Arc::new(Semaphore::new(MAX_CLIENTS));
+    while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else { continue };
-        let tell = tell.clone();
+
+        let event_loop = event_loop.clone();
         tokio::spawn(async move {
-            let _ = tokio::time::timeout(PATIENCE, converse(stream, tell)).await;
-            drop(place);
+            let _ = tokio::time::timeout(TIMEOUT, serve_client(stream, event_loop)).await;
+            drop(permit);
         });
     }
 }
 
-async fn converse(mut stream: UnixStream, tell: mpsc::Sender<Message>) -> Option<()> {
-    let (read, mut write) = stream.split();
+/// Passes one request to the event loop, and the answer back. Returns `None` if the exchange breaks off.
+async fn serve_client(mut stream: UnixStream, event_loop: mpsc::Sender<Message>) -> Option<()> {
+    let (reader, mut writer) = stream.split();
     let mut line = String::new();
-    tokio::io::BufReader::new(read.take(QUESTION)).read_line(&mut line).await.ok()?;
+    tokio::io::BufReader::new(reader.take(MAX_REQUEST_BYTES)).read_line(&mut line).await.ok()?;
+
     let answer = match serde_json::from_str(&line) {
         Err(error) => Answer::Refused(format!("the request is malformed: {error}")),
         Ok(request) => {
-            let (say, said) = oneshot::channel();
-            tell.send(Message::Asked(request, say)).await.ok()?;
-            said.await.ok()?
+            let (answer_sender, answer_receiver) = oneshot::channel();
+            event_loop.send(Message::Request(request, answer_sender)).await.ok()?;
+            answer_receiver.await.ok()?
         }
     };
-    let mut text = serde_json::to_vec(&answer).ok()?;
-    text.push(b'\n');
-    write.write_all(&text).await.ok()
+
+    let mut json = serde_json::to_vec(&answer).ok()?;
+    json.push(b'\n');
+    writer.write_all(&json).await.ok()
 }
 
-/// Asks the director of this name; `None` if there is none.
+/// Sends a request to the director with this name. Returns `None` if its socket cannot be connected to.
 pub fn ask(place: &Path, name: &str, request: &Request) -> Option<Result<Answer, String>> {
-    let stream = Stream::connect(place.join(format!("{name}.sock"))).ok()?;
-    Some(
-        talk(&stream, request)
-            .map_err(|error| format!("the director {name} does not answer: {error}")),
-    )
+    let stream = BlockingStream::connect(socket_path(place, name)).ok()?;
+    let answer = exchange(&stream, request);
+    Some(answer.map_err(|error| format!("the director {name} does not answer: {error}")))
 }
 
-fn talk(mut stream: &Stream, request: &Request) -> std::io::Result<Answer> {
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
-    let mut text = serde_json::to_vec(request)?;
-    text.push(b'\n');
-    stream.write_all(&text)?;
+fn exchange(mut stream: &BlockingStream, request: &Request) -> std::io::Result<Answer> {
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
+
+    let mut json = serde_json::to_vec(request)?;
+    json.push(b'\n');
+    stream.write_all(&json)?;
+
     let mut line = String::new();
-    BufReader::new(stream.take(ANSWER)).read_line(&mut line)?;
+    BufReader::new(stream.take(MAX_ANSWER_BYTES)).read_line(&mut line)?;
     Ok(serde_json::from_str(&line)?)
 }
 
-/// The names of all directors of this host that have a socket.
+/// The sorted names of all directors of this host that have a socket.
 pub fn names(place: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(place).into_iter().flatten().flatten();
-    let name = |entry: std::fs::DirEntry| {
-        Some(entry.file_name().to_str()?.strip_suffix(".sock")?.to_owned())
-    };
-    let mut names: Vec<_> = entries.filter_map(name).collect();
+    let Ok(entries) = std::fs::read_dir(place) else { return Vec::new() };
+
+    let mut names = Vec::new();
+    for entry in entries.flatten() {
+        let file_name = entry.file_name();
+        if let Some(name) = file_name.to_str().and_then(|name| name.strip_suffix(".sock")) {
+            names.push(name.to_owned());
+        }
+    }
     names.sort_unstable();
     names
 }

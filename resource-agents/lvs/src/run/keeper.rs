@@ -1,4 +1,7 @@
-//! What the kernel has, and which of it is ours.
+//! Changes the kernel's IPVS table, and records which of its services this director owns.
+//!
+//! The owned services are listed in the *services file*. After a director has been killed, its successor or the cleanup
+//! finds there what has to be removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -9,17 +12,17 @@ use serde::{Deserialize, Serialize};
 use crate::kernel::{Kernel, SyncDaemon, SyncRole};
 use crate::table::{self, Change, Pool, ServiceId, Table, difference};
 
-/// Whoever distributes packets: the kernel, or a test.
+/// The interface to IPVS: the kernel, or a mock in tests.
 pub trait Balancer {
-    /// Everything it distributes.
+    /// Reads all virtual services and their real servers.
     fn table(&mut self) -> io::Result<Table>;
-    /// Makes a change.
+    /// Makes one change to the table.
     fn apply(&mut self, change: &Change) -> io::Result<()>;
-    /// Who tells connections to whom.
+    /// Lists the running connection sync daemons.
     fn sync_daemons(&mut self) -> io::Result<Vec<SyncDaemon>>;
-    /// Begins to tell connections, or to learn them.
+    /// Starts a daemon that sends or receives connections.
     fn start_sync(&mut self, daemon: &SyncDaemon) -> io::Result<()>;
-    /// Ends that.
+    /// Stops the daemon with this role.
     fn stop_sync(&mut self, role: SyncRole) -> io::Result<()>;
 }
 
@@ -54,75 +57,82 @@ pub struct Refusal {
     pub is_absent: bool,
 }
 
-/// The kernel's table as it was last seen, and a note of our services on disk: whoever comes after a
-/// director that was killed knows what to remove.
+/// Keeps the services of one director in the kernel's table.
 pub struct Keeper<B> {
     balancer: B,
-    present: Table,
-    ours: BTreeSet<ServiceId>,
-    note: PathBuf,
+    /// The table as it was last read, with the changes that this director has made since.
+    kernel_table: Table,
+    owned: BTreeSet<ServiceId>,
+    services_file: PathBuf,
     refusals: BTreeMap<ServiceId, Refusal>,
 }
 
 impl<B: Balancer> Keeper<B> {
-    /// Reads what there is.
-    pub fn open(balancer: B, note: PathBuf) -> Result<Self, String> {
-        let ours = std::fs::read_to_string(&note).unwrap_or_default();
-        // A note that cannot be read names nothing that would have to go.
-        let ours = table::read(&ours).unwrap_or_default().into_keys().collect();
-        let mut keeper =
-            Self { balancer, present: Table::new(), ours, note, refusals: BTreeMap::new() };
-        keeper.read()?;
+    /// Reads the services file and the kernel's table.
+    pub fn open(balancer: B, services_file: PathBuf) -> Result<Self, String> {
+        // A file that is missing, unreadable or damaged lists no service that would have to be removed.
+        let text = std::fs::read_to_string(&services_file).unwrap_or_default();
+        let owned = table::read(&text).unwrap_or_default().into_keys().collect();
+
+        let mut keeper = Self {
+            balancer,
+            kernel_table: Table::new(),
+            owned,
+            services_file,
+            refusals: BTreeMap::new(),
+        };
+        keeper.refresh()?;
         Ok(keeper)
     }
 
-    /// The table as it was last seen.
-    pub fn present(&self) -> &Table {
-        &self.present
+    /// The kernel's table, as far as it is known.
+    pub fn kernel_table(&self) -> &Table {
+        &self.kernel_table
     }
 
-    /// Reads the table anew.
-    pub fn read(&mut self) -> Result<(), String> {
-        self.present =
+    /// Reads the kernel's table again.
+    pub fn refresh(&mut self) -> Result<(), String> {
+        self.kernel_table =
             self.balancer.table().map_err(|error| format!("reading the table: {error}"))?;
         Ok(())
     }
 
-    /// From now on these services are ours; others that were go.
-    pub fn own(&mut self, ids: BTreeSet<ServiceId>) -> Result<(), String> {
-        let failed = |error| format!("{}: {error}", self.note.display());
-        let former: BTreeSet<_> = self.ours.difference(&ids).copied().collect();
-        let all = former.iter().chain(&ids);
-        crm_text::atomic::replace_state(&self.note, &note(all)).map_err(failed)?;
-        let problems = self.perform(&difference(&self.present, &Table::new(), &former));
-        if let Some(problem) = problems.into_iter().next() {
+    /// Takes ownership of exactly these services, and removes the other owned ones from the kernel.
+    pub fn set_owned(&mut self, services: BTreeSet<ServiceId>) -> Result<(), String> {
+        // The obsolete services stay in the file until they are gone, in case the director is killed meanwhile.
+        let obsolete: BTreeSet<_> = self.owned.difference(&services).copied().collect();
+        self.write_services_file(obsolete.iter().chain(&services))?;
+
+        let removals = difference(&self.kernel_table, &Table::new(), &obsolete);
+        if let Some(problem) = self.apply_all(&removals).into_iter().next() {
             return Err(problem);
         }
-        self.refusals.retain(|id, _| ids.contains(id));
-        self.ours = ids;
-        if self.ours.is_empty() {
-            let _ = std::fs::remove_file(&self.note);
+
+        self.refusals.retain(|id, _| services.contains(id));
+        self.owned = services;
+        if self.owned.is_empty() {
+            let _ = std::fs::remove_file(&self.services_file);
             return Ok(());
         }
-        crm_text::atomic::replace_state(&self.note, &note(self.ours.iter()))
-            .map_err(|error| format!("{}: {error}", self.note.display()))
+        self.write_services_file(self.owned.iter())
     }
 
-    /// Makes these services as they should be; what went wrong.
-    pub fn put(&mut self, wanted: &Table) -> Vec<String> {
-        let mut all = Vec::new();
+    /// Brings these services into the wanted state. Returns the errors.
+    pub fn update(&mut self, wanted: &Table) -> Vec<String> {
+        let mut all_problems = Vec::new();
         for (id, pool) in wanted {
             let service = Table::from([(*id, pool.clone())]);
-            let problems = self.perform(&difference(&self.present, &service, &BTreeSet::new()));
+            let changes = difference(&self.kernel_table, &service, &BTreeSet::new());
+            let problems = self.apply_all(&changes);
 
             self.refusals.remove(id);
             if let Some(text) = problems.first().cloned() {
-                self.refusals
-                    .insert(*id, Refusal { text, is_absent: !self.present.contains_key(id) });
+                let is_absent = !self.kernel_table.contains_key(id);
+                self.refusals.insert(*id, Refusal { text, is_absent });
             }
-            all.extend(problems);
+            all_problems.extend(problems);
         }
-        all
+        all_problems
     }
 
     /// The first error of each service whose latest update has failed.
@@ -130,27 +140,38 @@ impl<B: Balancer> Keeper<B> {
         self.refusals.values().cloned().collect()
     }
 
-    fn perform(&mut self, changes: &[Change]) -> Vec<String> {
+    /// The kernel, for managing the sync daemons.
+    pub fn balancer(&mut self) -> &mut B {
+        &mut self.balancer
+    }
+
+    /// Attempts every change, even after one has failed. Returns the errors.
+    fn apply_all(&mut self, changes: &[Change]) -> Vec<String> {
         let mut problems = Vec::new();
         for change in changes {
             match self.balancer.apply(change) {
-                Ok(()) => change.perform(&mut self.present),
+                Ok(()) => change.perform(&mut self.kernel_table),
                 Err(error) => problems.push(format!("{change}: {error}")),
             }
         }
         problems
     }
 
-    /// The kernel, for what is not part of the table.
-    pub fn balancer(&mut self) -> &mut B {
-        &mut self.balancer
+    fn write_services_file<'a>(
+        &self,
+        services: impl Iterator<Item = &'a ServiceId>,
+    ) -> Result<(), String> {
+        crm_text::atomic::replace_state(&self.services_file, &format_services(services))
+            .map_err(|error| format!("{}: {error}", self.services_file.display()))
     }
 }
 
-/// Services in the format of `ipvsadm --save`; how they distribute does not matter in a note.
-fn note<'a>(ids: impl Iterator<Item = &'a ServiceId>) -> String {
-    let scheduler = table::Name::new("rr");
-    let pool = scheduler
-        .map(|name| Pool { service: table::Service::new(name), servers: Default::default() });
-    table::write(&ids.filter_map(|id| Some((*id, pool.clone()?))).collect())
+/// Lists services in the format of `ipvsadm --save`. Only their IDs matter, so the scheduler is a placeholder.
+fn format_services<'a>(services: impl Iterator<Item = &'a ServiceId>) -> String {
+    let mut listed = Table::new();
+    if let Some(scheduler) = table::Name::new("rr") {
+        let pool = Pool { service: table::Service::new(scheduler), servers: BTreeMap::new() };
+        listed.extend(services.map(|id| (*id, pool.clone())));
+    }
+    table::write(&listed)
 }

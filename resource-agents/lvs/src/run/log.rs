@@ -1,40 +1,41 @@
-//! Where changes are written.
+//! The director's log file.
 
 use std::collections::BTreeSet;
 use std::fs::OpenOptions;
 use std::io::Write as _;
 use std::path::PathBuf;
 
-/// Problems that are remembered as said.
-const SAID: usize = 1000;
+/// How many lines [`Log::write_once`] remembers. It then forgets them all, which bounds its memory.
+const MAX_REMEMBERED: usize = 1000;
 
-/// A file to which lines are added. It is opened for each, so that it can be moved away.
+/// A log file. It is opened for each line, so that it can be rotated at any time.
 pub struct Log {
     path: PathBuf,
-    said: BTreeSet<String>,
+    already_written: BTreeSet<String>,
 }
 
 impl Log {
-    /// Writes to this file.
+    /// A log that appends to this file.
     pub fn new(path: PathBuf) -> Self {
-        Self { path, said: BTreeSet::new() }
+        Self { path, already_written: BTreeSet::new() }
     }
 
-    /// Adds a line.
+    /// Appends a line with a timestamp.
     pub fn write(&mut self, text: &str) {
         let time = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ");
         let line = format!("{time} {}\n", text.replace(['\n', '\r'], " "));
+
         let file = OpenOptions::new().create(true).append(true).open(&self.path);
-        // Whoever has no room for a log has other services to save.
+        // An error, such as a full disk, is ignored: the director has to keep its services running.
         let _ = file.and_then(|mut file| file.write_all(line.as_bytes()));
     }
 
-    /// The same for what would be said every ten seconds.
+    /// Appends a line unless it is a repetition. This is for problems that would be logged every ten seconds.
     pub fn write_once(&mut self, text: &str) {
-        if self.said.len() >= SAID {
-            self.said.clear();
+        if self.already_written.len() >= MAX_REMEMBERED {
+            self.already_written.clear();
         }
-        if self.said.insert(text.to_owned()) {
+        if self.already_written.insert(text.to_owned()) {
             self.write(text);
         }
     }

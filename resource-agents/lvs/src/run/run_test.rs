@@ -104,7 +104,7 @@ async fn a_director_at_work() {
     let running = tokio::spawn(running.serve(told));
     let ask = async |request| {
         let (say, said) = oneshot::channel();
-        tell.send(Message::Asked(request, say)).await.ok().unwrap();
+        tell.send(Message::Request(request, say)).await.ok().unwrap();
         said.await.unwrap()
     };
 
@@ -165,7 +165,7 @@ async fn what_a_killed_director_left_is_found() {
     let text = "virtual=10.0.0.2:80\n\tscheduler=wlc\n";
     let settings = Settings { role: Role::Director, ..settings(place.path(), text) };
     let mut running = Running::new(settings, kernel.clone(), tell).unwrap();
-    running.put();
+    running.update_kernel();
     kernel.becomes("-A -t 10.0.0.2:80 -s wlc\n-A -t 10.0.0.3:80 -s rr\n").await;
     running.stop();
     kernel.becomes("-A -t 10.0.0.3:80 -s rr\n").await;
@@ -226,7 +226,7 @@ fn a_missing_sync_daemon_is_restored() {
     let mut director = host.start_backup(1, "eth1");
     host.kernel.stop_sync(SyncRole::Backup).unwrap();
 
-    director.read_kernel();
+    director.refresh_from_kernel();
     assert_eq!(host.daemons(), "Backup eth1");
 }
 
@@ -249,7 +249,7 @@ fn a_director_with_other_sync_settings_waits_for_the_daemon() {
 
     first.stop();
     assert_eq!(host.daemons(), "Backup eth2");
-    second.read_kernel();
+    second.refresh_from_kernel();
     assert_eq!(second.sync_problem, None);
 }
 
@@ -282,7 +282,7 @@ async fn a_backup_takes_over_with_updated_parameters() {
         sync: Some(("eth2".into(), 0)),
     };
     director.answer(update, oneshot::channel().0);
-    director.take(told.recv().await.unwrap());
+    director.handle(told.recv().await.unwrap());
     director.take_role(Role::Director).unwrap();
 
     let services = director.director.report(Instant::now());
@@ -332,7 +332,7 @@ fn a_refused_change_is_remembered_until_one_succeeds() {
     let mut keeper = Keeper::open(Memory::default(), place.path().join("note")).unwrap();
 
     let absences = ["missing", "rr", "missing", "rr"].map(|scheduler| {
-        keeper.put(&table::read(&format!("-A -t 10.0.0.1:80 -s {scheduler}\n")).unwrap());
+        keeper.update(&table::read(&format!("-A -t 10.0.0.1:80 -s {scheduler}\n")).unwrap());
         keeper.refusals().pop().map(|refusal| refusal.is_absent)
     });
     assert_eq!(absences, [Some(true), None, Some(false), None]);

@@ -47,6 +47,7 @@ pub struct Claim {
 }
 
 impl Claim {
+    /// The claim of the director with this name, whether or not its file exists.
     pub fn of(directory: &Path, director: &str) -> Self {
         Self {
             directory: directory.into(),
@@ -73,22 +74,24 @@ impl Claim {
 
     /// Withdraws the claim, and stops its daemon unless another director needs it.
     pub fn release(&self, kernel: &mut impl Balancer) -> io::Result<()> {
-        let Some(held) = read(&self.file)? else { return Ok(()) };
+        let Some(held) = read_claim(&self.file)? else { return Ok(()) };
         std::fs::remove_file(&self.file)?;
-        if self.all()?.contains(&held) || !kernel.sync_daemons()?.contains(&held) {
+
+        if self.all_claims()?.contains(&held) || !kernel.sync_daemons()?.contains(&held) {
             return Ok(());
         }
 
         kernel.stop_sync(held.role)?;
-        if let Some(successor) = self.all()?.iter().find(|claim| claim.role == held.role) {
-            // If this fails, its own director tries again and reports the error.
+        if let Some(successor) = self.all_claims()?.iter().find(|claim| claim.role == held.role) {
+            // If this fails, the director that claims the successor tries again and reports the error.
             let _ = kernel.start_sync(successor);
         }
         Ok(())
     }
 
+    /// Writes the claim, after releasing a claim on another daemon.
     fn record(&self, kernel: &mut impl Balancer, wanted: &SyncDaemon) -> io::Result<()> {
-        if read(&self.file)?.as_ref() == Some(wanted) {
+        if read_claim(&self.file)?.as_ref() == Some(wanted) {
             return Ok(());
         }
 
@@ -96,10 +99,11 @@ impl Claim {
         crm_text::atomic::replace_state(&self.file, &serde_json::to_string(wanted)?)
     }
 
-    /// Returns the daemon that has the role afterwards. One with other settings is replaced unless it is claimed.
+    /// Starts the daemon if necessary, and returns the one that then runs in its role. A running daemon with other
+    /// settings is replaced, unless a director claims it.
     fn start(&self, kernel: &mut impl Balancer, wanted: &SyncDaemon) -> io::Result<SyncDaemon> {
-        if let Some(daemon) = running(kernel, wanted.role)? {
-            if daemon == *wanted || self.all()?.contains(&daemon) {
+        if let Some(daemon) = running_daemon(kernel, wanted.role)? {
+            if daemon == *wanted || self.all_claims()?.contains(&daemon) {
                 return Ok(daemon);
             }
             kernel.stop_sync(wanted.role)?;
@@ -107,27 +111,31 @@ impl Claim {
 
         // The start also fails if another director has been faster.
         let started = kernel.start_sync(wanted);
-        match running(kernel, wanted.role)? {
+        match running_daemon(kernel, wanted.role)? {
             Some(daemon) => Ok(daemon),
-            None => started.and(Err(io::Error::other("it was stopped again"))),
+            None => {
+                started?;
+                Err(io::Error::other("it was stopped again"))
+            }
         }
     }
 
     /// The claims of all directors of this host.
-    fn all(&self) -> io::Result<Vec<SyncDaemon>> {
+    fn all_claims(&self) -> io::Result<Vec<SyncDaemon>> {
         let mut claims = Vec::new();
         for entry in std::fs::read_dir(&self.directory)? {
             let file = entry?.path();
             if file.extension().is_some_and(|extension| extension == EXTENSION) {
-                claims.extend(read(&file)?);
+                let Some(claim) = read_claim(&file)? else { continue };
+                claims.push(claim);
             }
         }
         Ok(claims)
     }
 }
 
-/// A damaged file claims nothing until its director has rewritten it.
-fn read(file: &Path) -> io::Result<Option<SyncDaemon>> {
+/// The daemon that a file claims. A damaged file claims nothing until its director has rewritten it.
+fn read_claim(file: &Path) -> io::Result<Option<SyncDaemon>> {
     match std::fs::read(file) {
         Ok(content) => Ok(serde_json::from_slice(&content).ok()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
@@ -135,6 +143,7 @@ fn read(file: &Path) -> io::Result<Option<SyncDaemon>> {
     }
 }
 
-fn running(kernel: &mut impl Balancer, role: SyncRole) -> io::Result<Option<SyncDaemon>> {
+/// The kernel's daemon with this role, if one runs.
+fn running_daemon(kernel: &mut impl Balancer, role: SyncRole) -> io::Result<Option<SyncDaemon>> {
     Ok(kernel.sync_daemons()?.into_iter().find(|daemon| daemon.role == role))
 }

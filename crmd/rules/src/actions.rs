@@ -1,17 +1,24 @@
-//! Where the actions of a plan take place. The actions of a remote node are executed by the member that has its connection.
+//! Classifies the actions of a plan: where they take place, and which member executes them.
+//!
+//! The actions of a remote or guest node are executed by the member that has its connection, the action's *router*.
 
 use std::collections::BTreeMap;
 
 use crm_core::cib::remote::is_connection_agent;
+use crm_core::model::status::history::Agent;
 use crm_core::transition::{Action, ActionKind};
 use crm_messaging::group::NodeId;
 
 use crate::nodes;
 
-/// The remote or guest node on which an action takes place, in a cluster with these members.
+/// The remote or guest node on which an action takes place. `None` if it takes place on one of the `members`, or on
+/// no node.
 pub fn node_among<'a>(members: &BTreeMap<NodeId, String>, action: &'a Action) -> Option<&'a str> {
     let node = action.node.as_ref()?;
-    (node.id == node.name && nodes::find(members, &node.name).is_none()).then_some(&node.name)
+
+    // The ID of a remote or guest node is its name.
+    let is_remote = node.id == node.name && nodes::find(members, &node.name).is_none();
+    is_remote.then_some(&node.name)
 }
 
 /// The name of the member that executes an action.
@@ -21,10 +28,9 @@ pub fn executor_of(action: &Action) -> Option<&str> {
 
 /// Whether an action operates on the connection to a remote or guest node.
 pub fn is_on_connection(action: &Action) -> bool {
-    action.resource.as_ref().is_some_and(|resource| {
-        let (agent, provider) = (&resource.agent, resource.agent.provider.as_deref());
-        is_connection_agent(&agent.class, provider.unwrap_or_default(), &agent.kind)
-    })
+    let Some(resource) = &action.resource else { return false };
+    let agent = Agent::from(&resource.agent);
+    is_connection_agent(agent.class, agent.provider, agent.kind)
 }
 
 /// Whether an action runs a fence device. The fencing of a guest does not: it is a pseudo action.

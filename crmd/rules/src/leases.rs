@@ -1,4 +1,7 @@
 //! When the resources of an absent node are left alone, in a cluster that waits for leases instead of fencing.
+//!
+//! A node's *lease* is the time that it has to stop its resources after it has lost contact with the cluster. A *hold*
+//! records that a resource was left running on an offline node.
 
 use std::time::Duration;
 
@@ -13,18 +16,22 @@ pub const MARGIN: Duration = Duration::from_millis(500);
 
 /// The holds that are in force: those of a node that is offline, with no lease or restart left to wait for.
 pub fn holds_in_force(cib: &Element, node: NodeId) -> Vec<Hold<'_>> {
-    let is_held = || match status::standing(cib, node) {
+    let recorded: Vec<Hold<'_>> = holds::on_member(cib, node).collect();
+    if recorded.is_empty() {
+        return recorded;
+    }
+
+    let are_in_force = match status::standing(cib, node) {
         Some(Standing::Member | Standing::Leased | Standing::Away) => false,
         Some(Standing::Left) => true,
-        // With fencing, such a node is fenced instead.
+        // With fencing, a node that did not leave cleanly is fenced instead.
         _ => Properties::in_force(cib).relies_on_leases(),
     };
-    let all: Vec<Hold<'_>> = holds::on_member(cib, node).collect();
-    if all.is_empty() || is_held() { all } else { Vec::new() }
+    if are_in_force { recorded } else { Vec::new() }
 }
 
-/// Whether a node cannot take orders, and its resources must not be recovered yet: its lease runs, its daemon restarts, or
-/// resources are held on it.
+/// Whether a node cannot take orders, and its resources must not be recovered yet: its lease runs, its daemon restarts,
+/// or resources are held on it.
 pub fn is_left_alone(cib: &Element, node: NodeId) -> bool {
     matches!(status::standing(cib, node), Some(Standing::Leased | Standing::Away))
         || !holds_in_force(cib, node).is_empty()

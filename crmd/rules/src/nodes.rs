@@ -1,4 +1,4 @@
-//! The nodes of the configuration and of the node list.
+//! Looks up nodes in the configuration and in the node list.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +12,10 @@ pub fn node_entries(cib: &Element) -> impl Iterator<Item = &Element> {
 
 /// The node with this name or number.
 pub fn find(nodes: &BTreeMap<NodeId, String>, name: &str) -> Option<NodeId> {
-    let by_name = nodes.iter().find(|(_, n)| *n == name).map(|(&id, _)| id);
-    by_name.or_else(|| {
-        let id = NodeId(name.parse().ok()?);
-        nodes.contains_key(&id).then_some(id)
-    })
+    if let Some((&id, _)) = nodes.iter().find(|(_, node_name)| *node_name == name) {
+        return Some(id);
+    }
+
+    let id = NodeId(name.parse().ok()?);
+    nodes.contains_key(&id).then_some(id)
 }

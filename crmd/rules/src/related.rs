@@ -1,4 +1,7 @@
 //! Which resources are related, so that an operation on one may matter to the others.
+//!
+//! A *tie* is a set of IDs that the configuration joins directly, such as the members of a group or the resources of a
+//! constraint. Two resources are related if a chain of ties connects them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,79 +12,115 @@ use crm_core::cib::Element;
 #[derive(Debug)]
 pub struct Related {
     related: BTreeSet<String>,
-    /// Everything in the configuration.
+    /// Every ID that occurs in a tie, which includes all configured resources.
     known: BTreeSet<String>,
 }
 
 impl Related {
-    /// The relatives of `some`, named without instance numbers.
-    pub fn new(cib: &Element, some: &BTreeSet<String>) -> Related {
+    /// Finds the relatives of `resources`, which are named without instance numbers.
+    pub fn new(cib: &Element, resources: &BTreeSet<String>) -> Related {
         let ties = ties(cib);
         let mut ties_of: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-        for (at, tie) in ties.iter().enumerate() {
-            tie.iter().for_each(|id| ties_of.entry(id).or_default().push(at));
+        for (index, tie) in ties.iter().enumerate() {
+            for id in tie {
+                ties_of.entry(id).or_default().push(index);
+            }
         }
+
+        let mut to_visit: Vec<&str> = resources.iter().map(String::as_str).collect();
+        if to_visit.iter().any(|id| !ties_of.contains_key(id)) {
+            // An unknown ID may belong to any bundle: their containers and addresses are not in the configuration.
+            let bundles = entries(cib, "resources").filter(|entry| entry.name() == "bundle");
+            to_visit.extend(bundles.filter_map(Element::id));
+        }
+
         let mut related: BTreeSet<String> = BTreeSet::new();
-        let mut seen = vec![false; ties.len()];
-        let mut open: Vec<&str> = some.iter().map(String::as_str).collect();
-        if open.iter().any(|id| !ties_of.contains_key(id)) {
-            // Containers and addresses of a bundle have names that the configuration does not have.
-            let resources = cib.at(&["configuration", "resources"]);
-            let bundles = resources.into_iter().flat_map(|r| r.children_named("bundle"));
-            open.extend(bundles.filter_map(Element::id));
-        }
-        while let Some(id) = open.pop() {
+        let mut is_followed = vec![false; ties.len()];
+        while let Some(id) = to_visit.pop() {
             if !related.insert(id.to_string()) {
                 continue;
             }
-            for &at in ties_of.get(id).into_iter().flatten() {
-                if !std::mem::replace(&mut seen[at], true) {
-                    open.extend(&ties[at]);
+            for &index in ties_of.get(id).into_iter().flatten() {
+                if !is_followed[index] {
+                    is_followed[index] = true;
+                    to_visit.extend(&ties[index]);
                 }
             }
         }
-        Related { related, known: ties_of.keys().map(|id| (*id).to_string()).collect() }
+
+        let known = ties_of.keys().map(|id| (*id).to_string()).collect();
+        Related { related, known }
     }
 
-    /// Whether a resource, named without its instance number, is one of them. That has to be assumed
-    /// of what the configuration does not have.
+    /// Whether a resource, named without its instance number, is among the relatives. A resource that is not in the
+    /// configuration is assumed to be.
     pub fn has(&self, resource: &str) -> bool {
         self.related.contains(resource) || !self.known.contains(resource)
     }
 }
 
-/// Sets of ids that belong together.
-fn ties(cib: &Element) -> Vec<Vec<&str>> {
-    let part = |name: &str| cib.at(&["configuration", name]);
-    let mut ties: Vec<Vec<&str>> = Vec::new();
-    for top in part("resources").into_iter().flat_map(Element::children) {
-        ties.push(top.descendants().filter(|e| is_resource(e)).filter_map(Element::id).collect());
-        // A constraint on a template applies to all resources that use it.
-        for made in top.descendants() {
-            ties.extend(made.id().zip(made.attr("template")).map(|(id, from)| vec![id, from]));
-            // The connection of a guest node is named after the node.
-            let pairs = made.children_named("meta_attributes").flat_map(Element::children);
-            let guests = pairs.filter(|pair| pair.attr("name") == Some("remote-node"));
-            ties.extend(guests.filter_map(|pair| Some(vec![made.id()?, pair.attr("value")?])));
+/// IDs that the configuration joins directly.
+type Tie<'a> = Vec<&'a str>;
+
+/// All ties of the configuration.
+fn ties(cib: &Element) -> Vec<Tie<'_>> {
+    let mut ties = Vec::new();
+    for top_level in entries(cib, "resources") {
+        let members = top_level.descendants().filter(|element| is_resource(element));
+        ties.push(members.filter_map(Element::id).collect());
+
+        for element in top_level.descendants() {
+            add_template_and_guest_ties(element, &mut ties);
         }
     }
-    for constraint in part("constraints").into_iter().flat_map(Element::children) {
-        if !matches!(constraint.name(), "rsc_order" | "rsc_colocation") {
-            continue;
+
+    for constraint in entries(cib, "constraints") {
+        if matches!(constraint.name(), "rsc_order" | "rsc_colocation") {
+            ties.push(constraint_tie(constraint));
         }
-        let named = ["rsc", "with-rsc", "first", "then"];
-        let plain = named.iter().filter_map(|name| constraint.attr(name));
-        let in_sets = constraint.descendants().filter(|e| e.name() == "resource_ref");
-        ties.push(plain.chain(in_sets.filter_map(Element::id)).collect());
     }
-    for tag in part("tags").into_iter().flat_map(Element::children) {
-        ties.push(tag.id().into_iter().chain(tag.children().filter_map(Element::id)).collect());
+
+    for tag in entries(cib, "tags") {
+        let tagged = tag.children().filter_map(Element::id);
+        ties.push(tag.id().into_iter().chain(tagged).collect());
     }
     ties
 }
 
-fn is_resource(e: &Element) -> bool {
-    matches!(e.name(), "primitive" | "group" | "clone" | "master" | "bundle" | "template")
+/// Ties a resource to its template, and to the connection of the guest node that it runs.
+fn add_template_and_guest_ties<'a>(resource: &'a Element, ties: &mut Vec<Tie<'a>>) {
+    let Some(id) = resource.id() else { return };
+
+    // A constraint on a template applies to all resources that use it.
+    if let Some(template) = resource.attr("template") {
+        ties.push(vec![id, template]);
+    }
+
+    // The connection of a guest node is named after the node.
+    for pair in resource.children_named("meta_attributes").flat_map(Element::children) {
+        if pair.attr("name") == Some("remote-node")
+            && let Some(guest) = pair.attr("value")
+        {
+            ties.push(vec![id, guest]);
+        }
+    }
+}
+
+/// The resources that a constraint names, directly or in resource sets.
+fn constraint_tie(constraint: &Element) -> Tie<'_> {
+    let attributes = ["rsc", "with-rsc", "first", "then"];
+    let direct = attributes.iter().filter_map(|name| constraint.attr(name));
+    let in_sets = constraint.descendants().filter(|element| element.name() == "resource_ref");
+    direct.chain(in_sets.filter_map(Element::id)).collect()
+}
+
+/// The children of a section of the configuration.
+fn entries<'a>(cib: &'a Element, section: &str) -> impl Iterator<Item = &'a Element> + use<'a> {
+    cib.at(&["configuration", section]).into_iter().flat_map(Element::children)
+}
+
+fn is_resource(element: &Element) -> bool {
+    matches!(element.name(), "primitive" | "group" | "clone" | "master" | "bundle" | "template")
 }
 
 #[cfg(test)]

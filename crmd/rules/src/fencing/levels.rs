@@ -1,4 +1,5 @@
-//! Which fencing levels apply to a node.
+//! Which levels of the fencing topology apply to a node. The levels are tried in order, and all devices of a level
+//! have to succeed.
 
 use std::collections::BTreeMap;
 
@@ -6,43 +7,69 @@ use crm_core::cib::Element;
 use crm_core::cib::attributes::value_of;
 use regex::Regex;
 
-/// The devices of each level for `target`, by level: the levels that name it, or else those of the
-/// first pattern or node attribute in the document that means it.
+/// Levels are numbered from 1 to this. Others are ignored.
+const MAX_LEVEL: u32 = 9;
+
+/// The device IDs of each level for `target`, by level number.
+///
+/// The levels that name the node take precedence. Without any, the first pattern or node attribute in the document that
+/// matches the node selects the levels.
 pub fn topology(cib: &Element, target: &str) -> BTreeMap<u32, Vec<String>> {
-    let all: Vec<&Element> = cib
-        .at(&["configuration", "fencing-topology"])
-        .into_iter()
-        .flat_map(|t| t.children_named("fencing-level"))
-        .collect();
-    let named = all.iter().find(|l| l.attr("target") == Some(target));
-    let Some(chosen) = named.or_else(|| all.iter().find(|l| means(cib, l, target))) else {
+    let Some(section) = cib.at(&["configuration", "fencing-topology"]) else {
         return BTreeMap::new();
     };
-    let mut levels = BTreeMap::new();
-    for level in all.iter().filter(|l| whom(l) == whom(chosen)) {
-        let index = level.attr("index").and_then(|i| i.parse().ok());
-        let (Some(index @ 1..=9), Some(devices)) = (index, level.attr("devices")) else { continue };
-        let ids = devices.split([',', ' ']).filter(|d| !d.is_empty());
-        levels.insert(index, ids.map(str::to_string).collect());
+    let levels: Vec<&Element> = section.children_named("fencing-level").collect();
+
+    let selectors = || levels.iter().map(|level| Selector::of(level));
+    let chosen = selectors()
+        .find(|selector| selector.name == Some(target))
+        .or_else(|| selectors().find(|selector| selector.matches_indirectly(cib, target)));
+    let Some(chosen) = chosen else { return BTreeMap::new() };
+
+    let mut devices_by_level = BTreeMap::new();
+    for level in levels.iter().filter(|level| Selector::of(level) == chosen) {
+        let index = level.attr("index").and_then(|index| index.parse().ok());
+        let Some(index @ 1..=MAX_LEVEL) = index else { continue };
+        let Some(devices) = level.attr("devices") else { continue };
+
+        let ids = devices.split([',', ' ']).filter(|id| !id.is_empty());
+        devices_by_level.insert(index, ids.map(str::to_string).collect());
     }
-    levels
+    devices_by_level
 }
 
 /// The attributes by which a level selects its targets.
-fn whom(level: &Element) -> [Option<&str>; 4] {
-    ["target", "target-pattern", "target-attribute", "target-value"].map(|name| level.attr(name))
+#[derive(PartialEq, Eq)]
+struct Selector<'a> {
+    name: Option<&'a str>,
+    pattern: Option<&'a str>,
+    attribute: Option<&'a str>,
+    value: Option<&'a str>,
 }
 
-/// Whether a level selects this node by a pattern or an attribute.
-fn means(cib: &Element, level: &Element, target: &str) -> bool {
-    match whom(level) {
-        [None, Some(pattern), ..] => Regex::new(pattern).is_ok_and(|r| r.is_match(target)),
-        [None, None, Some(name), Some(value)] => {
-            let node = cib.at(&["configuration", "nodes"]).and_then(|nodes| {
-                nodes.children_named("node").find(|n| n.attr("uname") == Some(target))
-            });
-            node.is_some_and(|n| value_of(n, name) == Some(value))
+impl<'a> Selector<'a> {
+    fn of(level: &'a Element) -> Self {
+        Selector {
+            name: level.attr("target"),
+            pattern: level.attr("target-pattern"),
+            attribute: level.attr("target-attribute"),
+            value: level.attr("target-value"),
         }
-        _ => false,
+    }
+
+    /// Whether this selects a node by a pattern or a node attribute, rather than by name.
+    fn matches_indirectly(&self, cib: &Element, target: &str) -> bool {
+        if self.name.is_some() {
+            return false;
+        }
+        if let Some(pattern) = self.pattern {
+            return Regex::new(pattern).is_ok_and(|regex| regex.is_match(target));
+        }
+
+        let Some(attribute) = self.attribute else { return false };
+        let Some(value) = self.value else { return false };
+        let Some(nodes) = cib.at(&["configuration", "nodes"]) else { return false };
+        let node = nodes.children_named("node").find(|node| node.attr("uname") == Some(target));
+        node.is_some_and(|node| value_of(node, attribute) == Some(value))
     }
 }

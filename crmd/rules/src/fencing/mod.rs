@@ -1,4 +1,8 @@
 //! Which configured devices can fence a node, from which members, and in which order.
+//!
+//! The *target* is the node to be fenced, and an *executor* is a member that may run a device. Fencing makes one
+//! *attempt* after another until one succeeds. An attempt consists of *steps*, each of which runs one device.
+//! *Unfencing* is the action `on` of a device that restores the access of a node, for example to a shared disk.
 
 mod levels;
 
@@ -26,7 +30,7 @@ pub struct Device {
     pub id: String,
     /// The agent without its class, such as `external/ssh` or `fence_ipmilan`.
     pub kind: String,
-    /// Its parameters, those for the cluster (`pcmk_...`) included, for its best executor.
+    /// Its parameters on its preferred executor, including those that the cluster interprets (`pcmk_...`).
     pub params: Params,
     /// Its parameters on the executors for which rules give other values.
     elsewhere: BTreeMap<NodeId, Params>,
@@ -39,23 +43,23 @@ pub struct Device {
 }
 
 impl Device {
-    /// The target's own watchdog, waited for by this member.
-    fn watchdog(wait: Duration, keeper: NodeId) -> Device {
+    /// A pseudo device with which `executor` waits until the target's own watchdog must have reset the target.
+    fn watchdog(wait: Duration, executor: NodeId) -> Device {
         let time = format!("{}ms", wait.as_millis());
         // The coordinator derives its timeout from these.
-        let names = [WAIT, "pcmk_off_timeout", "pcmk_reboot_timeout"];
+        let timeout_params = [WAIT_PARAM, "pcmk_off_timeout", "pcmk_reboot_timeout"];
         Device {
             id: WATCHDOG.to_string(),
             kind: WATCHDOG.to_string(),
-            params: names.map(|name| (name.to_string(), time.clone())).into(),
+            params: timeout_params.map(|name| (name.to_string(), time.clone())).into(),
             elsewhere: BTreeMap::new(),
             unfences: false,
-            executors: vec![keeper],
+            executors: vec![executor],
             delay: Duration::ZERO,
         }
     }
 
-    /// A device of which only an order is known. It cannot be ordered again.
+    /// A device that has been ordered to run, of which only the ID and the executor are known. It cannot be run again.
     pub fn running_on(id: &str, executor: NodeId) -> Device {
         Device { id: id.to_string(), executors: vec![executor], ..Device::default() }
     }
@@ -74,13 +78,16 @@ impl Device {
             && !is_for_other_nodes(&self.params, target)
     }
 
-    /// Adds to the wait for the target's watchdog. Returns false for a device that is a resource.
+    /// Extends the wait for the target's watchdog. Returns false, and changes nothing, for any other device.
     pub fn wait_longer(&mut self, time: Duration) -> bool {
-        let wait = wait_of(&self.kind, &self.params).zip(self.executors.first().copied());
-        wait.map(|(wait, keeper)| *self = Device::watchdog(wait + time, keeper)).is_some()
+        let Some(wait) = wait_of(&self.kind, &self.params) else { return false };
+        let Some(&executor) = self.executors.first() else { return false };
+
+        *self = Device::watchdog(wait + time, executor);
+        true
     }
 
-    /// The device as it is on one of its executors.
+    /// The device with the parameters that it has on one of its executors.
     pub fn on(mut self, executor: NodeId) -> Device {
         if let Some(params) = self.elsewhere.remove(&executor) {
             self.params = params;
@@ -89,7 +96,7 @@ impl Device {
     }
 }
 
-/// One thing that a device has to do.
+/// One run of a device within an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     /// The device that runs.
@@ -98,6 +105,12 @@ pub struct Step {
     pub action: String,
     /// The target is already off, so a failure of this step does not fail the attempt.
     pub optional: bool,
+}
+
+impl Step {
+    fn required(device: Device, action: &str) -> Step {
+        Step { device, action: action.to_string(), optional: false }
+    }
 }
 
 /// What the target of a job is to the cluster.
@@ -115,18 +128,18 @@ pub enum TargetKind {
 /// What the agents of devices declare about their `on` action. The client reads that; the coordinator has no metadata.
 #[derive(Clone, Debug, Default)]
 pub struct Unfencing {
-    /// These count as devices that provide unfencing.
+    /// The IDs of the devices that count as providing unfencing.
     pub automatic: Vec<String>,
-    /// These run only on the target.
+    /// The IDs of the devices whose `on` action runs only on the target.
     pub on_target: Vec<String>,
 }
 
 /// The target of a fencing job, and the members that could run a device.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted<'a> {
-    /// The node.
+    /// The name of the node to be fenced.
     pub target: &'a str,
-    /// What it is to the cluster.
+    /// What the target is to the cluster.
     pub kind: TargetKind,
     /// `off`, `on` or `reboot`.
     pub action: &'a str,
@@ -138,16 +151,22 @@ pub struct Wanted<'a> {
     pub local: NodeId,
     /// This side wins a fence race: the target is not on another side with a lower node number than all members.
     pub is_first: bool,
-    /// For rules with dates.
+    /// The time for which rules with dates are evaluated.
     pub now: Moment,
     /// After this time the target has been reset by its own watchdog; none if that cannot be relied on.
     pub watchdog: Option<Duration>,
 }
 
+impl Wanted<'_> {
+    fn is_target(&self, node: &str) -> bool {
+        node.eq_ignore_ascii_case(self.target)
+    }
+}
+
 /// The name of the device that is not a resource: the target's own watchdog.
 pub const WATCHDOG: &str = "watchdog";
-/// Its parameter: how long it has to be waited for.
-const WAIT: &str = "wait";
+/// The parameter of that device: how long to wait for the watchdog.
+const WAIT_PARAM: &str = "wait";
 
 /// The attempts that may fence a node, in order. Each is a list of steps that must all succeed, except for the optional
 /// ones at its end.
@@ -157,54 +176,77 @@ const WAIT: &str = "wait";
 /// the device whether it knows the target.
 pub fn attempts(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Step>> {
     let mut attempts = attempted_devices(cib, wanted);
-    // A device is faster than the target's watchdog, and confirms the result.
-    let watchdog = wanted.watchdog.filter(|_| wanted.action != "on");
-    attempts
-        .extend(watchdog.zip(keeper(wanted)).map(|(wait, at)| vec![Device::watchdog(wait, at)]));
+
+    // The watchdog comes last, because a device is faster and confirms the result.
+    if wanted.action != "on"
+        && let Some(wait) = wanted.watchdog
+        && let Some(executor) = watchdog_executor(wanted)
+    {
+        attempts.push(vec![Device::watchdog(wait, executor)]);
+    }
+
     attempts.into_iter().map(|devices| steps(devices, wanted.action)).collect()
 }
 
 /// Whether two lists of attempts use the same configured devices in the same way.
-pub fn use_same_devices(one: &[Vec<Step>], other: &[Vec<Step>]) -> bool {
-    fn configured(attempts: &[Vec<Step>]) -> Vec<(usize, &str, &str, &Params)> {
-        let steps = attempts.iter().enumerate();
-        let steps = steps.flat_map(|(at, steps)| steps.iter().map(move |step| (at, &step.device)));
-        let devices = steps.filter(|(_, device)| device.kind != WATCHDOG);
-        devices.map(|(at, it)| (at, it.id.as_str(), it.kind.as_str(), &it.params)).collect()
+pub fn use_same_devices(left: &[Vec<Step>], right: &[Vec<Step>]) -> bool {
+    device_uses(left) == device_uses(right)
+}
+
+/// The use of a configured device in one step.
+#[derive(PartialEq, Eq)]
+struct DeviceUse<'a> {
+    attempt: usize,
+    id: &'a str,
+    kind: &'a str,
+    params: &'a Params,
+}
+
+fn device_uses(attempts: &[Vec<Step>]) -> Vec<DeviceUse<'_>> {
+    let mut uses = Vec::new();
+    for (attempt, steps) in attempts.iter().enumerate() {
+        for step in steps {
+            let Device { id, kind, params, .. } = &step.device;
+            if kind != WATCHDOG {
+                uses.push(DeviceUse { attempt, id, kind, params });
+            }
+        }
     }
-    configured(one) == configured(other)
+    uses
 }
 
-/// The member that waits for the target's watchdog: the coordinator, unless it is the target.
-fn keeper(wanted: &Wanted<'_>) -> Option<NodeId> {
-    let is_other = |name: &String| !name.eq_ignore_ascii_case(wanted.target);
-    let others = wanted.members.iter().filter(|(_, name)| is_other(name)).map(|(node, _)| *node);
-    others.min_by_key(|node| (*node != wanted.local, *node))
+/// The member that waits for the target's watchdog: the coordinator, or the lowest other node if that is the target.
+fn watchdog_executor(wanted: &Wanted<'_>) -> Option<NodeId> {
+    let others = wanted.members.iter().filter(|(_, name)| !wanted.is_target(name));
+    others.map(|(node, _)| *node).min_by_key(|node| (*node != wanted.local, *node))
 }
 
-/// How long a device waits for the target's own watchdog; none for a device that is a resource.
+/// How long a device waits for the target's own watchdog; `None` for a device that is a resource.
 pub fn wait_of(kind: &str, params: &Params) -> Option<Duration> {
-    let wait = (kind == WATCHDOG).then(|| params.get(WAIT))??;
-    milliseconds(wait).map(Duration::from_millis)
+    if kind != WATCHDOG {
+        return None;
+    }
+    milliseconds(params.get(WAIT_PARAM)?).map(Duration::from_millis)
 }
 
+/// The steps with which the devices of one attempt carry out an action.
+///
 /// A reboot by several devices is `off` by all of them, then `on`, because two outlets that feed one host must be off
 /// at the same time. The fencing has then succeeded, so a failed `on` does not fail it (as in Pacemaker 2.1). Devices
 /// that are configured to only power off get no `on`, and those that unfence do so when the node is back.
 fn steps(devices: Vec<Device>, action: &str) -> Vec<Step> {
     if action != "reboot" || devices.len() < 2 {
-        let step = |device| Step { device, action: action.to_string(), optional: false };
-        return devices.into_iter().map(step).collect();
+        return devices.into_iter().map(|device| Step::required(device, action)).collect();
     }
-    let on: Vec<Device> = devices
+
+    let on_steps: Vec<Step> = devices
         .iter()
-        .filter(|d| !d.unfences && word(&d.params, "reboot") != "off")
-        .map(|d| Device { delay: Duration::ZERO, ..d.clone() })
+        .filter(|device| !device.unfences && word(&device.params, "reboot") != "off")
+        .map(|device| Device { delay: Duration::ZERO, ..device.clone() })
+        .map(|device| Step { device, action: "on".to_string(), optional: true })
         .collect();
-    let step =
-        |device, action: &str, optional| Step { device, action: action.to_string(), optional };
-    let off = devices.into_iter().map(|device| step(device, "off", false));
-    off.chain(on.into_iter().map(|device| step(device, "on", true))).collect()
+    let off_steps = devices.into_iter().map(|device| Step::required(device, "off"));
+    off_steps.chain(on_steps).collect()
 }
 
 /// The attempts to fence a node, in order, each with the devices that all have to succeed. The target's own watchdog is
@@ -217,96 +259,180 @@ pub fn fence_levels(
     is_first: bool,
     now: Moment,
 ) -> Vec<Vec<Device>> {
-    let local = members.keys().next().copied().unwrap_or(NodeId(0));
-    let (kind, unfencing) = (TargetKind::Node, &Unfencing::default());
-    let wanted =
-        Wanted { target, kind, action, unfencing, members, local, is_first, now, watchdog: None };
-    let required = |steps: Vec<Step>| {
-        steps.into_iter().filter(|step| !step.optional).map(|step| step.device).collect()
+    let wanted = Wanted {
+        target,
+        kind: TargetKind::Node,
+        action,
+        unfencing: &Unfencing::default(),
+        members,
+        local: members.keys().next().copied().unwrap_or(NodeId(0)),
+        is_first,
+        now,
+        watchdog: None,
     };
-    attempts(cib, &wanted).into_iter().map(required).collect()
+    attempts(cib, &wanted).into_iter().map(required_devices).collect()
+}
+
+fn required_devices(steps: Vec<Step>) -> Vec<Device> {
+    steps.into_iter().filter(|step| !step.optional).map(|step| step.device).collect()
 }
 
 /// The configured devices of each attempt, without the target's own watchdog.
 pub fn attempted_devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Device>> {
-    let mut devices = devices(cib, wanted);
+    let mut devices = enabled_devices(cib, wanted);
     let levels = topology(cib, wanted.target);
-    let mut unfencing: Vec<Device> =
-        devices.iter().filter(|d| wanted.action == "on" && d.unfences).cloned().collect();
-    if unfencing.iter().all(|d| is_for_other_nodes(&d.params, wanted.target)) {
-        unfencing.clear();
+    let unfencing = unfencing_devices(&devices, wanted);
+
+    if !levels.is_empty() {
+        return levels
+            .values()
+            .filter_map(|ids| level_devices(ids, &devices, &unfencing))
+            .collect();
     }
-    if levels.is_empty() && !unfencing.is_empty() {
+    if !unfencing.is_empty() {
         return vec![unfencing];
     }
-    if levels.is_empty() {
-        // A device that names its hosts is tried before one that has to be asked.
-        let names = |d: &Device| {
-            ["pcmk_host_list", "pcmk_host_map"].iter().any(|name| d.params.contains_key(*name))
-        };
-        devices.sort_by_key(|d| (is_for_other_nodes(&d.params, wanted.target), !names(d)));
-        return devices.into_iter().map(|d| vec![d]).collect();
+
+    // A device that lists the target is tried first, then one that has to be asked, and last one that lists only
+    // others.
+    devices.sort_by_key(|device| {
+        (is_for_other_nodes(&device.params, wanted.target), !lists_hosts(&device.params))
+    });
+    devices.into_iter().map(|device| vec![device]).collect()
+}
+
+/// For the action `on`, all devices that unfence, provided that one of them may know the target. Otherwise none.
+fn unfencing_devices(devices: &[Device], wanted: &Wanted<'_>) -> Vec<Device> {
+    if wanted.action != "on" {
+        return Vec::new();
     }
-    let find = |id: &String| devices.iter().find(|d| d.id == *id).cloned();
-    let complete = |mut level: Vec<Device>| {
-        level.extend(unfencing.iter().filter(|d| !level.contains(d)).cloned().collect::<Vec<_>>());
-        level
-    };
-    let level = |ids: &Vec<String>| ids.iter().map(find).collect::<Option<Vec<_>>>().map(complete);
-    levels.values().filter_map(level).collect()
+
+    let unfencing: Vec<Device> = devices.iter().filter(|device| device.unfences).cloned().collect();
+    if unfencing.iter().all(|device| is_for_other_nodes(&device.params, wanted.target)) {
+        return Vec::new();
+    }
+    unfencing
+}
+
+/// The devices of a level, followed by the `unfencing` devices that it lacks. `None` if one of its devices is not among
+/// the `enabled` ones.
+fn level_devices(ids: &[String], enabled: &[Device], unfencing: &[Device]) -> Option<Vec<Device>> {
+    let mut level = Vec::new();
+    for id in ids {
+        level.push(enabled.iter().find(|device| device.id == *id)?.clone());
+    }
+
+    let missing: Vec<Device> =
+        unfencing.iter().filter(|device| !level.contains(device)).cloned().collect();
+    level.extend(missing);
+    Some(level)
+}
+
+fn lists_hosts(params: &Params) -> bool {
+    params.contains_key("pcmk_host_list") || params.contains_key("pcmk_host_map")
 }
 
 /// Every device that is not disabled, in the order of the document.
-fn devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Device> {
+fn enabled_devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Device> {
     let configured = Devices::new(cib, wanted.now);
-    configured.iter().map(|device| executable(cib, device, wanted)).collect()
+    configured.iter().map(|device| prepare(cib, &device, wanted)).collect()
 }
 
-/// A device with the members that may run it.
-fn executable(cib: &Element, device: devices::Device<'_>, wanted: &Wanted<'_>) -> Device {
-    let is_in = |ids: &[String]| ids.iter().any(|id| id == device.id());
-    let unfences = device.unfences() || is_in(&wanted.unfencing.automatic);
-    let is_target = |name: &str| name.eq_ignore_ascii_case(wanted.target);
-    let may_run = |name: &str| match wanted.action {
-        "on" if is_in(&wanted.unfencing.on_target) => is_target(name),
-        // Unfencing must often run on the target itself, for example to register it on a shared disk. Any other
-        // device powers on a target that may be off.
-        "on" => unfences || !is_target(name),
-        _ => wanted.kind == TargetKind::OnlyMember || !is_target(name),
-    };
-    let params_on = |name: Option<&str>| {
-        let mut params = device.params(name);
-        if wanted.kind == TargetKind::OtherHost
-            && host_check(&params, None) != HostCheck::StaticList
-        {
-            params.insert("pcmk_host_check".into(), "dynamic-list".into());
+/// Determines the executors, parameters and delay that a configured device has for this job.
+fn prepare(cib: &Element, device: &devices::Device<'_>, wanted: &Wanted<'_>) -> Device {
+    let unfences = provides_unfencing(device, wanted);
+    let executors = ranked_executors(cib, device, wanted);
+
+    let preferred = executors.first().map(|executor| executor.name);
+    let params = params_on(device, preferred, wanted);
+    let mut elsewhere = BTreeMap::new();
+    for executor in &executors {
+        let own_params = params_on(device, Some(executor.name), wanted);
+        if own_params != params {
+            elsewhere.insert(executor.node, own_params);
         }
-        params
-    };
-    let mut executors: Vec<(&NodeId, &String, Score)> = wanted
-        .members
-        .iter()
-        .filter(|(_, name)| may_run(name))
-        .map(|(node, name)| (node, name, device.preference(name)))
-        .filter(|(_, _, score)| !score.is_forbidden())
-        .collect();
-    executors.sort_by_key(|&(&node, name, score)| {
-        let runs = runs_on(cib, node, device.id());
-        (!is_target(name), score < Score::ZERO, !runs, node != wanted.local, node)
-    });
-    let params = params_on(executors.first().map(|(_, name, _)| name.as_str()));
-    let others = executors.iter().map(|(node, name, _)| (**node, params_on(Some(name))));
-    let elsewhere = others.filter(|(_, others)| *others != params).collect();
-    let executors: Vec<NodeId> = executors.into_iter().map(|(&node, ..)| node).collect();
-    // Unfencing is not a race, so it needs no delay.
+    }
+
     let delay = match wanted.action {
+        // Unfencing is not a race, so it needs no delay.
         "on" => Duration::ZERO,
-        // The device will decline, and an earlier release would wait for its delay first.
+        // The device will decline, and an executor of an earlier release would wait for the delay first.
         _ if is_for_other_nodes(&params, wanted.target) => Duration::ZERO,
         _ => delay(&params, wanted.target, wanted.is_first),
     };
-    let (id, kind) = (device.id().to_string(), device.kind().to_string());
-    Device { id, kind, params, elsewhere, unfences, executors, delay }
+
+    Device {
+        id: device.id().to_string(),
+        kind: device.kind().to_string(),
+        params,
+        elsewhere,
+        unfences,
+        executors: executors.iter().map(|executor| executor.node).collect(),
+        delay,
+    }
+}
+
+fn provides_unfencing(device: &devices::Device<'_>, wanted: &Wanted<'_>) -> bool {
+    device.unfences() || wanted.unfencing.automatic.iter().any(|id| id == device.id())
+}
+
+/// A member that may run a device.
+struct Executor<'a> {
+    node: NodeId,
+    name: &'a str,
+    /// The device's location score on this member.
+    score: Score,
+}
+
+/// The members that may run a device, best first.
+fn ranked_executors<'a>(
+    cib: &Element,
+    device: &devices::Device<'_>,
+    wanted: &Wanted<'a>,
+) -> Vec<Executor<'a>> {
+    let mut executors: Vec<Executor<'a>> = wanted
+        .members
+        .iter()
+        .filter(|(_, name)| may_run(device, name, wanted))
+        .map(|(&node, name)| Executor { node, name, score: device.preference(name) })
+        .filter(|executor| !executor.score.is_forbidden())
+        .collect();
+
+    // The criteria in order of importance; `false` sorts first.
+    executors.sort_by_key(|executor| {
+        let is_target = wanted.is_target(executor.name);
+        let is_avoided = executor.score < Score::ZERO;
+        let runs_device = runs_on(cib, executor.node, device.id());
+        let is_local = executor.node == wanted.local;
+        (!is_target, is_avoided, !runs_device, !is_local, executor.node)
+    });
+    executors
+}
+
+/// Whether the member with this name may run a device for the job, apart from location constraints.
+fn may_run(device: &devices::Device<'_>, member: &str, wanted: &Wanted<'_>) -> bool {
+    let is_target = wanted.is_target(member);
+    if wanted.action != "on" {
+        return wanted.kind == TargetKind::OnlyMember || !is_target;
+    }
+    if wanted.unfencing.on_target.iter().any(|id| id == device.id()) {
+        return is_target;
+    }
+
+    // Unfencing must often run on the target itself, for example to register it on a shared disk. Any other device
+    // powers on a target that may be off.
+    !is_target || provides_unfencing(device, wanted)
+}
+
+/// The parameters of a device on a member.
+fn params_on(device: &devices::Device<'_>, member: Option<&str>, wanted: &Wanted<'_>) -> Params {
+    let mut params = device.params(member);
+
+    // A host that is not a node is fenced only by a device that lists it.
+    if wanted.kind == TargetKind::OtherHost && host_check(&params, None) != HostCheck::StaticList {
+        params.insert("pcmk_host_check".into(), "dynamic-list".into());
+    }
+    params
 }
 
 /// Whether a device has a static list of nodes that lacks `target`.
@@ -314,37 +440,51 @@ pub fn is_for_other_nodes(params: &Params, target: &str) -> bool {
     host_check(params, None) == HostCheck::StaticList && !is_static_host(params, target)
 }
 
-fn runs_on(cib: &Element, node: NodeId, id: &str) -> bool {
+/// Whether the history of a node has a successful start or monitor of a device.
+fn runs_on(cib: &Element, node: NodeId, device: &str) -> bool {
     history::resources(cib, node)
-        .filter(|recorded| history::base(recorded.id()) == id)
+        .filter(|recorded| history::base(recorded.id()) == device)
         .flat_map(ResourceHistory::operations)
         .any(|op| matches!(op.name(), "start" | "monitor") && op.exit_code() == Some(0))
 }
 
-/// `pcmk_delay_base` for the one with the lowest node and `pcmk_delay_max` for every other side, so that
-/// two halves do not fence each other at the same moment. The longer one is the limit of both.
+/// The delay before a device runs, which keeps two sides of a split cluster from fencing each other at the same moment.
+///
+/// The side with the lowest node number (`is_first`) waits for `pcmk_delay_base`, but no longer than `pcmk_delay_max`.
+/// Every other side waits for `pcmk_delay_max`. If that is not set, all sides wait for `pcmk_delay_base`.
 pub fn delay(params: &Params, target: &str, is_first: bool) -> Duration {
-    let base = params.get("pcmk_delay_base").and_then(|text| base_delay(text, target)).unwrap_or(0);
-    let most = params.get("pcmk_delay_max").and_then(|text| milliseconds(text)).unwrap_or(0);
-    let delay = match (most, is_first) {
-        (0, _) => base,
-        (_, true) => base.min(most),
-        (_, false) => most,
+    let base_ms =
+        params.get("pcmk_delay_base").and_then(|text| base_delay(text, target)).unwrap_or(0);
+    let max_ms = params.get("pcmk_delay_max").and_then(|text| milliseconds(text)).unwrap_or(0);
+
+    let delay_ms = if max_ms == 0 {
+        base_ms
+    } else if is_first {
+        base_ms.min(max_ms)
+    } else {
+        max_ms
     };
-    Duration::from_millis(delay)
+    Duration::from_millis(delay_ms)
 }
 
-/// One time, or `node:time` pairs, and beside these perhaps a time for all others.
+/// The milliseconds that a value of `pcmk_delay_base` specifies for a target. The value is either one duration, or a
+/// list of `node:duration` pairs with an optional plain duration for all other nodes.
 fn base_delay(text: &str, target: &str) -> Option<u64> {
+    if !text.contains(':') {
+        return milliseconds(text);
+    }
+
     let words = || text.split([';', ' ', '\t', ',']).filter(|word| !word.is_empty());
-    let of_target = words().filter_map(|word| word.split_once(':')).find_map(|(node, time)| {
-        node.eq_ignore_ascii_case(target).then(|| milliseconds(time)).flatten()
-    });
-    let of_all = || match text.contains(':') {
-        true => words().find(|word| !word.contains(':')).and_then(milliseconds),
-        false => milliseconds(text),
-    };
-    of_target.or_else(of_all)
+    for word in words() {
+        if let Some((node, duration)) = word.split_once(':')
+            && node.eq_ignore_ascii_case(target)
+            && let Some(delay) = milliseconds(duration)
+        {
+            return Some(delay);
+        }
+    }
+
+    words().find(|word| !word.contains(':')).and_then(milliseconds)
 }
 
 #[cfg(test)]

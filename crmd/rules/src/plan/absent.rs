@@ -1,5 +1,7 @@
-//! Nodes that cannot take orders, and whose resources must not be recovered yet: a node whose lease runs, one whose daemon
-//! restarts, and an offline node on which resources are held.
+//! Rules for *absent* nodes, which cannot take orders, and whose resources must not be recovered yet.
+//!
+//! A node is absent while its lease runs, while its daemon restarts, or while it is offline with *holds*. A hold
+//! records that a resource was left running there.
 
 use std::collections::BTreeSet;
 
@@ -18,13 +20,16 @@ use crate::leases::{holds_in_force, is_left_alone};
 /// The exit code of a monitor that finds a promoted instance.
 const RC_PROMOTED: i32 = 8;
 
-fn all<'a>(situation: &Situation<'a>) -> impl Iterator<Item = (NodeId, &'a str)> + use<'a> {
+/// The numbers and names of the absent nodes.
+fn absent_nodes<'a>(
+    situation: &Situation<'a>,
+) -> impl Iterator<Item = (NodeId, &'a str)> + use<'a> {
     let cib = situation.cib;
     let nodes = situation.nodes.iter().map(|(node, name)| (*node, name.as_str()));
     nodes.filter(move |(node, _)| is_left_alone(cib, *node))
 }
 
-/// Shows the held resources, and nothing else, as running on their nodes.
+/// The rule `held-resources`: shows the held resources, and nothing else, as running on their nodes.
 pub(super) fn show_holds(situation: &Situation<'_>, input: &mut Element) {
     let mut status = StatusMut::new(input);
     for (&node, name) in situation.nodes {
@@ -33,25 +38,30 @@ pub(super) fn show_holds(situation: &Situation<'_>, input: &mut Element) {
         if !held.is_empty() && status::standing(situation.cib, node) != Some(Standing::Left) {
             status.node(node, name).erase_history();
         }
+
+        // Each hold becomes the result of a probe that has found the resource active.
         for Hold { resource, agent, is_promoted, .. } in held {
             let rc = if is_promoted { RC_PROMOTED } else { 0 };
             let transition_key = &TransitionKey::unordered(rc).to_string();
             let probe =
                 Call { resource, agent, operation: "monitor", transition_key, ..Call::default() };
             let outcome = Outcome { call_id: 1, rc, ..Outcome::default() };
+
             status.forget_resource(node, resource);
             status.record_result(node, name, &probe, &outcome);
         }
     }
 }
 
-/// A node with holds runs nothing else. The stops of a partition without quorum must not wait for any of these nodes.
+/// The rule `no-probes-while-absent`. A node with holds needs no probes, because it runs nothing else. In a partition
+/// that has to stop its resources, no absent node is probed, because the stops must not wait for it.
 pub(super) fn forbid_probes(situation: &Situation<'_>, input: &mut Element) {
     let policy = situation.properties().quorum_policy();
-    let only_stops =
+    let must_stop =
         !situation.has_quorum && matches!(policy, QuorumPolicy::Stop | QuorumPolicy::Suicide);
-    for (node, name) in all(situation) {
-        if only_stops || !holds_in_force(situation.cib, node).is_empty() {
+
+    for (node, name) in absent_nodes(situation) {
+        if must_stop || !holds_in_force(situation.cib, node).is_empty() {
             let ban = Element::new("rsc_location")
                 .with("id", format!("lease-no-probes-{node}"))
                 .with("rsc-pattern", ".*")
@@ -63,22 +73,25 @@ pub(super) fn forbid_probes(situation: &Situation<'_>, input: &mut Element) {
     }
 }
 
-/// Shows the nodes as members in maintenance, without their monitors, which cannot be cancelled.
+/// The rule `absent-in-maintenance`: shows absent nodes as members in maintenance. Their monitors are hidden, because
+/// they cannot be cancelled.
 pub(super) fn show_in_maintenance(situation: &Situation<'_>, input: &mut Element) {
     let mut status = StatusMut::new(input);
-    for (node, name) in all(situation) {
+    for (node, name) in absent_nodes(situation) {
         status.forget_all_recurring(node);
         status.set_standing(node, name, Standing::Member);
         status.set_transient(name, "maintenance", Some("true"));
     }
 }
 
-/// The operations on these nodes are planned again when the node returns or its lease expires.
+/// The rule `absent-executor`: omits the operations that an absent node would execute. They are planned again when the
+/// node returns or its lease expires.
 pub(super) fn omit_operations(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
-    let absent: BTreeSet<&str> = all(situation).map(|(_, name)| name).collect();
+    let absent: BTreeSet<&str> = absent_nodes(situation).map(|(_, name)| name).collect();
     if absent.is_empty() {
         return Verdict::Complete;
     }
+
     selection.omit(|action| {
         action.kind == ActionKind::RscOp
             && executor_of(action).is_some_and(|node| absent.contains(node))

@@ -9,7 +9,7 @@ use super::{Selection, Situation, Verdict};
 use crate::actions::{is_on_connection, node_among};
 use crate::related::Related;
 
-/// What a plan cannot be sure of.
+/// The resources and nodes whose state may differ from the plan's input.
 #[derive(Debug, Default)]
 pub struct Busy {
     /// The resources with a running operation or a newer result, without instance numbers.
@@ -28,11 +28,13 @@ impl Busy {
     }
 }
 
+/// The rule `related-operation`: omits the actions that may depend on an outcome that the plan does not know.
 pub(super) fn omit_related(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
     let busy = &situation.busy;
     if busy.resources.is_empty() && busy.fenced.is_empty() {
         return Verdict::Complete;
     }
+
     let related = Related::new(situation.cib, &busy.resources);
     selection.omit(|action| {
         let node = action.node.as_ref().map(|node| &node.name);
@@ -40,20 +42,26 @@ pub(super) fn omit_related(situation: &Situation<'_>, selection: &mut Selection)
             "stonith" => node.is_some_and(|node| busy.fenced.contains(node)),
             // The node would leave with an operation whose outcome is unknown.
             "do_shutdown" => node.is_some_and(|node| busy.nodes.contains(node)),
-            _ if shares_connection(situation, action) => true,
-            _ => action.resource.as_ref().is_some_and(|it| related.has(base(&it.id))),
+            _ if conflicts_on_connection(situation, action) => true,
+            _ => action.resource.as_ref().is_some_and(|resource| related.has(base(&resource.id))),
         }
     });
     Verdict::Reduced
 }
 
-/// Whether an action would go through a connection that is busy, or would end the connection of a busy node.
-fn shares_connection(situation: &Situation<'_>, action: &Action) -> bool {
+/// Whether an operation would end the connection of a busy remote node, or go through a connection that is busy.
+fn conflicts_on_connection(situation: &Situation<'_>, action: &Action) -> bool {
+    if action.kind != ActionKind::RscOp {
+        return false;
+    }
+
+    // A remote node and its connection resource have the same name.
     let busy = &situation.busy;
-    let ends_link = matches!(action.operation.as_str(), "stop" | "migrate_to")
+    let disconnects_busy_node = matches!(action.operation.as_str(), "stop" | "migrate_to")
         && is_on_connection(action)
         && action.resource.as_ref().is_some_and(|resource| busy.nodes.contains(&resource.id));
-    let node = node_among(situation.nodes, action);
-    action.kind == ActionKind::RscOp
-        && (ends_link || node.is_some_and(|node| busy.resources.contains(node)))
+    let uses_busy_connection =
+        node_among(situation.nodes, action).is_some_and(|node| busy.resources.contains(node));
+
+    disconnects_busy_node || uses_busy_connection
 }

@@ -5,7 +5,7 @@ use crm_core::transition::Graph;
 
 use super::{Selection, Verdict};
 
-/// One method for each such rule. [`RULES`](super::RULES) says what the rule does, and when it applies.
+/// One method for each of these rules. [`RULES`](super::RULES) has their summaries and their order.
 pub trait DaemonRules {
     /// The rule `hidden-remote-nodes`.
     fn hide_remote_nodes(&self, input: &mut Element);

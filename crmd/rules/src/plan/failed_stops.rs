@@ -1,7 +1,8 @@
 //! No database server is promoted beside one that could not be stopped.
 //!
-//! The scheduler counts an instance as unpromoted after a failed demotion, and relies on the stop that follows. If that fails
-//! too and the node is not fenced, it promotes another instance, although the old primary may still accept writes.
+//! The scheduler counts an instance as unpromoted after a failed demotion, and relies on the stop that follows. If that
+//! fails too and the node is not fenced, it promotes another instance, although the old primary may still accept
+//! writes.
 
 use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
@@ -13,8 +14,9 @@ use crm_core::scheduler::{self, Input};
 
 use super::Situation;
 
+/// The rule `unstopped-primary`: forbids the promotion of a clone whose only primary may have failed to stop.
 pub(super) fn withhold_promotions(situation: &Situation<'_>, input: &mut Element) {
-    // This spares most plans the analysis.
+    // This quick test spares most plans the expensive analysis below.
     let histories = status::node_states(input).flat_map(NodeState::resources);
     let has_failed_stop =
         histories.filter_map(ResourceHistory::last_failure).any(|failure| failure.name() == "stop");
@@ -42,8 +44,10 @@ pub(super) fn withhold_promotions(situation: &Situation<'_>, input: &mut Element
     }
 }
 
-/// The history does not keep the role that an instance had before its stop. It counts as the primary, unless its agent has
-/// recorded another node.
+/// Whether an instance is a database server that is blocked by a failure, and may be the primary.
+///
+/// The history does not keep the role that an instance had before its stop. The instance therefore counts as the
+/// primary, unless its agent has recorded another node in the cluster property `ID-primary`.
 fn is_stuck_primary(situation: &Situation<'_>, cluster: &Cluster, instance: &Resource) -> bool {
     let is_database = matches!(Facts::of(&instance.agent.kind).manages, Manages::Database(_));
     if !(is_database && instance.failed && instance.blocked) {

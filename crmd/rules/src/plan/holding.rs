@@ -1,4 +1,4 @@
-//! Which rule holds an action back.
+//! Finds the rule that holds back an action, for `crm why`.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,13 @@ use crm_core::cib::Element;
 use crm_core::model::status;
 use crm_core::transition::{Action, ActionId, Graph};
 
-use super::{RULES, Rule, Situation};
+use super::{RULES, Rule, Selection, Situation};
 
 impl Situation<'_> {
-    /// The rule that keeps the selected actions out of the plan, or one of them from starting. `unruled` is the scheduler's
-    /// graph for the CIB as it is, and `schedule` makes one for another input. None if they proceed, or if the scheduler
-    /// itself does not plan them.
+    /// The rule that keeps the selected actions out of the plan, or prevents one of them from starting.
+    ///
+    /// `unruled` is the scheduler's graph for the unchanged CIB, and `schedule` computes the graph for another input.
+    /// Returns `None` if the actions proceed, or if the scheduler itself does not plan them.
     pub fn holding_rule(
         &self,
         unruled: &Graph,
@@ -22,45 +23,56 @@ impl Situation<'_> {
         if !is_planned(unruled) {
             return None;
         }
+
+        // A rule may have changed the input so that the scheduler no longer plans the actions.
         let input = self.scheduler_input();
         let mut graph = if input == *self.cib { unruled.clone() } else { schedule(&input) };
         if !is_planned(&graph) {
             return self.removing_rule(|input| is_planned(&schedule(input)));
         }
+
+        // Otherwise a rule may omit them, or something that they wait for.
         self.revise(&mut graph);
         let mut holding = None;
         self.select(graph, |rule, selection, _| {
-            let is_held = || {
-                !selection.omitted.is_empty()
-                    && !with_inputs(&selection.graph, &is_selected).is_disjoint(&selection.omitted)
-            };
-            if holding.is_none() && is_held() {
+            if holding.is_none() && is_held_back(selection, &is_selected) {
                 holding = Some(rule);
             }
         });
         holding
     }
 
-    /// The first rewrite of the input after which something is no longer planned.
+    /// The first rule after whose rewrite of the input `is_planned` is false.
     fn removing_rule(&self, is_planned: impl Fn(&Element) -> bool) -> Option<&'static Rule> {
         let mut input = status::published(self.cib);
-        RULES.iter().find(|rule| {
+        for rule in RULES {
             let before = input.clone();
             self.rewrite(rule, &mut input);
-            input != before && !is_planned(&input)
-        })
+            if input != before && !is_planned(&input) {
+                return Some(rule);
+            }
+        }
+        None
     }
+}
+
+/// Whether a selected action is omitted, or waits for one that is.
+fn is_held_back(selection: &Selection, is_selected: impl Fn(&Action) -> bool) -> bool {
+    !selection.omitted.is_empty()
+        && !with_inputs(&selection.graph, is_selected).is_disjoint(&selection.omitted)
 }
 
 /// The selected actions, and all that they wait for.
 fn with_inputs(graph: &Graph, is_selected: impl Fn(&Action) -> bool) -> BTreeSet<ActionId> {
     let selected = graph.included().filter(|(_, action)| is_selected(action));
-    let mut open: Vec<_> = selected.map(|(ix, _)| ix).collect();
-    let mut all = BTreeSet::new();
-    while let Some(ix) = open.pop() {
-        if graph.get(ix).is_some_and(|action| all.insert(action.id)) {
-            open.extend(graph.inputs(ix));
+    let mut to_visit: Vec<_> = selected.map(|(ix, _)| ix).collect();
+
+    let mut visited = BTreeSet::new();
+    while let Some(ix) = to_visit.pop() {
+        let Some(action) = graph.get(ix) else { continue };
+        if visited.insert(action.id) {
+            to_visit.extend(graph.inputs(ix));
         }
     }
-    all
+    visited
 }

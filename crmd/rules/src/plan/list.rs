@@ -1,4 +1,6 @@
 //! The rules, in the order in which they apply. A later rewrite of the input overrides an earlier one.
+//!
+//! Each entry has the name of the rule, a summary for users, and its [`Stage`] with the function that implements it.
 
 use crm_core::model::properties::clock;
 use crm_core::model::status::planning;
@@ -13,6 +15,7 @@ const fn rule(name: &'static str, summary: &'static str, stage: Stage) -> Rule {
 
 /// Every rule.
 pub static RULES: &[Rule] = &[
+    // State: corrections of the CIB for every reader.
     rule(
         "pinned-properties",
         "properties with date rules have the values that are in force in the cluster",
@@ -28,6 +31,7 @@ pub static RULES: &[Rule] = &[
         "restart requests that the cluster has abandoned have no effect",
         State(|_, input| planning::remove_abandoned_restarts(input)),
     ),
+    // Input: rewrites of the scheduler's input.
     rule(
         "removed-resources",
         "a resource that has left the configuration keeps its definition until it has stopped",
@@ -143,6 +147,7 @@ pub static RULES: &[Rule] = &[
         "nothing runs on a node that has rejoined while it is being fenced",
         Input(Daemon(|daemon, input| daemon.evacuate_rejoined_targets(input))),
     ),
+    // Revise: changes of the graph before it is reported.
     rule(
         "stop-before-fencing",
         "the clones of a minority stop without waiting for fencing",
@@ -158,6 +163,7 @@ pub static RULES: &[Rule] = &[
         "the stop that concludes a migration is postponed while its source is in maintenance",
         Revise(Shared(maintenance::waive_on_sources)),
     ),
+    // Order: additions to the order of execution.
     rule(
         "announcements",
         "the fencing of a guest and the maintenance of a remote node are recorded before the next action",
@@ -193,6 +199,7 @@ pub static RULES: &[Rule] = &[
         "a demoted MySQL server is stopped after its successor has been promoted",
         Order(Shared(switchover::promote_before_stopping)),
     ),
+    // Omit: actions that wait for a later plan.
     rule(
         "removal-first",
         "a resource starts only after those that the same commit has removed have stopped",

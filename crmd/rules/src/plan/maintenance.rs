@@ -1,11 +1,14 @@
-//! What a plan has to omit because of a node in maintenance, or one that the scheduler is shown as such.
+//! Rules that hold back stops because of a node in maintenance, or an absent node that is shown as in maintenance.
 //!
 //! The scheduler plans as Pacemaker's does, which is unsafe in three cases:
 //!
-//! - After a split brain or a failed migration, a resource may be active on such a node and on another. It is then unmanaged on both, but what
-//!   it depends on would still be stopped (R5), and the other node could leave with the resource running (D6).
-//! - If the source of a live migration is lost, the resource would be stopped on the target even in maintenance (R6).
-//! - The stop that concludes a migration would run on its source even in maintenance (R6).
+//! - After a split brain or a failed migration, a resource may be active on such a node and on another. This
+//!   *duplicate* is unmanaged on both. But the resources that it depends on would still be stopped (against invariant
+//!   R5: constraints hold at every step), and the other node could shut down with the resource running (against
+//!   invariant D6: a node stops or moves its resources before it leaves).
+//! - If the source of a live migration is lost, the resource would be stopped on the target even in maintenance
+//!   (against invariant R6: a resource in maintenance is left alone).
+//! - The stop that concludes a migration would run on its source even in maintenance (also against invariant R6).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,133 +20,193 @@ use crm_core::model::status::history::base;
 use crm_core::model::status::{self, Host, holds};
 use crm_core::scheduler::model::{Cluster, Resource};
 use crm_core::scheduler::{self, Input};
-use crm_core::transition::{Action, ActionIx, ActionKind, Graph};
+use crm_core::transition::{Action, ActionKind, Graph};
 
+use super::situation::Analysis;
 use super::{Selection, Situation, Verdict};
 use crate::leases::is_left_alone;
 use crate::nodes::{self, node_entries};
 
-/// Postpones the stop on a source that the resource has left, without holding up its recovery or a further move.
+/// The rule `postponed-source-stop`: skips the stop on a migration source in maintenance that the resource has left.
+/// The stop becomes a pseudo action, so that it delays neither a recovery nor a further move.
 pub(super) fn waive_on_sources(situation: &Situation<'_>, graph: &mut Graph) -> Verdict {
-    if !may_concern(situation, graph, is_stop) {
+    if !may_be_affected(situation, graph, is_stop) {
         return Verdict::Complete;
     }
-    let (_, cluster) = situation.analysis();
-    let stops: Vec<_> = concluding_stops(cluster, graph, false).map(|(ix, _)| ix).collect();
-    stops.iter().for_each(|stop| graph.waive(*stop));
+
+    let cluster = &situation.analysis().cluster;
+    let stops: Vec<_> = graph
+        .included()
+        .filter(|(_, action)| concluding_stop(cluster, action) == Some(OnSource::Gone))
+        .map(|(ix, _)| ix)
+        .collect();
+    for &stop in &stops {
+        graph.waive(stop);
+    }
+
     if stops.is_empty() { Verdict::Complete } else { Verdict::Reduced }
 }
 
-/// Omits the stop on a source that still has the resource, and on a target, which is probed once the source has been fenced.
+/// The rule `migration-in-maintenance`: omits the stop of a migrating resource on a node in maintenance. That is either
+/// a source that still has the resource, or a target, which is probed once the source has been fenced.
 pub(super) fn omit_migration_stops(
     situation: &Situation<'_>,
     selection: &mut Selection,
 ) -> Verdict {
-    if !may_concern(situation, &selection.graph, is_stop) {
+    if !may_be_affected(situation, &selection.graph, is_stop) {
         return Verdict::Complete;
     }
-    let (_, cluster) = situation.analysis();
-    let on_sources: Vec<_> =
-        concluding_stops(cluster, &selection.graph, true).map(|(_, stop)| stop.id).collect();
-    let name = |host: Host<_>| match host {
-        Host::Member(node) => situation.nodes.get(&node).cloned(),
-        Host::Remote(name) => Some(name),
-    };
-    let targets: BTreeSet<(String, String)> = facts::all(situation.cib)
-        .filter_map(|fact| match fact {
-            Fact::Migration(migration) => Some(migration),
-            _ => None,
-        })
-        .filter_map(|migration| Some((name(migration.target)?, migration.resource)))
-        .filter(|(name, _)| cluster.node_named(name).is_some_and(|node| cluster[node].maintenance))
-        .collect();
+
+    let cluster = &situation.analysis().cluster;
+    let targets = targets_in_maintenance(situation, cluster);
     selection.omit(|action| {
-        let place = action.node.as_ref().zip(action.resource.as_ref());
-        let is_on_target = || {
-            place.is_some_and(|(node, it)| targets.contains(&(node.name.clone(), it.id.clone())))
+        concluding_stop(cluster, action) == Some(OnSource::StillActive)
+            || is_stop_on_target(action, &targets)
+    })
+}
+
+/// The state of a migrating resource on its source.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnSource {
+    StillActive,
+    Gone,
+}
+
+/// If an action is the stop that concludes a migration on a source in maintenance, the state of the resource there.
+fn concluding_stop(cluster: &Cluster, action: &Action) -> Option<OnSource> {
+    if !is_stop(action) {
+        return None;
+    }
+
+    let resource = &cluster[cluster.resource(action.owner.as_deref()?)?];
+    let node = cluster.node_named(&action.node.as_ref()?.name)?;
+    if !cluster[node].maintenance || !resource.dangling.contains(&node) {
+        return None;
+    }
+
+    Some(if resource.active_on.contains(&node) { OnSource::StillActive } else { OnSource::Gone })
+}
+
+/// A resource, and the node to which it is migrating.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct MigrationTarget {
+    node: String,
+    resource: String,
+}
+
+/// The targets of the recorded migrations that are in maintenance.
+fn targets_in_maintenance(
+    situation: &Situation<'_>,
+    cluster: &Cluster,
+) -> BTreeSet<MigrationTarget> {
+    let mut targets = BTreeSet::new();
+    for fact in facts::all(situation.cib) {
+        let Fact::Migration(migration) = fact else { continue };
+        let name = match migration.target {
+            Host::Member(node) => situation.nodes.get(&node).cloned(),
+            Host::Remote(name) => Some(name),
         };
-        on_sources.contains(&action.id) || (is_stop(action) && is_on_target())
+        let Some(name) = name else { continue };
+
+        if cluster.node_named(&name).is_some_and(|node| cluster[node].maintenance) {
+            targets.insert(MigrationTarget { node: name, resource: migration.resource });
+        }
+    }
+    targets
+}
+
+fn is_stop_on_target(action: &Action, targets: &BTreeSet<MigrationTarget>) -> bool {
+    let Some(node) = &action.node else { return false };
+    let Some(resource) = &action.resource else { return false };
+
+    is_stop(action)
+        && targets
+            .contains(&MigrationTarget { node: node.name.clone(), resource: resource.id.clone() })
+}
+
+/// The rule `duplicate-in-maintenance`: omits the stops, demotions and shutdowns that have to wait for the stop of a
+/// duplicate.
+pub(super) fn omit_for_duplicates(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
+    let is_stop_or_shutdown = |action: &Action| is_stop(action) || is_shutdown(action);
+    if !may_be_affected(situation, &selection.graph, is_stop_or_shutdown) {
+        return Verdict::Complete;
+    }
+
+    let Analysis { input, cluster } = situation.analysis();
+    let mut blocked_stops = Vec::new();
+    let mut nodes_that_must_stay = BTreeSet::new();
+    for duplicate in cluster.resources.iter().filter(|resource| is_duplicate(cluster, resource)) {
+        blocked_stops.push(step(&duplicate.xml_id, "stop"));
+        for &node in &duplicate.active_on {
+            let name = cluster[node].name.to_string();
+            if !would_be_held(situation, &name, &duplicate.xml_id) {
+                nodes_that_must_stay.insert(name);
+            }
+        }
+    }
+    if blocked_stops.is_empty() {
+        return Verdict::Complete;
+    }
+
+    // A partition without quorum has to follow `no-quorum-policy` (invariant R4), so its stops do not wait.
+    if !situation.has_quorum && !situation.properties().ignores_quorum() {
+        blocked_stops.clear();
+    }
+
+    let input = Input::new(input, situation.now);
+    let order = StopOrder::of(&scheduler::constraints(Arc::clone(cluster), &input));
+    let waiting = order.waiting_for(blocked_stops.iter().map(String::as_str));
+    selection.omit(|action| match &action.resource {
+        Some(resource) => {
+            is_stop(action) && waiting.contains(&*step(base(&resource.id), &action.operation))
+        }
+        None => {
+            is_shutdown(action)
+                && action
+                    .node
+                    .as_ref()
+                    .is_some_and(|node| nodes_that_must_stay.contains(&node.name))
+        }
     })
 }
 
-/// The stops on the sources of migrations that are in maintenance, and on which the resource is still active, or is not.
-fn concluding_stops<'a>(
-    cluster: &'a Cluster,
-    graph: &'a Graph,
-    is_active: bool,
-) -> impl Iterator<Item = (ActionIx, &'a Action)> {
-    graph.included().filter(move |(_, action)| {
-        let resource = action.owner.as_deref().and_then(|id| cluster.resource(id));
-        let node = action.node.as_ref().and_then(|node| cluster.node_named(&node.name));
-        is_stop(action)
-            && resource.zip(node).is_some_and(|(resource, node)| {
-                cluster[node].maintenance
-                    && cluster[resource].dangling.contains(&node)
-                    && cluster[resource].active_on.contains(&node) == is_active
-            })
-    })
+/// Whether an unmanaged service is active both on a node in maintenance and on a node that is not.
+fn is_duplicate(cluster: &Cluster, resource: &Resource) -> bool {
+    let is_service = resource.is_primitive() && !resource.is_fence_device;
+    is_service
+        && !resource.managed
+        && resource.active_on.iter().any(|&node| cluster[node].maintenance)
+        && resource.active_on.iter().any(|&node| !cluster[node].maintenance)
 }
 
+/// Whether the cluster would remember that a resource runs on a node after that node has left.
+fn would_be_held(situation: &Situation<'_>, node: &str, resource: &str) -> bool {
+    let Some(member) = nodes::find(situation.nodes, node) else { return false };
+    holds::on_member(situation.cib, member).any(|hold| base(hold.resource) == resource)
+}
+
+/// Whether a node may be in maintenance, and the graph has a relevant action. This quick test spares most plans the
+/// expensive analysis.
+fn may_be_affected(
+    situation: &Situation<'_>,
+    graph: &Graph,
+    is_relevant: fn(&Action) -> bool,
+) -> bool {
+    let cib = situation.cib;
+    let may_be_in_maintenance = node_entries(cib)
+        .any(|entry| value_of(entry, "maintenance").is_some())
+        || situation.nodes.keys().any(|&node| {
+            is_left_alone(cib, node) || status::transient(cib, node, "maintenance").is_some()
+        });
+
+    may_be_in_maintenance && graph.included().any(|(_, action)| is_relevant(action))
+}
+
+/// Whether an action stops or demotes a resource.
 fn is_stop(action: &Action) -> bool {
     action.kind == ActionKind::RscOp && matches!(action.operation.as_str(), "stop" | "demote")
 }
 
 fn is_shutdown(action: &Action) -> bool {
     action.operation == "do_shutdown"
-}
-
-/// Omits the stops, demotions and shutdowns that have to wait for the stop of a resource that is active twice.
-pub(super) fn omit_for_duplicates(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
-    if !may_concern(situation, &selection.graph, |it| is_stop(it) || is_shutdown(it)) {
-        return Verdict::Complete;
-    }
-    let (document, cluster) = situation.analysis();
-    let is_stuck = |it: &&Resource| {
-        let is_service = it.is_primitive() && !it.is_fence_device;
-        let in_maintenance = it.active_on.iter().filter(|node| cluster[**node].maintenance).count();
-        is_service && !it.managed && (1..it.active_on.len()).contains(&in_maintenance)
-    };
-    let (mut stops, mut staying) = (Vec::new(), BTreeSet::new());
-    for resource in cluster.resources.iter().filter(is_stuck) {
-        stops.push(step(&resource.xml_id, "stop"));
-        let nodes = resource.active_on.iter().map(|node| cluster[*node].name.to_string());
-        staying.extend(nodes.filter(|node| !would_be_held(situation, node, &resource.xml_id)));
-    }
-    if stops.is_empty() {
-        return Verdict::Complete;
-    }
-    // A partition that has to stop its resources does not wait (R4).
-    if !situation.has_quorum && !situation.properties().ignores_quorum() {
-        stops.clear();
-    }
-    let input = Input::new(document, situation.now);
-    let order = StopOrder::of(&scheduler::constraints(Arc::clone(cluster), &input));
-    let waiting = order.waiting_for(stops.iter().map(String::as_str));
-    selection.omit(|action| match &action.resource {
-        Some(it) => is_stop(action) && waiting.contains(&*step(base(&it.id), &action.operation)),
-        None => {
-            is_shutdown(action) && action.node.as_ref().is_some_and(|it| staying.contains(&it.name))
-        }
-    })
-}
-
-/// A quick test that spares most plans the analysis.
-fn may_concern(
-    situation: &Situation<'_>,
-    graph: &Graph,
-    is_concerned: fn(&Action) -> bool,
-) -> bool {
-    let cib = situation.cib;
-    let may_be_in_maintenance = node_entries(cib).any(|it| value_of(it, "maintenance").is_some())
-        || situation.nodes.keys().any(|&node| {
-            is_left_alone(cib, node) || status::transient(cib, node, "maintenance").is_some()
-        });
-    may_be_in_maintenance && graph.included().any(|(_, action)| is_concerned(action))
-}
-
-/// Whether the cluster would remember that a resource runs on a node after that node has left.
-fn would_be_held(situation: &Situation<'_>, node: &str, resource: &str) -> bool {
-    let members = nodes::find(situation.nodes, node).into_iter();
-    let mut all = members.flat_map(|node| holds::on_member(situation.cib, node));
-    all.any(|hold| base(hold.resource) == resource)
 }

@@ -1,11 +1,16 @@
-//! Everything by which the coordinator's plans differ from what the scheduler makes of the CIB.
+//! The plan rules: every difference between the coordinator's plans and what the scheduler computes from the CIB.
 //!
-//! [`RULES`] is the one ordered list, and this file applies it. The daemon, the predictor and `crm why` all do
-//! that with a [`Situation`]. docs/design/plan-rules.md describes each rule.
+//! [`RULES`] is the ordered list of all rules, and this file applies it to a [`Situation`], for the daemon, the
+//! predictor and `crm why` alike. docs/design/plan-rules.md describes each rule. A plan is made in these steps:
+//!
+//! 1. [`Situation::scheduler_input`] rewrites a copy of the CIB, from which the scheduler computes a graph.
+//! 2. [`Situation::revise`] changes that graph before it is reported.
+//! 3. [`Situation::executor`] adds ordering, and omits the actions that have to wait for a later plan.
 
 mod absent;
 mod busy;
 mod daemon;
+mod dependencies;
 mod failed_stops;
 mod holding;
 mod list;
@@ -54,17 +59,18 @@ enum Stage {
     Omit(Code<Selection, Verdict>),
 }
 
-/// The code of a rule, by what it has to know.
+/// The function that implements a rule, classified by where it can run. It changes a `T` and returns an `R`.
 #[derive(Debug)]
 enum Code<T, R> {
-    /// It needs only what a client can know too.
+    /// It runs in the daemon and in clients.
     Shared(fn(&Situation<'_>, &mut T) -> R),
-    /// It needs no more than that, but clients skip it.
+    /// It needs none of the daemon's own state, but clients skip it.
     DaemonOnly(fn(&Situation<'_>, &mut T) -> R),
     /// It needs the daemon's own state, and is skipped elsewhere.
     Daemon(fn(&dyn DaemonRules, &mut T) -> R),
 }
 
+// Deriving these would require `T` and `R` to be `Clone` and `Copy` too.
 impl<T, R> Clone for Code<T, R> {
     fn clone(&self) -> Self {
         *self
@@ -74,6 +80,7 @@ impl<T, R> Clone for Code<T, R> {
 impl<T, R> Copy for Code<T, R> {}
 
 impl<T, R: Default> Code<T, R> {
+    /// Runs the rule. A rule that is skipped changes nothing, and returns the default result.
     fn apply(self, situation: &Situation<'_>, subject: &mut T) -> R {
         match (self, situation.daemon) {
             (Code::Shared(code), _) | (Code::DaemonOnly(code), Some(_)) => code(situation, subject),
@@ -83,15 +90,16 @@ impl<T, R: Default> Code<T, R> {
     }
 }
 
-/// What the rules have left of a plan. The greatest verdict counts.
+/// Whether the rules have left a plan complete. The verdicts of several rules combine to the greatest one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
-    /// All of it.
+    /// Nothing was omitted.
     #[default]
     Complete,
-    /// A part may be missing. The event that it waits for leads to the next plan.
+    /// Actions may have been omitted. The event that they wait for triggers the next plan.
     Reduced,
-    /// A part waits for probes. Their expected results cause no plan, so the coordinator has to make one.
+    /// Omitted actions wait for probes. A probe with the expected result triggers no plan, so the coordinator has to
+    /// make one itself.
     AwaitsProbes,
 }
 
@@ -113,7 +121,7 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Omits the actions that must wait. Returns whether there are any.
+    /// Omits the actions that must wait. Returns [`Verdict::Reduced`] if there are any.
     pub fn omit(&mut self, must_wait: impl Fn(&Action) -> bool) -> Verdict {
         let mut verdict = Verdict::Complete;
         for (_, action) in self.graph.included().filter(|(_, action)| must_wait(action)) {
@@ -130,7 +138,8 @@ impl Situation<'_> {
         RULES.iter().filter(|rule| self.left_out != Some(rule.name))
     }
 
-    /// A document after the rules of the first stage. Later stages add simulated state, which users must not see.
+    /// A copy of the CIB after the rules of the first stage, for display. Later stages add simulated state, which users
+    /// must not see.
     pub fn corrected(cib: &Element) -> Element {
         let mut corrected = cib.clone();
         for rule in RULES {
@@ -150,6 +159,7 @@ impl Situation<'_> {
         input
     }
 
+    /// Applies a rule to the scheduler's input, if it belongs to one of the first two stages.
     fn rewrite(&self, rule: &Rule, input: &mut Element) {
         match rule.stage {
             Stage::State(correct) => correct(self.cib, input),
@@ -160,17 +170,21 @@ impl Situation<'_> {
 
     /// Turns the scheduler's graph into the plan that is reported.
     pub fn revise(&self, graph: &mut Graph) -> Verdict {
-        let verdicts = self.rules().filter_map(|rule| match rule.stage {
-            Stage::Revise(code) => Some(code.apply(self, graph)),
-            _ => None,
-        });
-        verdicts.fold(Verdict::Complete, Ord::max)
+        let mut verdict = Verdict::Complete;
+        for rule in self.rules() {
+            if let Stage::Revise(code) = rule.stage {
+                verdict = verdict.max(code.apply(self, graph));
+            }
+        }
+        verdict
     }
 
     /// The executor for a revised graph.
     pub fn executor(&self, graph: Graph, limits: Limits) -> (Executor, Verdict) {
         let mut verdict = Verdict::Complete;
-        let Selection { graph, omitted } = self.select(graph, |_, _, it| verdict = verdict.max(it));
+        let Selection { graph, omitted } =
+            self.select(graph, |_, _, rule_verdict| verdict = verdict.max(rule_verdict));
+
         let mut executor = Executor::new(graph, limits);
         executor.withhold(|action| omitted.contains(&action.id));
         (executor, verdict)

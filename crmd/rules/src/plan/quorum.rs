@@ -1,4 +1,7 @@
-//! What a partition plans differently from Pacemaker if it has no quorum, or one that it cannot rely on.
+//! Rules for a partition that has no quorum, or a quorum that it cannot rely on.
+//!
+//! A *minority* is a partition without quorum. It has to follow `no-quorum-policy` (invariant R4), even if it can
+//! neither reach nor fence the other nodes. A *frozen* partition keeps its resources running, but starts nothing new.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +26,7 @@ fn must_stop_with_fencing(situation: &Situation<'_>) -> bool {
     !situation.has_quorum && properties.is_fencing_enabled() && !keeps_running
 }
 
-/// Without fencing, a partition without quorum stops its resources under every policy but `ignore` (R4).
+/// The rule `lease-policy`: without fencing, a minority stops its resources under every policy but `ignore`.
 pub(super) fn stop_within_lease(situation: &Situation<'_>, input: &mut Element) {
     let properties = situation.properties();
     if !situation.has_quorum
@@ -34,7 +37,7 @@ pub(super) fn stop_within_lease(situation: &Situation<'_>, input: &mut Element) 
     }
 }
 
-/// Makes the scheduler keep what runs in a frozen partition, and do nothing else.
+/// The rule `frozen-partition`: makes the scheduler keep the running resources, and do nothing else.
 pub(super) fn freeze(situation: &Situation<'_>, input: &mut Element) {
     if situation.is_frozen {
         StatusMut::new(input).set_quorum(false);
@@ -42,64 +45,111 @@ pub(super) fn freeze(situation: &Situation<'_>, input: &mut Element) {
     }
 }
 
-/// The scheduler sees no quorum in a frozen partition, but would still fence a member on which a stop has failed.
+/// The rule `outdated-fencing`: a frozen partition fences no node. The scheduler is shown no quorum there, but would
+/// still fence a member on which a stop has failed.
 pub(super) fn omit_fencing(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
     if !(situation.has_quorum && situation.is_frozen) {
         return Verdict::Complete;
     }
+
     selection.omit(|action| is_fencing(action) && action.meta("stonith_action") != Some("on"))
 }
 
+/// The rule `unreachable-resources`: hides the resources on unreachable nodes from a minority that has to stop its own.
+///
 /// A minority can neither stop a resource on an unreachable node nor fence that node, so a stop that is ordered after
-/// either would never run (R4). Resources that start without quorum stay visible, so that they are not started again.
-pub(super) fn hide_unreachable_resources(situation: &Situation<'_>, view: &mut Element) {
+/// either would never run. Resources that start without quorum stay visible, so that they are not started again.
+pub(super) fn hide_unreachable_resources(situation: &Situation<'_>, input: &mut Element) {
     if !must_stop_with_fencing(situation) {
         return;
     }
-    let cib = situation.cib;
-    let is_reachable = |node: u32| status::standing(cib, node) == Some(Standing::Member);
-    let mut unreachable = BTreeSet::new();
-    for state in status::node_states(cib).filter(|state| state.remote().is_none()) {
-        let Some((node, name)) = state.number().zip(state.name()) else { continue };
-        if state.standing() == Some(Standing::Away) {
-            // As a member in maintenance, it would make a resource unmanaged that has been migrating to or from it.
-            StatusMut::new(view).set_standing(node, name, Standing::Lost);
-        }
-        if !is_reachable(node) && holds_in_force(cib, NodeId(node)).is_empty() {
-            unreachable.insert(name);
-        }
-    }
-    let is_connected = |name: &str| {
-        let mut histories = remote_state::histories(cib, name);
-        histories.any(|(node, _, history)| is_reachable(node) && history.is_active())
-    };
-    let remote = remote_state::all(cib).map(|state| state.name());
-    unreachable.extend(remote.filter(|name| !is_connected(name)));
 
-    let cluster = scheduler::status(&Input::new(view, situation.now));
-    let unrestricted = cluster.resources.iter().filter(|it| it.requires == Requires::Nothing);
-    let unrestricted: BTreeSet<String> = unrestricted.map(|it| it.xml_id.to_string()).collect();
-    StatusMut::new(view).change_nodes(
+    show_restarting_nodes_as_lost(situation.cib, input);
+    let unreachable = unreachable_nodes(situation.cib);
+
+    let cluster = scheduler::status(&Input::new(input, situation.now));
+    let needs_no_quorum: BTreeSet<String> = cluster
+        .resources
+        .iter()
+        .filter(|resource| resource.requires == Requires::Nothing)
+        .map(|resource| resource.xml_id.to_string())
+        .collect();
+
+    StatusMut::new(input).change_nodes(
         |state: NodeState<'_>| state.name().is_some_and(|name| unreachable.contains(name)),
-        |mut state| state.retain_resources(|it| unrestricted.contains(history::base(it.id()))),
+        |mut state| {
+            state
+                .retain_resources(|resource| needs_no_quorum.contains(history::base(resource.id())))
+        },
     );
 }
 
-/// A clone begins to stop only when every node on which it has to be fenced is off. In a minority, the other instances must
-/// not wait for that, because the fencing may never succeed (R4). Those on its target still count as stopped only afterwards.
+/// An earlier rule shows a node whose daemon restarts as a member in maintenance. That would make a resource unmanaged
+/// that has been migrating to or from the node.
+fn show_restarting_nodes_as_lost(cib: &Element, input: &mut Element) {
+    for state in cluster_node_states(cib) {
+        if state.standing() == Some(Standing::Away)
+            && let Some(node) = state.number()
+            && let Some(name) = state.name()
+        {
+            StatusMut::new(input).set_standing(node, name, Standing::Lost);
+        }
+    }
+}
+
+/// The cluster nodes that are not members and have no holds, and the remote nodes to which no member is connected.
+fn unreachable_nodes(cib: &Element) -> BTreeSet<&str> {
+    let mut unreachable = BTreeSet::new();
+    for state in cluster_node_states(cib) {
+        let Some(node) = state.number() else { continue };
+        let Some(name) = state.name() else { continue };
+        if !is_member(cib, node) && holds_in_force(cib, NodeId(node)).is_empty() {
+            unreachable.insert(name);
+        }
+    }
+
+    for state in remote_state::all(cib) {
+        let is_connected = remote_state::histories(cib, state.name())
+            .any(|(node, _, connection)| is_member(cib, node) && connection.is_active());
+        if !is_connected {
+            unreachable.insert(state.name());
+        }
+    }
+    unreachable
+}
+
+/// The states of all nodes except remote and guest nodes.
+fn cluster_node_states(cib: &Element) -> impl Iterator<Item = NodeState<'_>> {
+    status::node_states(cib).filter(|state| state.remote().is_none())
+}
+
+fn is_member(cib: &Element, node: u32) -> bool {
+    status::standing(cib, node) == Some(Standing::Member)
+}
+
+/// The rule `stop-before-fencing`: the clones of a minority begin to stop without waiting for fencing.
+///
+/// The scheduler begins to stop a clone only when every node that has one of its instances and has to be fenced is off.
+/// In a minority, that fencing may never succeed, so the other instances must not wait for it. The instances on the
+/// target still count as stopped only after the fencing.
 pub(super) fn stop_before_fencing(situation: &Situation<'_>, graph: &mut Graph) -> Verdict {
     if !must_stop_with_fencing(situation) {
         return Verdict::Complete;
     }
-    let begins_stops = |action: &Action| action.operation == "stop" && action.node.is_none();
+
     let fencings: Vec<_> =
-        graph.included().filter(|(_, it)| is_fencing(it)).map(|(ix, _)| ix).collect();
+        graph.included().filter(|(_, action)| is_fencing(action)).map(|(ix, _)| ix).collect();
     for fencing in fencings {
-        for next in graph.dependents(fencing) {
-            if graph.get(next).is_some_and(begins_stops) {
-                graph.remove_order(fencing, next);
+        for dependent in graph.dependents(fencing) {
+            if graph.get(dependent).is_some_and(begins_collective_stop) {
+                graph.remove_order(fencing, dependent);
             }
         }
     }
     Verdict::Complete
+}
+
+/// Whether this is the pseudo action that precedes the stops of the members of a collective resource, such as a clone.
+fn begins_collective_stop(action: &Action) -> bool {
+    action.operation == "stop" && action.node.is_none()
 }

@@ -1,4 +1,8 @@
-//! Stops what has left the configuration: with its timeouts, in its order, and before its successors start.
+//! Rules that stop deleted resources with their old timeouts, in their old order, and before their successors start.
+//!
+//! A *removal* is the record of the resources that one commit has deleted from the configuration. It stays in the
+//! status until they have stopped. A *successor* is a resource that the same commit has added or changed, and that may
+//! need the same address, port or device. It is a *twin* if it manages the same thing as a removed resource.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,64 +14,88 @@ use crm_core::model::status::changes::{Recorded, Wait, removals};
 use crm_core::model::status::history::base;
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Presence};
 
+use super::dependencies::awaited_by;
 use super::{Selection, Situation, Verdict};
 
-/// The meta attribute of a successor that has not been probed, and must not start. It travels with the plan, because the
-/// removal may end while the scheduler runs.
-const WAITS: &str = "crm_awaits_removal";
+/// The meta attribute that marks a successor that has not been probed, and must not start. The mark is part of the
+/// plan, because the removal may end while the scheduler runs.
+const AWAITS_REMOVAL: &str = "crm_awaits_removal";
+/// The value of that attribute for a twin.
 const TWIN: &str = "twin";
 
-/// Adds the definitions.
+/// The rule `removed-resources`: adds the old definitions, disabled, of the removed resources that may still run.
 pub(super) fn define(situation: &Situation<'_>, input: &mut Element) {
     for removal in removals(situation.cib) {
         let Some(mut definitions) = removal.definitions() else { continue };
         let configuration = input.child_or_insert("configuration");
         trim(&mut definitions, &removal.resources(), &change::resources(configuration));
-        let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        removal
-            .remainder()
-            .for_each(|(state, name)| nodes.entry(base(name)).or_default().extend(state.name()));
-        for top in definitions.children() {
-            let own = BTreeSet::from_iter(primitives(top).filter_map(|id| nodes.get(id)).flatten());
-            if !own.is_empty() {
-                configuration.child_or_insert("resources").push(top.clone());
+
+        let nodes_by_primitive = remaining_nodes(removal);
+        for definition in definitions.children() {
+            let nodes: BTreeSet<_> = primitives(definition)
+                .filter_map(|id| nodes_by_primitive.get(id))
+                .flatten()
+                .collect();
+            if nodes.is_empty() {
+                continue;
             }
-            // Its locations are gone, and may have kept it from being probed elsewhere.
-            own.into_iter()
-                .for_each(|node| probe_only_on(configuration, top.id().unwrap_or_default(), node));
+
+            configuration.child_or_insert("resources").push(definition.clone());
+            // The resource's location constraints are gone, and they may have prevented its probes on other nodes.
+            for node in nodes {
+                probe_only_on(configuration, definition.id().unwrap_or_default(), node);
+            }
         }
     }
 }
 
-/// Drops the primitives that are no longer removed, and gives the containers IDs that are free.
-fn trim(parent: &mut Element, removed: &BTreeSet<&str>, taken: &change::Resources<'_>) {
-    parent.retain(|it| {
-        primitives(it).next().is_none() || primitives(it).any(|id| removed.contains(id))
+/// For each primitive that a removal still waits for, the nodes on which it may run.
+fn remaining_nodes(removal: Recorded<'_>) -> BTreeMap<&str, Vec<&str>> {
+    let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (state, instance) in removal.remainder() {
+        if let Some(node) = state.name() {
+            nodes.entry(base(instance)).or_default().push(node);
+        }
+    }
+    nodes
+}
+
+/// Drops from old definitions the primitives that are no longer removed, and renames the groups and clones whose IDs
+/// the current configuration uses.
+fn trim(parent: &mut Element, removed: &BTreeSet<&str>, configured: &change::Resources<'_>) {
+    parent.retain(|child| {
+        let has_primitives = primitives(child).next().is_some();
+        !has_primitives || primitives(child).any(|id| removed.contains(id))
     });
-    for container in
-        parent.children_mut().filter(|it| matches!(it.name(), "group" | "clone" | "master"))
-    {
-        while let Some(id) = container.id().filter(|id| taken.contains_key(id)) {
-            container.set_attr("id", format!("{id}-removed"));
+
+    for child in parent.children_mut() {
+        if !matches!(child.name(), "group" | "clone" | "master") {
+            continue;
         }
-        trim(container, removed, taken);
+        while let Some(id) = child.id().filter(|id| configured.contains_key(id)) {
+            child.set_attr("id", format!("{id}-removed"));
+        }
+        trim(child, removed, configured);
     }
 }
 
+/// Adds a node to the only ones on which a resource is probed.
 fn probe_only_on(configuration: &mut Element, resource: &str, node: &str) {
     let location = Element::new("rsc_location")
         .with("id", format!("removal-{resource}-{node}"))
-        .with("rsc", resource);
-    configuration.child_or_insert("constraints").push(
-        location.with("node", node).with("score", "0").with("resource-discovery", "exclusive"),
-    );
+        .with("rsc", resource)
+        .with("node", node)
+        .with("score", "0")
+        .with("resource-discovery", "exclusive");
+    configuration.child_or_insert("constraints").push(location);
 }
 
-/// See [`WAITS`].
+/// The rule `successors`: marks the successors that still have to wait with [`AWAITS_REMOVAL`].
 pub(super) fn mark_successors(situation: &Situation<'_>, input: &mut Element) {
     for removal in removals(situation.cib) {
-        let (configuration, is_progressing) =
-            (input.child_or_insert("configuration"), removal.is_progressing());
+        let configuration = input.child_or_insert("configuration");
+        let is_progressing = removal.is_progressing();
+
         for (id, wait) in removal.waiting() {
             let mark = match wait {
                 Wait::Twin => TWIN,
@@ -75,121 +103,192 @@ pub(super) fn mark_successors(situation: &Situation<'_>, input: &mut Element) {
                 Wait::Precaution => continue,
             };
             if let Some(successor) = configuration.child_or_insert("resources").find_id_mut(id) {
-                imply_action_meta(successor, WAITS, mark);
+                imply_action_meta(successor, AWAITS_REMOVAL, mark);
             }
         }
     }
 }
 
-/// A probe could find what a removed resource is about to stop.
+/// The rule `unprobed-successors`: skips the probes of waiting successors. Such a probe could find the service that a
+/// removed resource is about to stop.
 pub(super) fn waive_probes(situation: &Situation<'_>, graph: &mut Graph) {
-    let is_stuck = is_stuck(situation, graph);
-    let probes = graph.included().filter(|(_, it)| it.is_probe() && waits(it, is_stuck));
-    Vec::from_iter(probes.map(|(ix, _)| ix)).into_iter().for_each(|ix| graph.waive(ix));
+    let progress = progress(situation, graph);
+    let probes: Vec<_> = graph
+        .included()
+        .filter(|(_, action)| action.is_probe() && awaits_removal(action, progress))
+        .map(|(ix, _)| ix)
+        .collect();
+
+    for probe in probes {
+        graph.waive(probe);
+    }
 }
 
-/// Whether the removals cannot advance. They must not keep other services down then.
-fn is_stuck(situation: &Situation<'_>, graph: &Graph) -> bool {
-    let removed = BTreeSet::from_iter(removals(situation.cib).flat_map(Recorded::resources));
-    let replaced = BTreeSet::from_iter(removals(situation.cib).flat_map(Recorded::replaced));
+/// Whether the removals can advance.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    /// They are advancing or paused by maintenance mode, or there are none.
+    Normal,
+    /// No running or planned operation advances them. They must not keep other services down then.
+    Stuck,
+}
+
+fn progress(situation: &Situation<'_>, graph: &Graph) -> Progress {
+    let removed: BTreeSet<_> = removals(situation.cib).flat_map(Recorded::resources).collect();
+    let replaced: BTreeSet<_> = removals(situation.cib).flat_map(Recorded::replaced).collect();
     if removed.is_empty() && replaced.is_empty() {
-        return false;
+        return Progress::Normal;
     }
 
-    let advances = |action: &Action| {
-        let leads_to_stop = action.is_probe() || stopped(action).is_some();
-        resource(action)
-            .is_some_and(|id| removed.contains(id) || leads_to_stop && replaced.contains(id))
-    };
-    !(Properties::in_force(situation.cib).is_in_maintenance()
+    let can_advance = Properties::in_force(situation.cib).is_in_maintenance()
         || removed.union(&replaced).any(|id| situation.busy.resources.contains(*id))
-        || graph.included().any(|(_, action)| advances(action)))
+        || graph.included().any(|(_, action)| advances_removal(action, &removed, &replaced));
+    if can_advance { Progress::Normal } else { Progress::Stuck }
 }
 
-fn waits(action: &Action, is_stuck: bool) -> bool {
-    action.meta(WAITS).is_some_and(|it| it == TWIN || !is_stuck)
+/// Whether an action operates on a removed resource, or leads to the stop of a replaced one. A `replaced` resource is
+/// still configured, but its old instances have to stop.
+fn advances_removal(action: &Action, removed: &BTreeSet<&str>, replaced: &BTreeSet<&str>) -> bool {
+    let Some(resource) = operated_resource(action) else { return false };
+    let leads_to_stop = action.is_probe() || stopped_resource(action).is_some();
+    removed.contains(resource) || (leads_to_stop && replaced.contains(resource))
 }
 
-fn resource(action: &Action) -> Option<&str> {
-    action.resource.as_ref().filter(|_| action.kind == ActionKind::RscOp).map(|it| base(&it.id))
+/// Whether an action belongs to a successor that has to wait. A twin waits even for a removal that is stuck.
+fn awaits_removal(action: &Action, progress: Progress) -> bool {
+    action.meta(AWAITS_REMOVAL).is_some_and(|mark| mark == TWIN || progress == Progress::Normal)
 }
 
-fn stopped(action: &Action) -> Option<&str> {
-    resource(action).filter(|_| matches!(&*action.operation, "stop" | "demote"))
+/// The resource whose agent an action runs, without its instance number.
+fn operated_resource(action: &Action) -> Option<&str> {
+    if action.kind != ActionKind::RscOp {
+        return None;
+    }
+    action.resource.as_ref().map(|resource| base(&resource.id))
 }
 
-/// Pairs of resources of which the first stops before the second, and at least one is removed.
-fn stop_order(removal: Recorded<'_>, stops: impl Fn(&str) -> bool) -> BTreeSet<(&str, &str)> {
-    let (removed, mut pairs) = (removal.resources(), BTreeSet::new());
-    for is_upward in [true, false] {
-        let oriented = |first, then| if is_upward { (first, then) } else { (then, first) };
-        let mut next: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for (from, to) in removal.order().map(|(first, then)| oriented(first, then)) {
-            next.entry(from).or_default().push(to);
+/// The resource that an action stops or demotes.
+fn stopped_resource(action: &Action) -> Option<&str> {
+    match action.operation.as_str() {
+        "stop" | "demote" => operated_resource(action),
+        _ => None,
+    }
+}
+
+/// The pairs `(earlier, later)` of resources that have to stop in that order, which is the reverse of their old start
+/// order. Both are stopping, and at least one of them is removed.
+fn stop_order(removal: Recorded<'_>, is_stopping: impl Fn(&str) -> bool) -> BTreeSet<(&str, &str)> {
+    let mut started_after: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut started_before: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (first, then) in removal.order() {
+        started_after.entry(first).or_default().push(then);
+        started_before.entry(then).or_default().push(first);
+    }
+
+    let mut origins = removal.resources();
+    origins.retain(|id| is_stopping(id));
+
+    let mut pairs = BTreeSet::new();
+    for &origin in &origins {
+        for dependent in reachable(origin, &started_after, &origins) {
+            if is_stopping(dependent) {
+                pairs.insert((dependent, origin));
+            }
         }
-        for &start in removed.iter().filter(|id| stops(id)) {
-            let (mut open, mut seen) = (vec![start], BTreeSet::from([start]));
-            while let Some(id) = open.pop() {
-                for &other in next.get(id).into_iter().flatten().filter(|it| seen.insert(it)) {
-                    pairs.extend(stops(other).then(|| oriented(other, start)));
-                    // The search from that one finds the rest.
-                    open.extend((!(stops(other) && removed.contains(other))).then_some(other));
-                }
+        for dependency in reachable(origin, &started_before, &origins) {
+            if is_stopping(dependency) {
+                pairs.insert((origin, dependency));
             }
         }
     }
     pairs
 }
 
-/// Where the new configuration demands the opposite order, that one holds.
+/// The other resources that `edges` lead to from `origin`. The search does not continue beyond another of the
+/// `origins`, because the search from that one finds the rest.
+fn reachable<'a>(
+    origin: &'a str,
+    edges: &BTreeMap<&'a str, Vec<&'a str>>,
+    origins: &BTreeSet<&'a str>,
+) -> BTreeSet<&'a str> {
+    let mut reached = BTreeSet::new();
+    let mut to_visit = vec![origin];
+    while let Some(resource) = to_visit.pop() {
+        for &next in edges.get(resource).into_iter().flatten() {
+            let is_new = next != origin && reached.insert(next);
+            if is_new && !origins.contains(next) {
+                to_visit.push(next);
+            }
+        }
+    }
+    reached
+}
+
+/// The rule `order-of-removal`: orders stops as the old configuration did. Where the new configuration demands the
+/// opposite order, the new one wins.
 pub(super) fn order_stops(situation: &Situation<'_>, graph: &mut Graph) {
     for removal in removals(situation.cib) {
         let mut stops: BTreeMap<String, Vec<ActionIx>> = BTreeMap::new();
-        for (ix, id) in graph.included().filter_map(|(ix, action)| Some((ix, stopped(action)?))) {
-            stops.entry(id.into()).or_default().push(ix);
+        for (ix, action) in graph.included() {
+            if let Some(resource) = stopped_resource(action) {
+                stops.entry(resource.into()).or_default().push(ix);
+            }
         }
+
         for (earlier, later) in stop_order(removal, |id| stops.contains_key(id)) {
             for &first in &stops[earlier] {
-                let (mut open, mut awaited) = (vec![first], BTreeSet::new());
-                while let Some(ix) = open.pop() {
-                    open.extend(
-                        graph.inputs(ix).into_iter().filter(|input| awaited.insert(*input)),
-                    );
-                }
-                stops[later]
-                    .iter()
-                    .filter(|then| !awaited.contains(then))
-                    .for_each(|&then| graph.order(first, then, Presence::Trigger));
+                order_unless_cyclic(graph, first, &stops[later]);
             }
         }
     }
 }
 
-/// Holds back the starts of successors, and the stops that have to follow an operation of an earlier transition.
+/// Makes the `followers` wait for `first`, except those that `first` is waiting for.
+fn order_unless_cyclic(graph: &mut Graph, first: ActionIx, followers: &[ActionIx]) {
+    let awaited = awaited_by(graph, first);
+    for &follower in followers {
+        if !awaited.contains(&follower) {
+            graph.order(first, follower, Presence::Trigger);
+        }
+    }
+}
+
+/// The rule `removal-first`: omits the starts of waiting successors, and the stops that the old order puts after a
+/// resource whose state is not known yet. Such a resource has a running operation or a planned probe.
 pub(super) fn omit_followers(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
-    let is_busy = |id: &str| situation.busy.resources.contains(id);
-    let (mut waiting, is_stuck) = (BTreeSet::new(), is_stuck(situation, &selection.graph));
+    let graph = &selection.graph;
+    let progress = progress(situation, graph);
+
+    let mut must_not_stop = BTreeSet::new();
     let mut awaits_probe = false;
     for removal in removals(situation.cib) {
-        let actions = || selection.graph.included().map(|(_, action)| action);
-        let stopping = BTreeSet::from_iter(actions().filter_map(stopped));
+        let stopping: BTreeSet<&str> =
+            graph.included().filter_map(|(_, action)| stopped_resource(action)).collect();
         // A new daemon has to find a removed resource before it can stop it.
-        let removed = removal.resources();
-        let probed = actions().filter(|action| action.is_probe()).filter_map(resource);
-        let unprobed = BTreeSet::from_iter(probed.filter(|id| removed.contains(id)));
+        let unprobed = with_planned_probe(graph, &removal.resources());
 
-        let is_pending = |id: &str| is_busy(id) || unprobed.contains(id);
-        for (earlier, later) in stop_order(removal, |id| is_pending(id) || stopping.contains(id)) {
-            if is_pending(earlier) {
-                waiting.insert(later);
+        let is_unknown = |id: &str| situation.busy.resources.contains(id) || unprobed.contains(id);
+        for (earlier, later) in stop_order(removal, |id| is_unknown(id) || stopping.contains(id)) {
+            if is_unknown(earlier) {
+                must_not_stop.insert(later);
                 awaits_probe |= unprobed.contains(earlier) && stopping.contains(later);
             }
         }
     }
 
-    let verdict = selection.omit(|action| match &*action.operation {
-        "start" => waits(action, is_stuck),
-        _ => stopped(action).is_some_and(|id| waiting.contains(id)),
+    let verdict = selection.omit(|action| match action.operation.as_str() {
+        "start" => awaits_removal(action, progress),
+        _ => stopped_resource(action).is_some_and(|id| must_not_stop.contains(id)),
     });
     if awaits_probe { verdict.until_probed() } else { verdict }
+}
+
+/// Those of the `resources` for which the graph has a probe.
+fn with_planned_probe<'a>(graph: &'a Graph, resources: &BTreeSet<&str>) -> BTreeSet<&'a str> {
+    graph
+        .included()
+        .filter(|(_, action)| action.is_probe())
+        .filter_map(|(_, probe)| operated_resource(probe))
+        .filter(|id| resources.contains(id))
+        .collect()
 }

@@ -1,4 +1,4 @@
-//! What the rules know.
+//! The facts about a partition on which the plan rules decide.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -19,18 +19,28 @@ pub struct Situation<'a> {
     pub(super) nodes: &'a BTreeMap<NodeId, String>,
     pub(super) now: Moment,
     pub(super) has_quorum: bool,
+    /// The partition waits for an absent node, and must start nothing new.
     pub(super) is_frozen: bool,
     pub(super) busy: Busy,
-    /// None in a client.
+    /// `None` in a client.
     pub(super) daemon: Option<&'a dyn DaemonRules>,
+    /// The name of a rule that a test has disabled.
     pub(super) left_out: Option<&'a str>,
-    /// The scheduler's input, and what the scheduler reads from it.
-    analysis: OnceCell<(Element, Arc<Cluster>)>,
+    /// Computed on first use.
+    analysis: OnceCell<Analysis>,
+}
+
+/// The scheduler's view of the cluster.
+pub(super) struct Analysis {
+    /// The CIB after the rules have rewritten it.
+    pub input: Element,
+    /// The nodes and resources that the scheduler reads from that input.
+    pub cluster: Arc<Cluster>,
 }
 
 impl<'a> Situation<'a> {
-    /// A partition as a client sees it, with no operation in progress. One that `is_frozen` waits for an absent node that
-    /// may have a newer configuration or a quorum of its own.
+    /// A partition as a client sees it, with no operation in progress. One that `is_frozen` waits for an absent node
+    /// that may have a newer configuration or a quorum of its own.
     pub fn new(
         cib: &'a Element,
         nodes: &'a BTreeMap<NodeId, String>,
@@ -51,19 +61,19 @@ impl<'a> Situation<'a> {
         }
     }
 
-    /// The same as the coordinator sees it, with the rules that only a daemon applies.
+    /// Enables the rules that only the coordinator applies.
     #[must_use]
     pub fn in_daemon(self, daemon: &'a dyn DaemonRules) -> Situation<'a> {
         Situation { daemon: Some(daemon), ..self }
     }
 
-    /// The same without the rule of this name. A test shows with this that another test needs the rule.
+    /// Disables the rule with this name. The tests use this to prove that each rule has a test that fails without it.
     #[must_use]
     pub fn without_rule(self, left_out: Option<&'a str>) -> Situation<'a> {
         Situation { left_out, ..self }
     }
 
-    /// The same with operations in progress.
+    /// Adds the operations that are in progress.
     #[must_use]
     pub fn with_busy(self, busy: Busy) -> Situation<'a> {
         Situation { busy, ..self }
@@ -73,12 +83,12 @@ impl<'a> Situation<'a> {
         Properties::in_force(self.cib)
     }
 
-    /// The scheduler's input, and what the scheduler reads from it. This is as slow as a part of a scheduler run.
-    pub(super) fn analysis(&self) -> &(Element, Arc<Cluster>) {
+    /// Analyzes the cluster as the scheduler would. The first call is expensive: it repeats a part of a scheduler run.
+    pub(super) fn analysis(&self) -> &Analysis {
         self.analysis.get_or_init(|| {
             let input = self.scheduler_input();
             let cluster = scheduler::status(&Input::new(&input, self.now));
-            (input, Arc::new(cluster))
+            Analysis { input, cluster: Arc::new(cluster) }
         })
     }
 }

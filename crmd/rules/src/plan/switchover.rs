@@ -10,6 +10,7 @@ use crm_core::scheduler::model::Cluster;
 use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Mark, Presence};
 
 use super::Situation;
+use super::dependencies::awaited_by;
 
 /// The pseudo actions that enclose one kind of operation of a clone.
 struct Phase {
@@ -17,13 +18,16 @@ struct Phase {
     announce: ActionIx,
     /// Follows those notifications.
     announced: ActionIx,
+    /// Precedes the operations.
     begin: ActionIx,
+    /// Follows the operations.
     end: ActionIx,
     /// Follows the notifications after the operations.
     confirmed: ActionIx,
 }
 
 impl Phase {
+    /// Finds the pseudo actions by their keys, which contain a verb such as "stop", or a participle such as "stopped".
     fn find(graph: &Graph, clone: &str, verb: &str, participle: &str) -> Option<Phase> {
         let pseudo: BTreeMap<&str, ActionIx> = graph
             .included()
@@ -42,6 +46,7 @@ impl Phase {
     }
 }
 
+/// The rule `promote-before-stopping`. It applies only with quorum, and in a plan without fencing.
 pub(super) fn promote_before_stopping(situation: &Situation<'_>, graph: &mut Graph) {
     let has_stop = graph.included().any(|(_, action)| is_on_database(action, "stop"));
     let has_fencing = graph.actions().any(|(_, action)| action.operation == "stonith");
@@ -52,7 +57,7 @@ pub(super) fn promote_before_stopping(situation: &Situation<'_>, graph: &mut Gra
     let clones: BTreeSet<&str> = graph
         .included()
         .filter(|(_, action)| is_on_database(action, "promote"))
-        .filter_map(|(_, action)| healthy_clone(&situation.analysis().1, action))
+        .filter_map(|(_, action)| healthy_clone(&situation.analysis().cluster, action))
         .collect();
 
     for clone in clones {
@@ -62,6 +67,7 @@ pub(super) fn promote_before_stopping(situation: &Situation<'_>, graph: &mut Gra
     }
 }
 
+/// Whether an action is this operation of the built-in `mysql` agent.
 fn is_on_database(action: &Action, operation: &str) -> bool {
     action.operation == operation
         && action.resource.as_ref().is_some_and(|resource| {
@@ -70,7 +76,7 @@ fn is_on_database(action: &Action, operation: &str) -> bool {
 }
 
 /// The clone of an action's instance, if the role of every instance is known. Only its stop proves that a failed
-/// instance accepts no writes (R1).
+/// instance accepts no writes (invariant R1: no more promoted instances than allowed).
 fn healthy_clone<'a>(cluster: &'a Cluster, action: &Action) -> Option<&'a str> {
     let instance = cluster.resource(action.owner.as_deref()?)?;
     let clone = &cluster[cluster.top_of(instance)];
@@ -101,16 +107,16 @@ fn reordered(original: &Graph, clone: &str) -> Option<Graph> {
         }
     }
 
-    let mut awaited = BTreeSet::new();
-    let mut open = vec![promote.confirmed];
-    while let Some(ix) = open.pop() {
+    // Give up if the promotions still wait for the stops, or for an action that will not run.
+    let mut prerequisites = awaited_by(&graph, promote.confirmed);
+    prerequisites.insert(promote.confirmed);
+    for ix in prerequisites {
         if ix == stop.announce || graph.get(ix)?.mark != Mark::Included {
             return None;
         }
-        open.extend(graph.inputs(ix).into_iter().filter(|input| awaited.insert(*input)));
     }
 
-    // They cannot run side by side: a plan that is made meanwhile would wait for the running stop.
+    // The two phases cannot run in parallel: a plan that is made meanwhile would wait for the running stop.
     graph.order(promote.confirmed, stop.announce, Presence::Trigger);
     Some(graph)
 }

@@ -1,4 +1,4 @@
-//! What a plan has to omit while it is not known where a migrating resource is.
+//! Rules that omit actions while it is not known where a migrating resource is.
 
 use std::collections::BTreeSet;
 
@@ -8,34 +8,40 @@ use crm_core::transition::{Action, ActionKind, Graph};
 use crm_rules::actions::is_on_connection;
 use crm_rules::plan::{Selection, Verdict};
 
+use crate::controller::cib::calls;
 use crate::controller::context::Context;
 use crate::controller::coordinator::input::pending;
 use crate::controller::coordinator::remote::ANNOUNCE;
 use crate::controller::facts::{self, Migration};
 
-/// Omits the departure of the target, where the resource would run unnoticed. While a guest's virtual machine is being
-/// probed, the scheduler takes the guest for stopped, so nothing is started or promoted either.
+/// The rule `unlocated-migration`: omits the shutdown of the target, where the resource would run unnoticed.
+///
+/// While the virtual machine of a guest node is being probed, the scheduler assumes that the guest is stopped. Nothing
+/// is started or promoted then, and the fencing of a guest is not announced.
 pub(super) fn omit_until_located(cx: &Context, selection: &mut Selection) -> Verdict {
     let mut verdict = Verdict::Complete;
     for migration in facts::migrations::all(cx.document()) {
-        let operations = operations(cx, &selection.graph, &migration);
-        let is_guest_unknown =
-            operations.iter().any(|name| name == "monitor") && runs_guest(cx, &migration.resource);
+        let operations = locating_operations(cx, &selection.graph, &migration);
+        let is_probed = operations.iter().any(|name| name == "monitor");
+        let is_guest_unknown = is_probed && runs_guest(cx, &migration.resource);
+
         let target = cx.name_of_host(&migration.target);
-        // The scheduler compares the clocks of both nodes, and may take an old probe of the target for a newer one.
+        // The scheduler compares the clocks of both nodes, and may mistake an old probe of the target for a newer one.
         let awaits_source = cx.has_quorum() && may_continue_unseen(cx, &migration);
-        let must_wait = |action: &Action| match action.operation.as_str() {
+        let target_must_stay = awaits_source || !operations.is_empty();
+
+        let migration_verdict = selection.omit(|action| match action.operation.as_str() {
             "do_shutdown" => {
-                (awaits_source || !operations.is_empty())
-                    && action.node.as_ref().is_some_and(|n| n.name == target)
+                target_must_stay && action.node.as_ref().is_some_and(|node| node.name == target)
             }
             "start" | "promote" => {
                 is_guest_unknown && action.kind == ActionKind::RscOp && !is_on_connection(action)
             }
+            // An announcement that changes no node's maintenance is that of a guest's fencing.
             ANNOUNCE => is_guest_unknown && action.maintenance.is_empty(),
             _ => false,
-        };
-        verdict = verdict.max(selection.omit(must_wait));
+        });
+        verdict = verdict.max(migration_verdict);
     }
     verdict.until_probed()
 }
@@ -50,49 +56,80 @@ fn may_continue_unseen(cx: &Context, migration: &Migration) -> bool {
     }
 }
 
-/// A partition that cannot fence a lost target does not restart the resource, which may have arrived there.
+/// The rule `lost-migration-target`: a partition that cannot fence the lost target of a migration does not restart the
+/// resource, which may have arrived there.
 pub(super) fn omit_restarts(cx: &Context, selection: &mut Selection) -> Verdict {
     if cx.may_run_services() {
         return Verdict::Complete;
     }
-    let cib = cx.document();
-    let mut arrived: BTreeSet<String> = facts::migrations::all(cib)
-        .filter(|it| matches!(it.target, Host::Member(node) if !cx.is_member(node)))
-        .map(|it| it.resource)
-        .collect();
-    // The order for `migrate_from` ends the fact.
-    for node in cx.nodes().keys().filter(|node| !cx.is_member(**node)) {
-        let arrivals = history::pending(cib, *node).filter(|(_, op)| op.name() == "migrate_from");
-        arrived.extend(arrivals.map(|(resource, _)| resource.to_string()));
-    }
-    let is_restart = |action: &Action| {
+
+    let migrated = migrated_to_lost_nodes(cx);
+    let verdict = selection.omit(|action| {
         action.operation == "start"
-            && action.resource.as_ref().is_some_and(|it| arrived.contains(&it.id))
-    };
-    selection.omit(is_restart).until_probed()
+            && action.resource.as_ref().is_some_and(|resource| migrated.contains(&resource.id))
+    });
+    verdict.until_probed()
 }
 
-/// The operations that will show where the resource is: those that are pending, and planned probes and stops.
-fn operations(cx: &Context, graph: &Graph, migration: &Migration) -> Vec<String> {
-    let ends = [&migration.source, &migration.target];
-    let pending = pending(cx)
-        .filter(|(node, resource, _)| ends.contains(&node) && *resource == migration.resource)
-        .map(|(_, _, op)| op.name());
-    let is_planned = |action: &&Action| {
-        let node = || action.node.as_ref().and_then(|node| cx.host_named(&node.name));
-        action.kind == ActionKind::RscOp
-            && matches!((action.operation.as_str(), action.interval_ms()), ("monitor" | "stop", 0))
-            && action.resource.as_ref().is_some_and(|resource| resource.id == migration.resource)
-            && node().is_some_and(|node| ends.contains(&&node))
-    };
-    let planned = graph.included().map(|(_, action)| action).filter(is_planned);
-    let planned = planned.map(|action| action.operation.clone());
-    pending.map(str::to_string).chain(planned).collect()
+/// The resources that were migrating to a node that is no longer a member.
+fn migrated_to_lost_nodes(cx: &Context) -> BTreeSet<String> {
+    let cib = cx.document();
+    let mut resources = BTreeSet::new();
+    for migration in facts::migrations::all(cib) {
+        if matches!(migration.target, Host::Member(node) if !cx.is_member(node)) {
+            resources.insert(migration.resource);
+        }
+    }
+
+    // The record of a migration ends when `migrate_from` is ordered. The pending operation then takes its place.
+    for &node in cx.nodes().keys().filter(|node| !cx.is_member(**node)) {
+        for (resource, operation) in history::pending(cib, node) {
+            if operation.name() == "migrate_from" {
+                resources.insert(resource.to_string());
+            }
+        }
+    }
+    resources
 }
 
+/// The names of the operations on the source and the target that will show where the resource is: those that are
+/// pending, and the planned probes and stops.
+fn locating_operations(cx: &Context, graph: &Graph, migration: &Migration) -> Vec<String> {
+    let mut names = Vec::new();
+    for (host, resource, operation) in pending(cx) {
+        if is_source_or_target(migration, &host) && resource == migration.resource {
+            names.push(operation.name().to_string());
+        }
+    }
+
+    for (_, action) in graph.included() {
+        if is_locating_action(cx, action, migration) {
+            names.push(action.operation.clone());
+        }
+    }
+    names
+}
+
+/// Whether an action probes or stops the migrating resource on the source or the target.
+fn is_locating_action(cx: &Context, action: &Action, migration: &Migration) -> bool {
+    let Some(resource) = &action.resource else { return false };
+    let Some(node) = &action.node else { return false };
+
+    action.kind == ActionKind::RscOp
+        && matches!(action.operation.as_str(), "monitor" | "stop")
+        && action.interval_ms() == 0
+        && resource.id == migration.resource
+        && cx.host_named(&node.name).is_some_and(|host| is_source_or_target(migration, &host))
+}
+
+fn is_source_or_target(migration: &Migration, host: &calls::Host) -> bool {
+    *host == migration.source || *host == migration.target
+}
+
+/// Whether a resource is the virtual machine of a guest node.
 fn runs_guest(cx: &Context, resource: &str) -> bool {
-    let nodes = cx.document().child("configuration").map(remote::nodes).unwrap_or_default();
-    nodes
+    let Some(configuration) = cx.document().child("configuration") else { return false };
+    remote::nodes(configuration)
         .iter()
         .any(|node| node.kind == remote::Kind::Guest && node.resource.id() == Some(resource))
 }

@@ -20,7 +20,8 @@ use crate::controller::cib::calls::Host;
 use crate::controller::context::Context;
 use crate::controller::roster::removed;
 
-/// What only the coordinator knows.
+/// The coordinator's own state, with which it implements [`DaemonRules`]. docs/design/plan-rules.md describes each
+/// rule.
 pub(super) struct Live<'a> {
     pub cx: &'a Context,
     /// The nodes that have rejoined while they are being fenced.
@@ -30,6 +31,7 @@ pub(super) struct Live<'a> {
 }
 
 impl<'a> Live<'a> {
+    /// The state with no nodes to evacuate or to probe.
     pub fn new(cx: &'a Context) -> Live<'a> {
         Live { cx, to_evacuate: &[], unprobed: None }
     }

@@ -1,8 +1,8 @@
-//! What has to wait for the probes of nodes that have just joined.
+//! The rule `probe-before-stopping`: nothing is stopped while nodes that have just joined are probed.
 
 use std::collections::BTreeSet;
 
-use crm_core::transition::ActionKind;
+use crm_core::transition::{Action, ActionKind};
 use crm_rules::actions::is_on_connection;
 use crm_rules::plan::{Selection, Verdict};
 
@@ -10,25 +10,28 @@ use crate::controller::cib::calls::Host;
 use crate::controller::context::Context;
 use crate::controller::coordinator::input::pending;
 
-/// The daemons of nodes that have just joined may only have restarted. A plan that takes those nodes for empty would move
-/// resources to them.
+/// Omits stops, demotions and migrations while the `unprobed` nodes have planned or running probes.
+///
+/// The daemon of a node that has just joined may only have restarted, and its resources may still run. A plan that
+/// assumes that the node is empty would move resources to it.
 pub(super) fn omit_stops(
     cx: &Context,
     unprobed: Option<&BTreeSet<Host>>,
     selection: &mut Selection,
 ) -> Verdict {
-    let Some(unprobed) = unprobed.filter(|_| cx.has_quorum()) else { return Verdict::Complete };
-    let is_planned = selection.graph.included().any(|(_, action)| {
-        let node = || action.node.as_ref().and_then(|node| cx.host_named(&node.name));
-        action.is_probe()
-            && action.kind == ActionKind::RscOp
-            && node().is_some_and(|node| unprobed.contains(&node))
-    });
-    let is_running =
-        pending(cx).any(|(node, _, op)| unprobed.contains(&node) && op.name() == "monitor");
-    if !(is_planned || is_running) {
+    let Some(unprobed) = unprobed else { return Verdict::Complete };
+    if !cx.has_quorum() {
         return Verdict::Complete;
     }
+
+    let has_planned_probe =
+        selection.graph.included().any(|(_, action)| is_probe_on(cx, action, unprobed));
+    let has_running_probe = pending(cx)
+        .any(|(host, _, operation)| unprobed.contains(&host) && operation.name() == "monitor");
+    if !has_planned_probe && !has_running_probe {
+        return Verdict::Complete;
+    }
+
     let verdict = selection.omit(|action| {
         matches!(action.operation.as_str(), "stop" | "demote" | "migrate_to")
             && action.kind == ActionKind::RscOp
@@ -36,4 +39,12 @@ pub(super) fn omit_stops(
             && !is_on_connection(action)
     });
     verdict.until_probed()
+}
+
+/// Whether an action probes a resource on one of the `hosts`.
+fn is_probe_on(cx: &Context, action: &Action, hosts: &BTreeSet<Host>) -> bool {
+    let Some(node) = &action.node else { return false };
+    action.is_probe()
+        && action.kind == ActionKind::RscOp
+        && cx.host_named(&node.name).is_some_and(|host| hosts.contains(&host))
 }

@@ -1,4 +1,8 @@
-//! The rules for a partition without a reliable quorum that depend on its history, which only its daemons know.
+//! Rules for a partition without a reliable quorum that depend on its past, which only its daemons know.
+//!
+//! - A *stale* partition has quorum, but an absent node may have newer commits.
+//! - A *frozen minority* has no quorum, and keeps its resources under `no-quorum-policy=freeze`.
+//! - A *newcomer* is a member that has not had quorum since it booted or stopped cleanly.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +17,8 @@ use crm_rules::plan::{Selection, Verdict};
 
 use crate::controller::context::Context;
 
-/// The records that say which copy has the newest data may have changed without this partition.
+/// The rule `stale-records`: a stale partition promotes no replicated clone. The records of which replica has the
+/// newest data may have changed in its absence.
 pub(super) fn withhold_promotions(cx: &Context, input: &mut Element) {
     let nodes: Vec<&str> = cx.nodes().values().map(String::as_str).collect();
     for clone in cx.withheld_promotions() {
@@ -21,53 +26,66 @@ pub(super) fn withhold_promotions(cx: &Context, input: &mut Element) {
     }
 }
 
-/// A partition that ignores quorum and has never had it fences all absent nodes at once. They may be running, and take its
-/// members for down. If they were rebooted in turn, the first would rejoin the last and adopt that belief, and both sides
-/// would run the resources (R1). After a common reboot, they fence the nodes that they have not seen.
+/// The rule `fence-together`: a partition that ignores quorum and has never had it fences all absent nodes at once.
+///
+/// The absent nodes may be running, and believe that this partition's members are down. If they were rebooted in turn,
+/// the first would rejoin the last and adopt that belief, and both sides would run the resources (against invariant R1:
+/// a resource is active at most once). If they reboot together, they fence the nodes that they have not seen.
 pub(super) fn fence_together(cx: &Context, graph: &mut Graph) -> Verdict {
     if cx.membership.last_quorate() > 0 || !cx.ignores_quorum() {
         return Verdict::Complete;
     }
-    let fencings = || graph.included().filter(|(_, it)| is_fencing(it));
-    // A member may run the devices for the others, so its turn matters.
-    if fencings().filter_map(|(_, it)| it.node.as_ref()).any(|it| cx.is_member_named(&it.name)) {
+
+    // A member that is to be fenced may first have to run the devices for the others, so the order matters then.
+    let fencings = || graph.included().filter(|(_, action)| is_fencing(action));
+    let fences_member = fencings()
+        .filter_map(|(_, fencing)| fencing.node.as_ref())
+        .any(|target| cx.is_member_named(&target.name));
+    if fences_member {
         return Verdict::Complete;
     }
+
     let fencings: Vec<_> = fencings().map(|(ix, _)| ix).collect();
     for &fencing in &fencings {
-        for next in graph.dependents(fencing) {
-            if fencings.contains(&next) {
-                graph.remove_order(fencing, next);
+        for dependent in graph.dependents(fencing) {
+            if fencings.contains(&dependent) {
+                graph.remove_order(fencing, dependent);
             }
         }
     }
     Verdict::Complete
 }
 
-/// The members of a frozen minority that must not take over a resource. A majority may take them for down, and would
-/// recover the resource after fencing only the node that ran it before (R1).
-fn frozen_newcomers(cx: &Context) -> impl Iterator<Item = (NodeId, String)> {
-    let is_frozen = !cx.has_quorum() && cx.freezes_without_quorum();
-    let newcomers = cx.authority.newcomers().iter();
-    let newcomers = newcomers.filter(move |node| is_frozen && cx.is_member(**node));
-    newcomers.map(|node| (*node, cx.name_of(*node)))
+/// The newcomers among the members, if this partition is a frozen minority. They must not take over a resource: the
+/// majority may believe that they are down, and would recover the resource after fencing only the node that ran it
+/// before.
+fn frozen_newcomers(cx: &Context) -> Vec<NodeId> {
+    let is_frozen_minority = !cx.has_quorum() && cx.freezes_without_quorum();
+    if !is_frozen_minority {
+        return Vec::new();
+    }
+    cx.authority.newcomers().iter().copied().filter(|node| cx.is_member(*node)).collect()
 }
 
-/// Shows those members as in standby, unless that would stop a resource that a probe has found there.
+/// The rule `idle-newcomers`: shows the newcomers of a frozen minority as in standby, unless that would stop a resource
+/// that a probe has found there.
 pub(super) fn keep_newcomers_idle(cx: &Context, input: &mut Element) {
-    for (node, name) in frozen_newcomers(cx) {
+    for node in frozen_newcomers(cx) {
         if !history::resources(cx.document(), node).any(ResourceHistory::is_started) {
-            StatusMut::new(input).set_transient(&name, "standby", Some("true"));
+            StatusMut::new(input).set_transient(&cx.name_of(node), "standby", Some("true"));
         }
     }
 }
 
-/// Omits what would still activate a resource on one of them.
+/// The rule `no-start-on-newcomers`: omits the starts, promotions and migrations that would still activate a resource
+/// on a newcomer of a frozen minority.
 pub(super) fn omit_on_newcomers(cx: &Context, selection: &mut Selection) -> Verdict {
-    let newcomers: BTreeSet<String> = frozen_newcomers(cx).map(|(_, name)| name).collect();
+    let newcomers: BTreeSet<String> =
+        frozen_newcomers(cx).into_iter().map(|node| cx.name_of(node)).collect();
     if newcomers.is_empty() {
         return Verdict::Complete;
     }
+
     selection.omit(|action| {
         let node = match action.operation.as_str() {
             "start" | "promote" => action.node.as_ref().map(|node| node.name.as_str()),

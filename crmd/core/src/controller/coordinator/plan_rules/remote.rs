@@ -1,4 +1,7 @@
-//! What remote and guest nodes add to the scheduler's input, and to the execution of its plan.
+//! Rules that adapt the scheduler's input, and the execution of its plan, to remote and guest nodes.
+//!
+//! The cluster reaches such a node through a *connection* resource. The member that runs the connection is the node's
+//! *holder*. A guest node runs inside a resource, its *container*, which is usually a virtual machine.
 
 use crm_core::cib::Element;
 use crm_core::cib::remote::{self, imply_meta};
@@ -21,42 +24,45 @@ pub(super) fn are_hidden(cx: &Context) -> bool {
 }
 
 /// The states of the remote and guest nodes that the scheduler sees.
-fn states(cx: &Context) -> impl Iterator<Item = RemoteState<'_>> {
-    let are_shown = !are_hidden(cx);
-    remote_state::all(cx.document()).filter(move |_| are_shown)
+fn visible_states(cx: &Context) -> Vec<RemoteState<'_>> {
+    if are_hidden(cx) { Vec::new() } else { remote_state::all(cx.document()).collect() }
 }
 
+/// Whether the member with this name cannot take orders, and its resources must not be recovered yet.
 fn is_left_alone(cx: &Context, member: &str) -> bool {
     cx.node_named(member).is_some_and(|node| leases::is_left_alone(cx.document(), node))
 }
 
+/// The rule `hidden-remote-nodes`: removes remote and guest nodes until all members support them.
 pub(super) fn hide(cx: &Context, input: &mut Element) {
     if are_hidden(cx) {
         planning::remove_remote_nodes(input);
     }
 }
 
-/// Adjusts the states of the nodes that no order can reach.
+/// The rule `unconnected-remote-nodes`: adjusts the states of the nodes that no order can reach.
 pub(super) fn show_unconnected(cx: &Context, input: &mut Element) {
     let cib = cx.document();
-    for state in states(cx) {
+    for state in visible_states(cx) {
         let name = state.name();
         if state.phase() == Phase::Unseen {
-            // A node that has a state counts as clean.
+            // The scheduler would assume that a node with a state is clean, but this one may run anything.
             StatusMut::new(input).forget_node(name);
             continue;
         }
+
         let is_cut_off = cx.holder_of(state).is_none();
         if is_cut_off || state.holder().is_some_and(|holder| is_left_alone(cx, holder)) {
-            // They cannot be cancelled.
+            // The node's monitors cannot be cancelled.
             StatusMut::new(input).forget_all_recurring(name);
         }
-        if is_cut_off {
-            planning::assume_active(input, name);
+        if !is_cut_off {
+            continue;
         }
-        // A request to shut down would keep the node from being connected again. Its daemon repeats it if it still runs.
-        if is_cut_off
-            && status::is_shutting_down(cib, name)
+        planning::assume_active(input, name);
+
+        // A shutdown request would prevent a reconnection. If the node's daemon still runs, it repeats the request.
+        if status::is_shutting_down(cib, name)
             && (state.phase() != Phase::Lost || is_disconnected_guest(cib, state))
         {
             StatusMut::new(input).set_transient(name, "shutdown", None);
@@ -64,6 +70,7 @@ pub(super) fn show_unconnected(cx: &Context, input: &mut Element) {
     }
 }
 
+/// The rule `held-remote-resources`: shows the resources that were left running on remote nodes as running.
 pub(super) fn show_holds(cx: &Context, input: &mut Element) {
     remotes::holds::show(cx, input, |member| is_left_alone(cx, member));
 }
@@ -76,84 +83,122 @@ fn is_disconnected_guest(cib: &Element, state: RemoteState<'_>) -> bool {
         && !remote_state::histories(cib, name).any(|(.., history)| history.is_started())
 }
 
-/// A guest that this partition has never reached may run anything, like one whose connection was given up. The scheduler
-/// decides whether its virtual machine is running, stopped or still to be probed.
+/// The rule `unseen-guests`: a guest that this partition has never reached may run anything, like one whose connection
+/// was given up. The scheduler decides whether its virtual machine is running, stopped or still to be probed.
 pub(super) fn add_unseen_guests(cx: &Context, input: &mut Element) {
     let cib = cx.document();
-    let Some(configuration) = cib.child("configuration").filter(|_| !are_hidden(cx)) else {
+    let Some(configuration) = cib.child("configuration") else { return };
+    if are_hidden(cx) {
         return;
-    };
+    }
+
     for node in remote::nodes(configuration) {
-        if node.kind == remote::Kind::Guest && remote_state::phase(cib, &node.name) == Phase::Unseen
-        {
+        let is_guest = node.kind == remote::Kind::Guest;
+        if is_guest && remote_state::phase(cib, &node.name) == Phase::Unseen {
             StatusMut::new(input).remote(&node.name).set_phase(Phase::Released);
         }
     }
 }
 
-/// Makes `remote-allow-migrate` default to true for a guest that can migrate. Its connection would otherwise be stopped
-/// for the whole migration, and any plan made meanwhile would restart the guest for having active resources and no
-/// connection.
+/// The rule `migrating-connections`: makes `remote-allow-migrate` default to true for a guest that can migrate.
+///
+/// Its connection would otherwise be stopped for the whole migration, and any plan made meanwhile would restart the
+/// guest for having active resources and no connection.
 pub(super) fn migrate_connections(cx: &Context, input: &mut Element) {
-    states(cx).filter_map(RemoteState::container).for_each(|it| migrate_connection(input, it));
-}
-
-fn migrate_connection(input: &mut Element, container: &str) {
-    const NAME: &str = "remote-allow-migrate";
-    let has = |owner: &Element, name: &str, is_wanted: fn(Option<&str>) -> bool| {
-        let mut pairs = owner.children_named("meta_attributes").flat_map(Element::children);
-        pairs.any(|pair| pair.attr("name") == Some(name) && is_wanted(pair.attr("value")))
-    };
-    let migrates = |owner: &Element| has(owner, "allow-migrate", is_true);
-    let by_default = input.at(&["configuration", "rsc_defaults"]).is_some_and(migrates);
-    let is_guest = |resource: &Element| {
-        resource.id() == Some(container)
-            && (by_default || migrates(resource))
-            && !has(resource, NAME, |_| true)
-    };
-    let Some(resources) = input.at_mut(&["configuration", "resources"]) else { return };
-    let guest = match resources.position(is_guest) {
-        Some(_) => resources.find_child_mut(is_guest),
-        None => resources
-            .find_child_mut(|group| group.name() == "group" && group.children().any(is_guest))
-            .and_then(|group| group.find_child_mut(is_guest)),
-    };
-    if let Some(guest) = guest {
-        imply_meta(guest, NAME, "true");
+    for container in visible_states(cx).into_iter().filter_map(RemoteState::container) {
+        migrate_connection(input, container);
     }
 }
 
-/// The pseudo actions that fence a guest or change the maintenance of remote nodes have to reach the status. Each gets an
-/// action that announces it before its dependents start, even in an aborted transition.
-pub(super) fn add_announcements(cx: &Context, graph: &mut Graph) {
-    let is_announced = |action: &Action| {
-        let fences = action.operation == "stonith" && action.meta("stonith_action") != Some("on");
-        action.kind == ActionKind::Pseudo
-            && (!action.maintenance.is_empty() || (fences && node_of(cx, action).is_some()))
+fn migrate_connection(input: &mut Element, container: &str) {
+    const CONNECTION_MIGRATES: &str = "remote-allow-migrate";
+
+    let defaults = input.at(&["configuration", "rsc_defaults"]);
+    let migrates_by_default = defaults.is_some_and(allows_migration);
+    let needs_default = |resource: &Element| {
+        resource.id() == Some(container)
+            && (migrates_by_default || allows_migration(resource))
+            && !meta_pairs(resource).any(|pair| pair.attr("name") == Some(CONNECTION_MIGRATES))
     };
-    let announced = graph.included().filter(|(_, action)| is_announced(action));
-    let announced: Vec<_> = announced.map(|(ix, action)| (ix, action.clone())).collect();
-    for (ix, pseudo) in announced {
-        let id = graph.actions().next_back().map_or(0, |(_, last)| last.id.0) + 1;
-        let dependents = graph.dependents(ix);
+
+    let Some(resources) = input.at_mut(&["configuration", "resources"]) else { return };
+    if let Some(resource) = find_top_level_or_grouped(resources, needs_default) {
+        imply_meta(resource, CONNECTION_MIGRATES, "true");
+    }
+}
+
+/// The name-value pairs in all meta attribute sets of an element.
+fn meta_pairs(owner: &Element) -> impl Iterator<Item = &Element> {
+    owner.children_named("meta_attributes").flat_map(Element::children)
+}
+
+fn allows_migration(owner: &Element) -> bool {
+    meta_pairs(owner)
+        .any(|pair| pair.attr("name") == Some("allow-migrate") && is_true(pair.attr("value")))
+}
+
+/// The first matching resource at the top level, or else in a top-level group.
+fn find_top_level_or_grouped(
+    resources: &mut Element,
+    is_match: impl Fn(&Element) -> bool + Copy,
+) -> Option<&mut Element> {
+    if resources.position(is_match).is_some() {
+        return resources.find_child_mut(is_match);
+    }
+
+    let group = resources
+        .find_child_mut(|child| child.name() == "group" && child.children().any(is_match))?;
+    group.find_child_mut(is_match)
+}
+
+/// The rule `announcements`: records in the status that a guest was fenced, or that the maintenance of remote nodes has
+/// changed.
+///
+/// The scheduler has only pseudo actions for these events. Each is followed by a new action that announces it before
+/// its dependents start. The announcement has the highest priority, so that it runs even in an aborted transition.
+pub(super) fn add_announcements(cx: &Context, graph: &mut Graph) {
+    let to_announce: Vec<_> = graph
+        .included()
+        .filter(|(_, action)| needs_announcement(cx, action))
+        .map(|(ix, action)| (ix, action.clone()))
+        .collect();
+
+    for (pseudo_ix, pseudo) in to_announce {
+        let highest_id = graph.actions().next_back().map_or(0, |(_, last)| last.id.0);
+        let dependents = graph.dependents(pseudo_ix);
         let announcement = graph.add(Action {
-            id: ActionId(id),
+            id: ActionId(highest_id + 1),
             kind: ActionKind::CrmEvent,
             operation: ANNOUNCE.into(),
             attributes: [("CRM_meta_op_no_wait".into(), "true".into())].into(),
             priority: i32::MAX,
             ..pseudo
         });
-        graph.order(ix, announcement, Presence::Trigger);
-        dependents.into_iter().for_each(|next| graph.order(announcement, next, Presence::Trigger));
+
+        graph.order(pseudo_ix, announcement, Presence::Trigger);
+        for dependent in dependents {
+            graph.order(announcement, dependent, Presence::Trigger);
+        }
     }
 }
 
-/// Omits the actions that an older member would misread, if there is such a member and remote nodes are in use.
+fn needs_announcement(cx: &Context, action: &Action) -> bool {
+    if action.kind != ActionKind::Pseudo {
+        return false;
+    }
+
+    let changes_maintenance = !action.maintenance.is_empty();
+    let fences = action.operation == "stonith" && action.meta("stonith_action") != Some("on");
+    changes_maintenance || (fences && node_of(cx, action).is_some())
+}
+
+/// The rule `unsupported-remote-nodes`: if remote nodes are in use and a member does not support them, omits the
+/// actions that this member would misread.
 pub(super) fn omit_unsupported(cx: &Context, selection: &mut Selection) -> Verdict {
     if cx.supports_remote_nodes() || are_hidden(cx) {
         return Verdict::Complete;
     }
+
     selection.omit(|action| node_of(cx, action).is_some() || is_on_connection(action));
     Verdict::Reduced
 }

@@ -1,11 +1,14 @@
-//! Carrying a graph out: what may start now, given what is complete.
+//! Executes a transition graph: decides which actions may start, given those that have completed.
 //!
-//! Input: a [`Graph`], results, aborts. Output: the actions to initiate, in order. No clock and no
-//! I/O; the caller watches time-outs. The rules are Pacemaker 2.1's: an action starts when all its
-//! triggers are complete; a failure or an abort stops everything that has not started, except
-//! pseudo actions and actions whose priority reaches that of the abort (the notifications that
-//! tell others what has already happened). A large graph has one more exception: [`Executor::abort_except_probes`].
+//! The caller initiates the actions that [`Executor::start_ready`] returns, and reports their results. It also watches
+//! their timeouts, because this module reads no clock and does no I/O. An action is *waiting* until all its inputs are
+//! complete, then *ready* until the [`Limits`] let it start, and then *in flight* until its result is reported.
+//!
+//! The rules are those of Pacemaker 2.1. After a failure or an abort, no further action starts, except pseudo actions
+//! and actions whose priority reaches that of the abort. The latter are the notifications about what has already
+//! happened. A large graph has one more exception: [`Executor::abort_except_probes`].
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::{Action, ActionIx, ActionKind, Graph, Mark};
@@ -22,9 +25,10 @@ const SMALL_GRAPH: usize = 100;
 pub enum Ending {
     /// As the scheduler expected.
     Done,
-    /// Its agent has reported something else. Of what waits for it, only the notifications that close it will start.
+    /// Its agent has returned another result. Of the actions that wait for it, only the closing notifications will
+    /// start.
     Unexpected,
-    /// The same for a probe that has found its resource active, which does not concern other probes.
+    /// A probe has found its resource active. This is like `Unexpected`, but does not concern other probes.
     Discovery,
     /// Its outcome is unknown, or it could not be carried out: nothing that waits for it will start.
     Failed,
@@ -33,9 +37,9 @@ pub enum Ending {
 /// Why a transition ended before all of it was done.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Abort {
-    /// What has at least this priority goes on.
+    /// Actions with at least this priority still start.
     pub priority: i32,
-    /// In words.
+    /// The reason, for the log.
     pub reason: String,
 }
 
@@ -43,34 +47,47 @@ pub struct Abort {
 #[derive(Clone, Debug)]
 pub struct Executor {
     graph: Graph,
-    /// Triggers not yet complete, for every action that has not started.
+    /// The number of incomplete inputs of each waiting action.
     waiting: BTreeMap<ActionIx, usize>,
-    /// Ready to start, best first: higher priority, then order of emission. In a large graph that exceeds the limits,
-    /// recurring actions rank last.
-    ready: BTreeSet<(std::cmp::Reverse<i32>, usize, ActionIx)>,
-    /// The pseudo actions among them, which need no room.
+    /// The ready actions, in the order in which they start.
+    ready: BTreeSet<Ready>,
+    /// The pseudo actions among them, to which no limit applies.
     ready_pseudo: BTreeSet<ActionIx>,
+    /// The position of each included action in the graph's order. In a large graph that exceeds the limits, recurring
+    /// actions rank last.
     rank: BTreeMap<ActionIx, usize>,
     in_flight: BTreeSet<ActionIx>,
-    /// What is in flight on each node.
+    /// The operations in flight on each node.
     loads: BTreeMap<String, Load>,
+    /// The actions that must never start.
     withheld: BTreeSet<ActionIx>,
+    /// The number of completed actions, without pseudo actions.
     done: usize,
     limits: Limits,
-    /// Operations at a time on nodes that take fewer than others.
-    rooms: BTreeMap<String, usize>,
+    /// How many operations may be in flight on the nodes that have a limit of their own.
+    node_limits: BTreeMap<String, usize>,
     abort: Option<Abort>,
     /// The ready probes that will start in spite of the abort.
     spared: BTreeSet<ActionIx>,
 }
 
+/// An entry in the queue of ready actions. The order of the fields sorts it: higher priority first, then lower rank.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Ready {
+    priority: Reverse<i32>,
+    rank: usize,
+    ix: ActionIx,
+}
+
+/// The number of operations in flight on a node.
 #[derive(Clone, Copy, Debug, Default)]
 struct Load {
-    all: usize,
+    operations: usize,
+    /// How many of the operations are live migrations.
     migrations: usize,
 }
 
-/// How much may be in flight at a time.
+/// How many actions may be in flight at a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Limits {
     /// Actions of any kind (`batch-limit`).
@@ -82,22 +99,23 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Only the whole is limited.
+    /// Limits only the total number of actions in flight.
     pub fn of_all(all: usize) -> Limits {
         Limits { all: all.max(1), node: usize::MAX, migrations: usize::MAX }
     }
 }
 
 impl Executor {
-    /// Nothing is started yet.
+    /// Prepares the execution of a graph, without starting an action.
     pub fn new(graph: Graph, limits: Limits) -> Executor {
         let mut order: Vec<_> = graph.included().collect();
         if order.len() > limits.all.min(limits.node).max(SMALL_GRAPH) {
-            // The first monitor of one resource must not take the room that another one needs for its start.
+            // The first recurring monitor of one resource must not delay the start of another.
             order.sort_by_cached_key(|(_, action)| action.is_recurring());
         }
         let rank: BTreeMap<_, _> =
             order.into_iter().enumerate().map(|(rank, (ix, _))| (ix, rank)).collect();
+
         let mut executor = Executor {
             waiting: rank.keys().map(|&ix| (ix, graph.inputs(ix).len())).collect(),
             ready: BTreeSet::new(),
@@ -107,219 +125,263 @@ impl Executor {
             withheld: BTreeSet::new(),
             done: 0,
             limits,
-            rooms: BTreeMap::new(),
+            node_limits: BTreeMap::new(),
             abort: None,
             spared: BTreeSet::new(),
             graph,
             rank,
         };
-        let free: Vec<_> =
-            executor.waiting.iter().filter(|(_, n)| **n == 0).map(|(&ix, _)| ix).collect();
-        free.into_iter().for_each(|ix| executor.make_ready(ix));
+
+        let without_inputs: Vec<_> = executor
+            .waiting
+            .iter()
+            .filter(|(_, inputs)| **inputs == 0)
+            .map(|(&ix, _)| ix)
+            .collect();
+        for ix in without_inputs {
+            executor.make_ready(ix);
+        }
         executor
     }
 
-    /// From now on these nodes take only so many operations at a time.
+    /// Sets the limits of individual nodes: how many operations each may have in flight. [`Limits::node`] still
+    /// applies.
     pub fn set_rooms(&mut self, rooms: BTreeMap<String, usize>) {
-        self.rooms = rooms;
+        self.node_limits = rooms;
     }
 
-    /// What is executed.
+    /// The graph that is being executed.
     pub fn graph(&self) -> &Graph {
         &self.graph
     }
 
-    /// Gives the graph back.
+    /// Ends the execution, and returns the graph.
     pub fn into_graph(self) -> Graph {
         self.graph
     }
 
-    /// The actions to initiate now. They count as in flight from here on; pseudo actions are
-    /// completed on the way and not returned.
+    /// Returns the actions that the caller has to initiate, which then count as in flight. Ready pseudo actions are
+    /// completed at once, and are not returned.
     pub fn start_ready(&mut self) -> Vec<ActionIx> {
         let mut started = Vec::new();
-        let mut held = Vec::new();
-        // Going through all that wait for room, after each result, would take quadratic time.
-        while (self.in_flight.len() < self.limits.all || !self.ready_pseudo.is_empty())
+        let mut over_limit = Vec::new();
+
+        // Stop as soon as nothing more can start. Scanning the whole queue after each result would take quadratic time.
+        while (!self.is_full() || !self.ready_pseudo.is_empty())
             && let Some(entry) = self.ready.pop_first()
         {
-            let ix = entry.2;
+            let ix = entry.ix;
             self.ready_pseudo.remove(&ix);
             let Some(action) = self.graph.get(ix) else { continue };
-            let pseudo = action.kind == ActionKind::Pseudo;
-            let stopped = self.abort.as_ref().is_some_and(|a| action.priority < a.priority);
-            if stopped && !pseudo && !self.spared.contains(&ix) {
+
+            if action.kind == ActionKind::Pseudo {
+                self.complete(ix);
                 continue;
             }
-            if pseudo {
-                self.complete(ix);
-            } else if self.in_flight.len() >= self.limits.all || !self.has_room(action) {
-                held.push(entry);
-            } else {
-                self.spared.remove(&ix);
-                self.in_flight.insert(ix);
-                self.count(ix, 1);
-                started.push(ix);
+            if self.is_aborted_for(action.priority) && !self.spared.contains(&ix) {
+                continue;
             }
+            if self.is_full() || !self.nodes_have_capacity(action) {
+                over_limit.push(entry);
+                continue;
+            }
+
+            self.spared.remove(&ix);
+            self.in_flight.insert(ix);
+            self.adjust_loads(ix, 1);
+            started.push(ix);
         }
-        self.ready.extend(held);
+
+        self.ready.extend(over_limit);
         started
     }
 
-    /// Whether the nodes of an operation have room for it (as Pacemaker's controller counts: an
-    /// operation counts where it runs, both halves of a migration on both its nodes).
-    fn has_room(&self, action: &Action) -> bool {
-        loads(action).all(|node| {
+    /// Whether the total number of actions in flight has reached its limit.
+    fn is_full(&self) -> bool {
+        self.in_flight.len() >= self.limits.all
+    }
+
+    /// Whether an abort keeps actions of this priority from starting.
+    fn is_aborted_for(&self, priority: i32) -> bool {
+        self.abort.as_ref().is_some_and(|abort| priority < abort.priority)
+    }
+
+    /// Whether the limits of its nodes allow an action to start.
+    fn nodes_have_capacity(&self, action: &Action) -> bool {
+        loaded_nodes(action).all(|node| {
+            // A node without an entry has no load, or no limit of its own.
             let load = self.loads.get(node).copied().unwrap_or_default();
-            let most = self.rooms.get(node).copied().unwrap_or(usize::MAX);
-            load.all < most.min(self.limits.node)
+            let own_limit = self.node_limits.get(node).copied().unwrap_or(usize::MAX);
+
+            load.operations < own_limit.min(self.limits.node)
                 && (!is_migration(action) || load.migrations < self.limits.migrations)
         })
     }
 
-    /// Adds an action to the loads of its nodes (1), or takes it off (−1).
-    fn count(&mut self, ix: ActionIx, change: isize) {
+    /// Adds an action to the loads of its nodes if `change` is 1, or removes it if `change` is -1.
+    fn adjust_loads(&mut self, ix: ActionIx, change: isize) {
         let Some(action) = self.graph.get(ix) else { return };
-        for node in loads(action) {
+        for node in loaded_nodes(action) {
             let load = self.loads.entry(node.into()).or_default();
-            load.all = load.all.saturating_add_signed(change);
+            load.operations = load.operations.saturating_add_signed(change);
             if is_migration(action) {
                 load.migrations = load.migrations.saturating_add_signed(change);
             }
         }
     }
 
-    /// Takes the end of an action. Returns false, and changes nothing, if it is not in flight.
+    /// Records the result of an action. Returns false, and changes nothing, if the action is not in flight.
     pub fn finish(&mut self, ix: ActionIx, outcome: Ending) -> bool {
         if !self.in_flight.remove(&ix) {
             return false;
         }
-        self.count(ix, -1);
-        let reason = || format!("{} failed", self.graph.get(ix).map_or("", |a| &a.key));
+        self.adjust_loads(ix, -1);
+
         match outcome {
             Ending::Done => self.complete(ix),
-            Ending::Discovery => self.abort_except_probes(&reason()),
-            Ending::Unexpected | Ending::Failed => self.abort(ABORT_ALL, &reason()),
-        }
-        if matches!(outcome, Ending::Unexpected | Ending::Discovery) {
-            self.release_dependents(ix);
+            Ending::Unexpected => {
+                self.abort(ABORT_ALL, &self.failure_reason(ix));
+                self.release_dependents(ix);
+            }
+            Ending::Discovery => {
+                self.abort_except_probes(&self.failure_reason(ix));
+                self.release_dependents(ix);
+            }
+            Ending::Failed => self.abort(ABORT_ALL, &self.failure_reason(ix)),
         }
         true
     }
 
-    /// Starts nothing more below `priority`. The first reason of the highest priority is kept.
+    fn failure_reason(&self, ix: ActionIx) -> String {
+        format!("{} failed", self.graph.get(ix).map_or("", |action| &action.key))
+    }
+
+    /// Starts no further action below `priority`. The first reason given for the highest priority is kept.
     pub fn abort(&mut self, priority: i32, reason: &str) {
         self.spared.clear();
-        if self.abort.as_ref().is_none_or(|a| a.priority < priority) {
+        if self.abort.as_ref().is_none_or(|abort| abort.priority < priority) {
             self.abort = Some(Abort { priority, reason: reason.to_string() });
         }
     }
 
-    /// Aborts, but in a large graph the probes that only wait for room still start, until the next [`Executor::abort`].
-    /// Without limits they would be in flight already. Adopting many resources would otherwise take a plan for each batch.
+    /// Aborts, but in a large graph the probes that are ready still start, until the next [`Executor::abort`].
+    /// Without limits they would be in flight already. Adopting many resources would otherwise take a plan for each
+    /// batch.
     pub fn abort_except_probes(&mut self, reason: &str) {
         let spared = if self.abort.is_none() && self.rank.len() > SMALL_GRAPH {
-            let ready = self.ready.iter().map(|(_, _, ix)| *ix);
+            let ready = self.ready.iter().map(|entry| entry.ix);
             ready.filter(|ix| self.graph.get(*ix).is_some_and(Action::is_probe)).collect()
         } else {
             std::mem::take(&mut self.spared)
         };
+
         self.abort(ABORT_ALL, reason);
         self.spared = spared;
     }
 
-    /// Whether probes have yet to start although it is aborted.
+    /// Whether probes have yet to start although the transition is aborted.
     pub fn has_spared_probes(&self) -> bool {
         !self.spared.is_empty()
     }
 
-    /// Forgets actions in flight that nobody waits for any more.
+    /// Stops waiting for the results of these actions in flight. Their dependents never start.
     pub fn abandon(&mut self, unwanted: impl Fn(&Action) -> bool) {
         let is_unwanted = |ix: &ActionIx| self.graph.get(*ix).is_some_and(&unwanted);
-        for ix in self.in_flight.extract_if(.., is_unwanted).collect::<Vec<_>>() {
-            self.count(ix, -1);
+        let abandoned: Vec<_> = self.in_flight.extract_if(.., is_unwanted).collect();
+        for ix in abandoned {
+            self.adjust_loads(ix, -1);
         }
     }
 
-    /// Leaves actions out: they never start, nor does what waits for them.
+    /// Omits actions: neither they nor the actions that wait for them will start.
     pub fn withhold(&mut self, unwanted: impl Fn(&Action) -> bool) {
-        let unwanted = self.graph.included().filter(|(_, a)| unwanted(a)).map(|(ix, _)| ix);
-        self.withheld.extend(unwanted);
-        self.ready.retain(|(_, _, ix)| !self.withheld.contains(ix));
+        let selected = self.graph.included().filter(|(_, action)| unwanted(action));
+        self.withheld.extend(selected.map(|(ix, _)| ix));
+
+        self.ready.retain(|entry| !self.withheld.contains(&entry.ix));
         self.ready_pseudo.retain(|ix| !self.withheld.contains(ix));
     }
 
-    /// Whether anything but pseudo actions will start if all that starts succeeds.
+    /// Whether an action other than a pseudo action is ready, or will be once the ready pseudo actions have completed.
     pub fn has_work(&self) -> bool {
         let mut waiting = self.waiting.clone();
-        let mut open: Vec<ActionIx> = self.ready.iter().map(|(_, _, ix)| *ix).collect();
-        while let Some(ix) = open.pop() {
-            if self.graph.get(ix).is_some_and(|a| a.kind != ActionKind::Pseudo) {
+        let mut ready: Vec<ActionIx> = self.ready.iter().map(|entry| entry.ix).collect();
+        while let Some(ix) = ready.pop() {
+            if self.graph.get(ix).is_some_and(|action| action.kind != ActionKind::Pseudo) {
                 return true;
             }
-            for next in self.graph.dependents(ix) {
-                let Some(left) = waiting.get_mut(&next) else { continue };
-                *left = left.saturating_sub(1);
-                if *left == 0 && !self.withheld.contains(&next) {
-                    open.push(next);
+
+            // Simulate the completion of the pseudo action.
+            for dependent in self.graph.dependents(ix) {
+                let Some(inputs) = waiting.get_mut(&dependent) else { continue };
+                *inputs = inputs.saturating_sub(1);
+                if *inputs == 0 && !self.withheld.contains(&dependent) {
+                    ready.push(dependent);
                 }
             }
         }
         false
     }
 
-    /// What has been initiated and not finished.
+    /// The actions that have been initiated and have not finished.
     pub fn in_flight(&self) -> impl Iterator<Item = ActionIx> + '_ {
         self.in_flight.iter().copied()
     }
 
-    /// Why it ends early, if it does.
+    /// Why the transition was aborted, if it was.
     pub fn aborted(&self) -> Option<&Abort> {
         self.abort.as_ref()
     }
 
-    /// Nothing is in flight, and nothing can start.
+    /// Whether the transition has ended: no action is in flight, and none can start.
     pub fn is_over(&self) -> bool {
         self.in_flight.is_empty()
             && self.spared.is_empty()
-            && self.ready.iter().all(|&(priority, _, ix)| {
-                let pseudo = self.graph.get(ix).is_some_and(|a| a.kind == ActionKind::Pseudo);
-                !pseudo && self.abort.as_ref().is_some_and(|a| priority.0 < a.priority)
-            })
+            && self.ready.iter().all(|entry| self.is_prevented_by_abort(entry))
     }
 
-    /// How much of the work is complete, and how much there is.
+    fn is_prevented_by_abort(&self, entry: &Ready) -> bool {
+        let Reverse(priority) = entry.priority;
+        let is_pseudo =
+            self.graph.get(entry.ix).is_some_and(|action| action.kind == ActionKind::Pseudo);
+        !is_pseudo && self.is_aborted_for(priority)
+    }
+
+    /// How many actions have completed, and how many there are. Pseudo actions do not count.
     pub fn progress(&self) -> (usize, usize) {
         (self.done, self.graph.work())
     }
 
     fn complete(&mut self, ix: ActionIx) {
-        let work = self.graph.get(ix).is_some_and(|a| a.kind != ActionKind::Pseudo);
-        self.done += usize::from(work);
+        if self.graph.get(ix).is_some_and(|action| action.kind != ActionKind::Pseudo) {
+            self.done += 1;
+        }
         self.release_dependents(ix);
     }
 
+    /// Ends the wait for this action. Dependents that have no other incomplete input become ready.
     fn release_dependents(&mut self, ix: ActionIx) {
-        for next in self.graph.dependents(ix) {
-            let Some(left) = self.waiting.get_mut(&next) else { continue };
-            *left = left.saturating_sub(1);
-            if *left == 0 {
-                self.make_ready(next);
+        for dependent in self.graph.dependents(ix) {
+            let Some(inputs) = self.waiting.get_mut(&dependent) else { continue };
+            *inputs = inputs.saturating_sub(1);
+            if *inputs == 0 {
+                self.make_ready(dependent);
             }
         }
     }
 
+    /// Queues an action whose inputs are complete, unless it must never start.
     fn make_ready(&mut self, ix: ActionIx) {
         self.waiting.remove(&ix);
-        let included = self.graph.get(ix).filter(|a| a.mark == Mark::Included);
-        if self.withheld.contains(&ix) {
+        let Some(action) = self.graph.get(ix) else { return };
+        if action.mark != Mark::Included || self.withheld.contains(&ix) {
             return;
         }
-        if let (Some(action), Some(&rank)) = (included, self.rank.get(&ix)) {
-            self.ready.insert((std::cmp::Reverse(action.priority), rank, ix));
-            if action.kind == ActionKind::Pseudo {
-                self.ready_pseudo.insert(ix);
-            }
+
+        let Some(&rank) = self.rank.get(&ix) else { return };
+        self.ready.insert(Ready { priority: Reverse(action.priority), rank, ix });
+        if action.kind == ActionKind::Pseudo {
+            self.ready_pseudo.insert(ix);
         }
     }
 }
@@ -328,17 +390,21 @@ fn is_migration(action: &Action) -> bool {
     action.operation.starts_with("migrate_")
 }
 
-/// The nodes that an action is work for.
-fn loads(action: &Action) -> impl Iterator<Item = &str> {
-    let at = action.router.as_deref().or(action.node.as_ref().map(|n| &*n.name));
-    let other = match &*action.operation {
+/// The nodes against whose limits an action counts. As in Pacemaker's controller, a resource operation counts on the
+/// member that executes it, and each half of a migration also counts on the migration's other node.
+fn loaded_nodes(action: &Action) -> impl Iterator<Item = &str> {
+    if action.kind != ActionKind::RscOp {
+        return [None, None].into_iter().flatten();
+    }
+
+    let executor = action.router.as_deref().or(action.node.as_ref().map(|node| node.name.as_str()));
+    let migration_peer = match action.operation.as_str() {
         "migrate_to" => action.meta("migrate_target"),
         "migrate_from" => action.meta("migrate_source"),
         _ => None,
     };
-    at.into_iter()
-        .chain(other.filter(|o| at != Some(o)))
-        .filter(|_| action.kind == ActionKind::RscOp)
+    let other_node = migration_peer.filter(|&peer| Some(peer) != executor);
+    [executor, other_node].into_iter().flatten()
 }
 
 #[cfg(test)]

@@ -1,4 +1,8 @@
-//! The graph itself: actions as nodes, "must be done before" as edges.
+//! The transition graph: its nodes are actions, and an edge means that one action must complete before another starts.
+//!
+//! A *trigger* is an edge that is in effect. The *inputs* of an action are the actions that it waits for through
+//! triggers, and its *dependents* are those that wait for it. A *synapse* is Pacemaker's name for an action with its
+//! inputs in the XML form. References such as "A-4" are to the numbered rules in docs/reference/scheduler.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,15 +24,15 @@ impl fmt::Display for ActionId {
     }
 }
 
-/// The place of an action in a [`Graph`]. It stays valid while the graph lives.
+/// The index of an action in a [`Graph`]. It stays valid for the lifetime of the graph.
 pub type ActionIx = NodeIndex<u32>;
 
 /// Who carries an action out.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ActionKind {
-    /// An agent, through the executor of the action's node: `rsc_op`.
+    /// A resource agent, run by the executor of the action's node: `rsc_op`.
     RscOp,
-    /// Nobody; the action is a point of synchronisation: `pseudo_event`.
+    /// Nothing runs; the action is only a synchronization point: `pseudo_event`.
     Pseudo,
     /// The cluster itself (fencing, shutdown, fail counts): `crm_event`.
     CrmEvent,
@@ -47,17 +51,17 @@ impl ActionKind {
     }
 }
 
-/// Whether, and if not why not, an action is carried out.
+/// Whether an action is carried out, or why it is not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Mark {
     /// It belongs to the transition.
     Included,
-    /// It is needed but cannot be done now. Shown, never executed, never complete.
+    /// It is needed, but cannot run at present. It is displayed, but never starts or completes.
     Blocked,
-    /// It needs not be done. Only in graphs that were asked to hold everything, or if something
+    /// It is not needed. It is present only if the graph was requested with all actions, or if another action
     /// waits for it.
     Optional,
-    /// Its resource is not ours to manage. Where it is in a graph is as for the optional ones.
+    /// Its resource is unmanaged. It is present under the same conditions as an optional action.
     Unmanaged,
 }
 
@@ -66,11 +70,11 @@ pub enum Mark {
 pub enum Presence {
     /// The target starts only after the source is complete.
     Trigger,
-    /// A relation that has no effect this time; shown dashed.
+    /// An ordering that has no effect in this transition. It is drawn as a dashed line.
     Ignored,
 }
 
-/// A node as actions name it.
+/// The node of an action.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct NodeRef {
     /// Its name (`uname`).
@@ -92,6 +96,7 @@ pub struct AgentRef {
 
 impl<'a> From<&'a AgentRef> for Agent<'a> {
     fn from(agent: &'a AgentRef) -> Agent<'a> {
+        // `Agent` has an empty provider for the standards without one.
         let provider = agent.provider.as_deref().unwrap_or_default();
         Agent { class: &agent.class, provider, kind: &agent.kind }
     }
@@ -104,7 +109,7 @@ pub struct ResourceRef {
     pub id: String,
     /// The numbered name of an instance, where it differs from `id`.
     pub long_id: Option<String>,
-    /// What runs it.
+    /// The resource's agent.
     pub agent: AgentRef,
 }
 
@@ -121,10 +126,10 @@ pub struct Action {
     pub operation: String,
     /// Name of resource, operation and interval: the key of the history entry that results.
     pub key: String,
-    /// The same with the instance number, for instances of anonymous clones recorded under
+    /// The key with the instance number, for instances of anonymous clones that are recorded under
     /// another name.
     pub internal_key: Option<String>,
-    /// Where. Absent for most pseudo actions.
+    /// The node on which it takes place. Absent for most pseudo actions.
     pub node: Option<NodeRef>,
     /// The cluster node through which a remote or guest node is reached.
     pub router: Option<String>,
@@ -139,44 +144,46 @@ pub struct Action {
     pub attributes: BTreeMap<String, String>,
     /// Ids of the nodes that this action takes down.
     pub downed: Vec<String>,
-    /// Remote nodes whose maintenance state changes, by id.
+    /// The remote nodes whose maintenance state changes: the id, and the new state.
     pub maintenance: Vec<(String, bool)>,
-    /// Higher ones are initiated first; 0 is not written.
+    /// Actions with a higher priority are initiated first. The XML form omits a priority of 0.
     pub priority: i32,
-    /// Why it is needed or cannot be done, in words.
+    /// Why it is needed or cannot run, for display.
     pub reason: Option<String>,
 }
 
 impl Action {
     /// The value of the meta attribute `name` (with underscores, without the `CRM_meta_` prefix).
     pub fn meta(&self, name: &str) -> Option<&str> {
-        let mut all = self.attributes.iter();
-        all.find(|(key, _)| key.strip_prefix("CRM_meta_") == Some(name)).map(|(_, value)| &**value)
+        self.attributes
+            .iter()
+            .find(|(key, _)| key.strip_prefix("CRM_meta_") == Some(name))
+            .map(|(_, value)| value.as_str())
     }
 
     /// The interval in milliseconds; 0 for everything that does not recur.
     pub fn interval_ms(&self) -> u64 {
-        self.meta("interval").and_then(|v| v.parse().ok()).unwrap_or(0)
+        self.meta("interval").and_then(|value| value.parse().ok()).unwrap_or(0)
     }
 
     /// How long the agent may take, in milliseconds.
     pub fn timeout_ms(&self) -> Option<u64> {
-        self.meta("timeout").and_then(|v| v.parse().ok())
+        self.meta("timeout").and_then(|value| value.parse().ok())
     }
 
     /// How long to wait before the first run of a recurring action, in milliseconds.
     pub fn start_delay_ms(&self) -> u64 {
-        self.meta("start_delay").and_then(|v| v.parse().ok()).unwrap_or(0)
+        self.meta("start_delay").and_then(|value| value.parse().ok()).unwrap_or(0)
     }
 
     /// The exit code that counts as success; 0 unless the scheduler expects another.
     pub fn expected_rc(&self) -> i32 {
-        self.meta("op_target_rc").and_then(|v| v.parse().ok()).unwrap_or(0)
+        self.meta("op_target_rc").and_then(|value| value.parse().ok()).unwrap_or(0)
     }
 
-    /// True if the transition goes on without waiting for the result (`op_no_wait`).
+    /// True if the transition continues without waiting for the result (`op_no_wait`).
     pub fn is_confirmed_at_once(&self) -> bool {
-        self.meta("op_no_wait").is_some_and(|v| v == "true")
+        self.meta("op_no_wait").is_some_and(|value| value == "true")
     }
 
     /// True for a one-time monitor, which finds out whether its resource is active.
@@ -190,18 +197,18 @@ impl Action {
     }
 }
 
-/// Settings that travel with a graph: the texts of cluster properties, unconverted.
+/// The settings of a graph's execution. Cluster properties are kept as unparsed text.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GraphSettings {
     /// `cluster-delay`.
     pub cluster_delay: String,
-    /// Whose form the graph has.
+    /// The Pacemaker release whose graph format is used.
     pub release: Release,
     /// `stonith-timeout`.
     pub stonith_timeout: String,
-    /// Fail count a failed stop sets.
+    /// The fail count that a failed stop sets.
     pub failed_stop_offset: String,
-    /// Fail count a failed start sets.
+    /// The fail count that a failed start sets.
     pub failed_start_offset: String,
     /// `batch-limit`; 0 leaves it to the coordinator.
     pub batch_limit: String,
@@ -209,7 +216,7 @@ pub struct GraphSettings {
     pub transition_id: u32,
     /// `migration-limit`, if it is a positive number.
     pub migration_limit: Option<String>,
-    /// When something in the CIB changes by time alone, in seconds of the epoch.
+    /// When the passage of time alone may next change the plan, in seconds since the epoch.
     pub recheck_by: Option<i64>,
 }
 
@@ -240,6 +247,7 @@ pub struct Graph {
     pub settings: GraphSettings,
     actions: StableDiGraph<Action, Presence, u32>,
     by_id: BTreeMap<ActionId, ActionIx>,
+    /// The included actions, in the order in which they were added.
     emission: Vec<ActionIx>,
 }
 
@@ -250,21 +258,23 @@ impl Graph {
     }
 
     /// Adds an action. An included one becomes the next synapse. An id that is already present
-    /// is refused: the graph is unchanged and its place is returned.
+    /// is refused: the graph is unchanged, and the index of the existing action is returned.
     pub fn add(&mut self, action: Action) -> ActionIx {
         if let Some(&present) = self.by_id.get(&action.id) {
             return present;
         }
-        let (id, included) = (action.id, action.mark == Mark::Included);
+
+        let id = action.id;
+        let is_included = action.mark == Mark::Included;
         let ix = self.actions.add_node(action);
         self.by_id.insert(id, ix);
-        if included {
+        if is_included {
             self.emission.push(ix);
         }
         ix
     }
 
-    /// Makes `then` depend on `first`. At most one edge joins a pair; a trigger wins.
+    /// Makes `then` depend on `first`. At most one edge joins a pair, and a trigger replaces an ignored edge.
     pub fn order(&mut self, first: ActionIx, then: ActionIx, presence: Presence) {
         match self.actions.find_edge(first, then) {
             Some(edge) if presence == Presence::Trigger => self.actions[edge] = presence,
@@ -282,10 +292,11 @@ impl Graph {
         }
     }
 
-    /// Makes an action a pseudo action: nobody carries it out, and what waits for it proceeds.
+    /// Turns an action into a pseudo action: it is not carried out, and its dependents proceed.
     pub fn waive(&mut self, ix: ActionIx) {
         if let Some(action) = self.actions.node_weight_mut(ix) {
-            (action.kind, action.resource) = (ActionKind::Pseudo, None);
+            action.kind = ActionKind::Pseudo;
+            action.resource = None;
         }
     }
 
@@ -294,7 +305,7 @@ impl Graph {
         self.actions.node_weight(ix)
     }
 
-    /// The place of the action with this id.
+    /// The index of the action with this id.
     pub fn find(&self, id: ActionId) -> Option<ActionIx> {
         self.by_id.get(&id).copied()
     }
@@ -309,9 +320,9 @@ impl Graph {
         self.emission.len()
     }
 
-    /// How many of them are work for somebody, and do not only put others in order.
+    /// How many of the included actions are not pseudo actions.
     pub fn work(&self) -> usize {
-        self.included().filter(|(_, a)| a.kind != ActionKind::Pseudo).count()
+        self.included().filter(|(_, action)| action.kind != ActionKind::Pseudo).count()
     }
 
     /// True if there is nothing to do.
@@ -324,61 +335,65 @@ impl Graph {
         self.by_id.values().map(|&ix| (ix, &self.actions[ix]))
     }
 
-    /// What has to be complete before the action at `ix` starts, by ascending id.
+    /// The actions that must complete before the action at `ix` starts, by ascending id.
     pub fn inputs(&self, ix: ActionIx) -> Vec<ActionIx> {
-        self.neighbours(ix, Direction::Incoming, |p| p == Presence::Trigger)
+        self.trigger_neighbours(ix, Direction::Incoming)
     }
 
-    /// What waits for the action at `ix`, by ascending id.
+    /// The actions that wait directly for the action at `ix`, by ascending id.
     pub fn dependents(&self, ix: ActionIx) -> Vec<ActionIx> {
-        self.neighbours(ix, Direction::Outgoing, |p| p == Presence::Trigger)
+        self.trigger_neighbours(ix, Direction::Outgoing)
     }
 
     /// The actions that never start, because they are in a cycle of triggers or wait for one.
     pub fn deadlocked(&self) -> impl Iterator<Item = &Action> {
-        let mut waiting: BTreeMap<ActionIx, usize> =
+        // A topological sort: the actions that it never reaches are deadlocked.
+        let mut missing_inputs: BTreeMap<ActionIx, usize> =
             self.included().map(|(ix, _)| (ix, 0)).collect();
-        for next in self.included().flat_map(|(ix, _)| self.dependents(ix)) {
-            waiting.entry(next).and_modify(|inputs| *inputs += 1);
+        for dependent in self.included().flat_map(|(ix, _)| self.dependents(ix)) {
+            missing_inputs.entry(dependent).and_modify(|count| *count += 1);
         }
+
         let mut ready: Vec<ActionIx> =
-            waiting.iter().filter(|(_, inputs)| **inputs == 0).map(|(ix, _)| *ix).collect();
+            missing_inputs.iter().filter(|(_, count)| **count == 0).map(|(ix, _)| *ix).collect();
         while let Some(ix) = ready.pop() {
-            waiting.remove(&ix);
-            for next in self.dependents(ix) {
-                let Some(inputs) = waiting.get_mut(&next) else { continue };
-                *inputs -= 1;
-                ready.extend((*inputs == 0).then_some(next));
+            missing_inputs.remove(&ix);
+            for dependent in self.dependents(ix) {
+                let Some(count) = missing_inputs.get_mut(&dependent) else { continue };
+                *count -= 1;
+                if *count == 0 {
+                    ready.push(dependent);
+                }
             }
         }
-        waiting.into_keys().filter_map(|ix| self.get(ix))
+
+        missing_inputs.into_keys().filter_map(|ix| self.get(ix))
     }
 
-    /// Everything ordered before the action at `ix`, effective or not, by ascending id.
+    /// The sources of all edges to the action at `ix`, including ignored edges, by ascending id.
     pub fn predecessors(&self, ix: ActionIx) -> Vec<(ActionIx, Presence)> {
-        let mut found: Vec<_> = self
+        let mut predecessors: Vec<_> = self
             .actions
             .edges_directed(ix, Direction::Incoming)
-            .map(|e| (e.source(), *e.weight()))
+            .map(|edge| (edge.source(), *edge.weight()))
             .collect();
-        found.sort_unstable_by_key(|&(ix, _)| self.actions[ix].id);
-        found
+        predecessors.sort_unstable_by_key(|&(ix, _)| self.actions[ix].id);
+        predecessors
     }
 
-    fn neighbours(
-        &self,
-        ix: ActionIx,
-        direction: Direction,
-        wanted: impl Fn(Presence) -> bool,
-    ) -> Vec<ActionIx> {
-        let mut found: Vec<_> = self
+    /// The actions that a trigger in this direction joins to the action at `ix`, by ascending id.
+    fn trigger_neighbours(&self, ix: ActionIx, direction: Direction) -> Vec<ActionIx> {
+        let mut neighbours: Vec<_> = self
             .actions
             .edges_directed(ix, direction)
-            .filter(|e| wanted(*e.weight()))
-            .map(|e| if direction == Direction::Incoming { e.source() } else { e.target() })
+            .filter(|edge| *edge.weight() == Presence::Trigger)
+            .map(|edge| match direction {
+                Direction::Incoming => edge.source(),
+                Direction::Outgoing => edge.target(),
+            })
             .collect();
-        found.sort_unstable_by_key(|&ix| self.actions[ix].id);
-        found
+        neighbours.sort_unstable_by_key(|&ix| self.actions[ix].id);
+        neighbours
     }
 }
 

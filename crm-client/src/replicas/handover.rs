@@ -1,91 +1,126 @@
-//! Whether the copies that remain during planned work can take over.
+//! Whether a remaining copy of replicated data can take over during planned work, such as a standby or a move.
 
 use crm_core::scalar::condition::REPLICATION_FILTERED;
 
 use super::{Presence, Replica, Replicated, Verdict};
 
-/// What planned work takes away.
+/// What planned work stops or moves.
 #[derive(Clone, Copy, Debug)]
 pub enum Departure<'a> {
     /// Everything stops on these nodes.
     Nodes(&'a [String]),
-    /// A resource leaves this node, or else the one on which it runs.
+    /// A resource (first) leaves a node (second). Without a node, it leaves the one on which it runs.
     From(&'a str, Option<&'a str>),
-    /// A resource moves to this node.
+    /// A resource (first) moves to a node (second).
     To(&'a str, &'a str),
 }
 
-/// Why the work should not begin now. Each has a clause that names the copy.
+/// Why the work should not begin yet, from the mildest reason to the worst. Each has a clause that names the copy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Hindrance {
-    /// It ends by itself.
+    /// The copy is starting or resynchronizing, so it is enough to wait.
     CatchingUp(String),
     /// The copy can take over, but its replication leaves out some changes.
     Filtered(String),
-    /// Nothing shows that it will end.
+    /// The copy cannot take over, and nothing indicates that waiting will help.
     Unusable(String),
 }
 
 impl Replicated {
-    /// None if a copy can take over, or if there is none to wait for. `is_busy` tells whether the cluster is carrying out its plan.
+    /// Why no remaining copy can take over after `departure`. `is_busy` is true while the cluster carries out its plan.
+    ///
+    /// Returns `None` if a copy can take over, if no takeover is needed, or if there is no copy to wait for.
     pub fn hindrance(&self, departure: Departure<'_>, is_busy: bool) -> Option<Hindrance> {
-        let is = |copy: &Replica, node: &str| copy.node.eq_ignore_ascii_case(node);
-        let (leaving, mut staying): (Vec<&Replica>, Vec<_>) =
-            self.copies.iter().partition(|copy| match departure {
-                Departure::Nodes(nodes) => nodes.iter().any(|node| is(copy, node)),
-                Departure::From(id, node) => {
-                    self.users.contains(id) && node.map_or(copy.is_promoted, |node| is(copy, node))
-                }
-                Departure::To(id, node) => self.users.contains(id) && !is(copy, node),
-            });
-        // A secondary is needed too, if the primary reads from it.
-        let is_source = |copy: &Replica| {
-            matches!(departure, Departure::Nodes(_))
-                && copy.drbd.as_ref().is_some_and(|it| it.is_current())
-        };
-        let serves = |copy: &&Replica| {
-            (copy.is_promoted || is_source(copy))
-                && !copy.is_failed
-                && copy.presence == Presence::Available
-        };
-        if !self.is_managed || !leaving.iter().any(serves) {
+        let (leaving, staying): (Vec<&Replica>, Vec<&Replica>) =
+            self.copies.iter().partition(|copy| self.is_leaving(copy, departure));
+
+        let needs_takeover =
+            self.is_managed && leaving.iter().any(|copy| copy.is_serving(departure));
+        if !needs_takeover {
             return None;
         }
-        staying.retain(|it| {
-            it.presence == Presence::Available
-                && it.is_assigned
-                && !it.drbd.as_ref().is_some_and(|it| it.is_client())
-        });
-        staying.into_iter().map(|copy| self.obstacle(copy, is_busy)).min().flatten()
+
+        // The best candidate decides. `None`, which stands for a copy without an obstacle, sorts first.
+        let candidates = staying.into_iter().filter(|copy| copy.is_takeover_candidate());
+        candidates.map(|copy| self.obstacle(copy, is_busy)).min().flatten()
     }
 
-    /// Why a copy cannot take over now.
-    pub fn obstacle(&self, copy: &Replica, is_busy: bool) -> Option<Hindrance> {
-        // For a node that has just started DRBD, or has an older release, the primary's view is all there is.
-        let is_current = match (
-            &copy.drbd,
-            self.copies.iter().filter_map(|it| it.drbd.as_ref()).find(|it| it.primary),
-        ) {
-            _ if self.drbd.is_none() => copy.verdict == Verdict::Current,
-            (Some(own), _) => own.is_current(),
-            (None, primary) => primary.map_or(!copy.is_unreadable, |it| it.has_good_peer()),
-        };
-        match () {
-            () if copy.resync.is_some() || !copy.is_active && is_busy => {
-                Some(Hindrance::CatchingUp(self.describe(copy)))
-            }
-            () if copy.is_active && is_current && !copy.is_banned => self.filter_of(copy),
-            () => Some(Hindrance::Unusable(self.describe(copy))),
+    /// Whether `departure` rules out a copy as the place where the service runs.
+    fn is_leaving(&self, copy: &Replica, departure: Departure<'_>) -> bool {
+        match departure {
+            Departure::Nodes(nodes) => nodes.iter().any(|node| copy.is_on(node)),
+            Departure::From(id, Some(node)) => self.users.contains(id) && copy.is_on(node),
+            Departure::From(id, None) => self.users.contains(id) && copy.is_promoted,
+            Departure::To(id, node) => self.users.contains(id) && !copy.is_on(node),
         }
     }
 
-    fn filter_of(&self, copy: &Replica) -> Option<Hindrance> {
-        let is_filtered = copy.conditions.iter().any(|found| found.code == REPLICATION_FILTERED);
+    /// Why a copy cannot take over at present.
+    pub fn obstacle(&self, copy: &Replica, is_busy: bool) -> Option<Hindrance> {
+        let may_be_starting = !copy.is_active && is_busy;
+        if copy.resync.is_some() || may_be_starting {
+            return Some(Hindrance::CatchingUp(self.describe(copy)));
+        }
 
-        is_filtered.then(|| {
-            let (name, node) = (self.name(), &copy.node);
-            Hindrance::Filtered(format!("the copy of {name} on {node} lacks the changes that its replication filter leaves out"))
-        })
+        let is_usable = copy.is_active && self.is_current(copy) && !copy.is_banned;
+        if !is_usable {
+            return Some(Hindrance::Unusable(self.describe(copy)));
+        }
+
+        self.filter_hindrance(copy)
+    }
+
+    /// Whether a copy has all data, according to its MySQL agent or to DRBD.
+    fn is_current(&self, copy: &Replica) -> bool {
+        if self.drbd.is_none() {
+            return copy.verdict == Verdict::Current;
+        }
+        if let Some(status) = &copy.drbd {
+            return status.is_current();
+        }
+
+        // For a node that has just started DRBD, or has an older release, only the primary's view is available.
+        let mut statuses = self.copies.iter().filter_map(|other| other.drbd.as_ref());
+        match statuses.find(|status| status.primary) {
+            Some(primary) => primary.has_good_peer(),
+            None => !copy.is_unreadable,
+        }
+    }
+
+    /// The hindrance for a copy whose agent reports a replication filter.
+    fn filter_hindrance(&self, copy: &Replica) -> Option<Hindrance> {
+        if !copy.conditions.iter().any(|condition| condition.code == REPLICATION_FILTERED) {
+            return None;
+        }
+
+        let name = self.name();
+        let node = &copy.node;
+        Some(Hindrance::Filtered(format!(
+            "the copy of {name} on {node} lacks the changes that its replication filter leaves out"
+        )))
+    }
+}
+
+impl Replica {
+    fn is_on(&self, node: &str) -> bool {
+        self.node.eq_ignore_ascii_case(node)
+    }
+
+    /// Whether clients may depend on this copy, so that `departure` requires another one to take over.
+    fn is_serving(&self, departure: Departure<'_>) -> bool {
+        // A current DRBD secondary counts too if it is stopped, because a primary without a disk reads from it.
+        let may_feed_primary = matches!(departure, Departure::Nodes(_))
+            && self.drbd.as_ref().is_some_and(|status| status.is_current());
+
+        (self.is_promoted || may_feed_primary)
+            && !self.is_failed
+            && self.presence == Presence::Available
+    }
+
+    /// Whether the cluster runs or will start this copy, and it is meant to have data of its own.
+    fn is_takeover_candidate(&self) -> bool {
+        let is_diskless_client = self.drbd.as_ref().is_some_and(|status| status.is_client());
+        self.presence == Presence::Available && self.is_assigned && !is_diskless_client
     }
 }
 

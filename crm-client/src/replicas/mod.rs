@@ -1,4 +1,7 @@
 //! The copies of replicated data: the instances of promotable DRBD and MySQL clones.
+//!
+//! A [`Replicated`] is one such primitive, and has a [`Replica`] (a *copy*) for each node. The state of a copy combines
+//! the CIB, the scheduler's plan, the DRBD state in its member's report, and the conditions that its agent reports.
 
 mod handover;
 mod verdict;
@@ -13,7 +16,7 @@ use crm_core::model::ownership::DRBD_CONSTRAINT;
 use crm_core::model::status::history::base;
 use crm_core::scalar::condition::{Condition, RESYNC, Severity};
 use crm_core::scheduler::Plan;
-use crm_core::scheduler::model::{Cluster, NodeIx, Role, RscIx, View as _};
+use crm_core::scheduler::model::{Cluster, Location, Node, NodeIx, Role, RscIx, View as _};
 use crm_drbd::{Disk, Status};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -31,7 +34,7 @@ pub struct Replicated {
     pub id: String,
     /// The ID of its clone.
     pub clone: String,
-    /// The name of its DRBD resource.
+    /// The name of its DRBD resource; none for a database.
     pub drbd: Option<String>,
     /// The cluster may start and promote it.
     pub is_managed: bool,
@@ -60,7 +63,7 @@ pub enum Presence {
 pub struct Replica {
     /// The node.
     pub node: String,
-    /// Its state.
+    /// Whether that node can run resources.
     pub presence: Presence,
     /// An instance runs there.
     pub is_active: bool,
@@ -76,9 +79,9 @@ pub struct Replica {
     pub drbd: Option<Status>,
     /// Its node cannot read the state of DRBD.
     pub is_unreadable: bool,
-    /// While it catches up: the progress in percent, if that is known.
+    /// `Some` while it catches up. The inner value is the progress in percent, if that is known.
     pub resync: Option<Option<u8>>,
-    /// MySQL: whether its agent finds it current.
+    /// For MySQL, whether its agent reports it as current.
     pub verdict: Verdict,
     /// What its monitor reports.
     pub conditions: Vec<Condition>,
@@ -110,7 +113,7 @@ pub struct DrbdCopy {
 }
 
 impl Replica {
-    /// Whether its DRBD disk has the newest data, as far as anybody knows.
+    /// Whether its DRBD disk has the newest data, as far as is known.
     pub fn is_up_to_date(&self) -> bool {
         self.drbd.as_ref().is_some_and(|status| status.currency(self.is_banned).has_all_data())
     }
@@ -119,70 +122,111 @@ impl Replica {
     pub fn is_paused(&self) -> bool {
         self.drbd.as_ref().and_then(Status::resync_source).is_some_and(crm_drbd::Peer::is_paused)
     }
+
+    /// The state of its DRBD disk, in words.
+    fn describe_disk(&self, status: &Status) -> String {
+        if status.is_client() {
+            return "diskless on purpose".into();
+        }
+
+        let disk = status.disk();
+        let has_consistent_data =
+            matches!(disk, Disk::UpToDate | Disk::Consistent | Disk::Outdated);
+        if has_consistent_data && !status.primary && status.abandoned_peer().is_some() {
+            "possibly diverged".into()
+        } else if status.differing_kib().is_some() {
+            "different from the primary's".into()
+        } else if matches!(disk, Disk::UpToDate) && !self.is_up_to_date() {
+            "outdated".into()
+        } else {
+            disk.to_string()
+        }
+    }
+
+    /// In words, that it is disconnected from all DRBD peers, or is still banned after it has reconnected.
+    fn describe_isolation(&self, status: &Status) -> Option<String> {
+        let is_connected = status.peers.iter().any(|peer| peer.is_connected());
+        if !is_connected {
+            return Some(match status.isolated_since {
+                Some(time) => format!("disconnected since {} or earlier", ctime(time)),
+                None => "disconnected".into(),
+            });
+        }
+
+        let is_still_banned = self.is_banned && self.is_up_to_date();
+        is_still_banned.then(|| "still banned by DRBD's fence handler".into())
+    }
+
+    /// The progress of its resynchronization, in words.
+    fn describe_resync(&self, percent: Option<u8>) -> String {
+        let Some(percent) = percent else { return "catching up".into() };
+
+        // Only DRBD reports how much is left.
+        let source = self.drbd.as_ref().and_then(Status::resync_source);
+        let remainder = source.map(crm_drbd::conditions::remainder).unwrap_or_default();
+        format!("catching up ({percent}% done{remainder})")
+    }
+
+    /// In words, that it is not promotable, with the conditions that may explain why.
+    fn describe_not_promotable(&self) -> String {
+        let causes = self.conditions.iter().filter(|cause| cause.severity > Severity::Notice);
+        let causes: String = causes.map(|cause| format!(" ({})", cause.text)).collect();
+        format!("not promotable{causes}")
+    }
+
+    /// One copy of [`Replicated::example`].
+    fn example(node: String, state: &str) -> Replica {
+        let drbd =
+            if state.is_empty() { None } else { crm_drbd::read(&crm_drbd::example(state)).pop() };
+
+        Replica {
+            node,
+            is_active: drbd.is_some(),
+            is_promoted: drbd.as_ref().is_some_and(|status| status.primary),
+            is_assigned: true,
+            resync: drbd.as_ref().and_then(Status::progress).map(Some),
+            drbd,
+            ..Replica::default()
+        }
+    }
 }
 
-/// Completes "the copy is".
+/// Completes the sentence "the copy is ...".
 impl fmt::Display for Replica {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut parts = Vec::new();
+
         if let Some(status) = &self.drbd {
-            parts.push(match status.disk() {
-                _ if status.is_client() => "diskless on purpose".into(),
-                Disk::UpToDate | Disk::Consistent | Disk::Outdated
-                    if !status.primary && status.abandoned_peer().is_some() =>
-                {
-                    "possibly diverged".into()
-                }
-                _ if status.differing_kib().is_some() => "different from the primary's".into(),
-                Disk::UpToDate if !self.is_up_to_date() => "outdated".into(),
-                disk => disk.to_string(),
-            });
-            if !status.peers.iter().any(|peer| peer.is_connected()) {
-                let since =
-                    status.isolated_since.map(|time| format!(" since {} or earlier", ctime(time)));
-                parts.push(format!("disconnected{}", since.unwrap_or_default()));
-            } else if self.is_banned && self.is_up_to_date() {
-                parts.push("still banned by DRBD's fence handler".into());
+            parts.push(self.describe_disk(status));
+            if let Some(isolation) = self.describe_isolation(status) {
+                parts.push(isolation);
             }
         }
 
-        let source = self.drbd.as_ref().and_then(Status::resync_source);
-        let left = source.map(crm_drbd::conditions::remainder).unwrap_or_default();
-        match self.resync {
-            Some(Some(percent)) => parts.push(format!("catching up ({percent}% done{left})")),
-            Some(None) => parts.push("catching up".into()),
-            None if self.verdict == Verdict::NotPromotable => {
-                let causes =
-                    self.conditions.iter().filter(|cause| cause.severity > Severity::Notice);
-                let causes: String = causes.map(|cause| format!(" ({})", cause.text)).collect();
-                parts.push(format!("not promotable{causes}"));
-            }
-            None if parts.is_empty() => parts
-                .push(if self.is_active { "in an unknown state" } else { "not running" }.into()),
-            None => {}
+        if let Some(percent) = self.resync {
+            parts.push(self.describe_resync(percent));
+        } else if self.verdict == Verdict::NotPromotable {
+            parts.push(self.describe_not_promotable());
+        }
+
+        if parts.is_empty() {
+            return f.write_str(if self.is_active { "in an unknown state" } else { "not running" });
         }
         f.write_str(&parts.join(", "))
     }
 }
 
 impl Replicated {
-    /// For tests: `r0` under `db` on the nodes `n1` and so on, in states as for [`crm_drbd::example`]. An empty one is down.
+    /// For tests: the DRBD resource `r0`, which `db` uses, on the nodes `n1`, `n2` and so on. Each of `states` is an
+    /// argument for [`crm_drbd::example`], or is empty for a node on which DRBD is down.
     #[doc(hidden)]
     pub fn example(states: &[&str]) -> Replicated {
-        let copy = |(number, state): (u32, &&str)| {
-            let drbd =
-                crm_drbd::read(&crm_drbd::example(state)).pop().filter(|_| !state.is_empty());
-            Replica {
-                node: format!("n{number}"),
-                is_active: drbd.is_some(),
-                is_promoted: drbd.as_ref().is_some_and(|it| it.primary),
-                is_assigned: true,
-                resync: drbd.as_ref().and_then(Status::progress).map(Some),
-                drbd,
-                ..Replica::default()
-            }
-        };
-        let copies = (1..).zip(states).map(copy).collect();
+        let copies = states
+            .iter()
+            .enumerate()
+            .map(|(index, state)| Replica::example(format!("n{}", index + 1), state))
+            .collect();
+
         Replicated {
             drbd: Some("r0".into()),
             is_managed: true,
@@ -202,137 +246,187 @@ impl Replicated {
         format!("the copy of {} on {} is {copy}", self.name(), copy.node)
     }
 
-    /// The nodes on which its DRBD resource is up.
+    /// The state of its DRBD resource on each node on which that is up.
     pub fn drbd_copies(&self) -> impl Iterator<Item = DrbdCopy> {
-        self.copies.iter().filter_map(|copy| {
-            let status = copy.drbd.as_ref()?;
-            let is_superseded = copy.is_banned
-                || !status.primary && self.copies.iter().any(|other| other.is_promoted);
-            let remaining = status.resync_source().and_then(crm_drbd::Peer::out_of_sync_kib);
+        self.copies.iter().filter_map(|copy| self.drbd_copy(copy))
+    }
 
-            Some(DrbdCopy {
-                resource: self.id.clone(),
-                name: status.name.clone(),
-                node: copy.node.clone(),
-                primary: status.primary,
-                disk: status.disk().to_string(),
-                connected: !status.peers.is_empty()
-                    && status.peers.iter().all(|peer| peer.is_connected()),
-                up_to_date: status.currency(is_superseded).has_all_data(),
-                out_of_sync_kib: remaining.or(status.differing_kib()),
-                progress: status.progress(),
-                state: copy.to_string(),
-            })
+    fn drbd_copy(&self, copy: &Replica) -> Option<DrbdCopy> {
+        let status = copy.drbd.as_ref()?;
+
+        let has_other_primary =
+            !status.primary && self.copies.iter().any(|other| other.is_promoted);
+        let is_superseded = copy.is_banned || has_other_primary;
+        let connected =
+            !status.peers.is_empty() && status.peers.iter().all(|peer| peer.is_connected());
+        let remaining_kib = status.resync_source().and_then(crm_drbd::Peer::out_of_sync_kib);
+
+        Some(DrbdCopy {
+            resource: self.id.clone(),
+            name: status.name.clone(),
+            node: copy.node.clone(),
+            primary: status.primary,
+            disk: status.disk().to_string(),
+            connected,
+            up_to_date: status.currency(is_superseded).has_all_data(),
+            out_of_sync_kib: remaining_kib.or(status.differing_kib()),
+            progress: status.progress(),
+            state: copy.to_string(),
         })
     }
 }
 
-/// All replicated primitives. `troubles` are the daemon's.
+/// All replicated primitives. `troubles` are those that the daemon reports, and include the agents' conditions.
 pub(crate) fn all(
     cluster: &Cluster,
     plan: &Plan,
     observed: &Observed,
     troubles: &[Trouble],
 ) -> Vec<Replicated> {
-    let mut all = Vec::new();
+    let mut replicated = Vec::new();
+
     for &top in cluster.top.iter().filter(|&&top| cluster[top].promotable && !cluster[top].orphan) {
+        // A cloned group has the instances of several primitives.
         let mut leaves = cluster.leaves(top);
         leaves.retain(|&leaf| Facts::of(&cluster[leaf].agent.kind).reports_copies);
         leaves.sort_by_key(|&leaf| &cluster[leaf].xml_id);
-        for instances in leaves.chunk_by(|&a, &b| cluster[a].xml_id == cluster[b].xml_id) {
-            let mut it = Replicated {
+        let primitives =
+            leaves.chunk_by(|&left, &right| cluster[left].xml_id == cluster[right].xml_id);
+
+        for instances in primitives {
+            let nodes = plan.node_order.iter();
+            let copies = nodes.filter_map(|&node| copy_on(cluster, plan, instances, node));
+
+            let mut data = Replicated {
                 id: cluster[instances[0]].xml_id.to_string(),
                 clone: cluster[top].xml_id.to_string(),
                 drbd: cluster.params(instances[0], None).get(crm_drbd::PARAMETER).map(Into::into),
                 is_managed: instances.iter().all(|&leaf| cluster[leaf].managed),
                 users: users(plan, top),
-                copies: plan
-                    .node_order
-                    .iter()
-                    .filter_map(|&node| placed(cluster, plan, instances, node))
-                    .collect(),
+                copies: copies.collect(),
             };
-            add_reports(&mut it, observed, troubles);
-            all.push(it);
+            add_reports(&mut data, observed, troubles);
+            replicated.push(data);
         }
     }
-    all
+    replicated
 }
 
-fn placed(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) -> Option<Replica> {
-    let (top, host) = (cluster.top_of(*instances.first()?), &cluster[node]);
-    let active =
-        instances.iter().map(|&leaf| &cluster[leaf]).find(|it| it.active_on.contains(&node));
-    let forbids = |scores: &[(NodeIx, Score)]| {
-        scores.iter().any(|(on, score)| *on == node && score.is_forbidden())
-    };
-    let bans = || plan.locations.iter().filter(|it| it.rsc == top && forbids(&it.nodes));
-    if active.is_none()
-        && bans()
-            .any(|it| it.role != Some(Role::Promoted) && !it.health && !it.id.starts_with("cli-"))
-    {
+/// The copy on a node, as far as the CIB and the plan describe it. None if the node is not meant to have one.
+fn copy_on(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) -> Option<Replica> {
+    let top = cluster.top_of(*instances.first()?);
+    let host = &cluster[node];
+    let active = instances
+        .iter()
+        .map(|&leaf| &cluster[leaf])
+        .find(|instance| instance.active_on.contains(&node));
+
+    let bans: Vec<&Location> = plan
+        .locations
+        .iter()
+        .filter(|location| location.rsc == top && forbids(location, node))
+        .collect();
+    if active.is_none() && bans.iter().any(|ban| is_permanent_exclusion(ban)) {
         return None;
     }
+
+    let verdict = match active {
+        Some(instance) if &*instance.agent.kind != crm_drbd::AGENT => {
+            Verdict::read(cluster, instance, host)
+        }
+        _ => Verdict::Unknown,
+    };
+
     Some(Replica {
         node: host.name.to_string(),
-        presence: match () {
-            () if host.unclean => Presence::Unclean,
-            () if !host.online => Presence::Offline,
-            () if !host.available() => Presence::Resting,
-            () => Presence::Available,
-        },
+        presence: presence(host),
         is_active: active.is_some(),
-        is_promoted: active.is_some_and(|it| it.role == Role::Promoted),
-        is_failed: active.is_some_and(|it| it.failed),
+        is_promoted: active.is_some_and(|instance| instance.role == Role::Promoted),
+        is_failed: active.is_some_and(|instance| instance.failed),
         is_assigned: instances.iter().any(|&leaf| plan[leaf].assigned == Some(node)),
-        is_banned: bans().any(|it| it.id.starts_with(DRBD_CONSTRAINT)),
+        is_banned: bans.iter().any(|ban| ban.id.starts_with(DRBD_CONSTRAINT)),
+        verdict,
+        // `add_reports` fills in the rest.
         drbd: None,
         is_unreadable: false,
         resync: None,
-        verdict: active
-            .filter(|instance| &*instance.agent.kind != crm_drbd::AGENT)
-            .map_or(Verdict::Unknown, |instance| Verdict::read(cluster, instance, host)),
         conditions: Vec::new(),
     })
 }
 
-fn add_reports(it: &mut Replicated, observed: &Observed, troubles: &[Trouble]) {
-    for copy in &mut it.copies {
-        let mut states =
-            observed.reports.get(&copy.node).into_iter().flat_map(|report| &report.drbd);
-        copy.drbd = states.find(|status| Some(&status.name) == it.drbd.as_ref()).cloned();
-        copy.resync = copy.drbd.as_ref().and_then(Status::progress).map(Some);
-        for trouble in troubles {
-            if let Trouble::Condition { resource, node, code, severity, progress, text, advice } =
-                trouble
-                && (base(resource), node) == (&it.id, &copy.node)
-            {
-                let condition = Condition::new(*severity, code, text, advice);
-                copy.conditions.push(Condition { progress: *progress, ..condition });
+fn forbids(location: &Location, node: NodeIx) -> bool {
+    location.nodes.iter().any(|(scored, score)| *scored == node && score.is_forbidden())
+}
 
-                // A database may only be busy, and then still needs a replica that can take over.
-                copy.is_failed |= it.drbd.is_some() && *severity == Severity::Critical;
-                copy.is_unreadable |= code == crm_drbd::conditions::STATE_UNKNOWN;
-                // A DRBD primary reports that about its peers too.
-                if code == RESYNC && it.drbd.is_none() {
-                    copy.resync = Some(*progress);
-                }
+/// Whether a ban means that a node has no copy. A ban of only the promoted role does not, and neither does one that
+/// results from node health, or from a move or ban command.
+fn is_permanent_exclusion(ban: &Location) -> bool {
+    ban.role != Some(Role::Promoted) && !ban.health && !ban.id.starts_with("cli-")
+}
+
+fn presence(node: &Node) -> Presence {
+    if node.unclean {
+        Presence::Unclean
+    } else if !node.online {
+        Presence::Offline
+    } else if !node.available() {
+        Presence::Resting
+    } else {
+        Presence::Available
+    }
+}
+
+/// Completes each copy with the DRBD state that its node reports, and the conditions that its agent reports.
+fn add_reports(data: &mut Replicated, observed: &Observed, troubles: &[Trouble]) {
+    let is_drbd = data.drbd.is_some();
+
+    for copy in &mut data.copies {
+        let report = observed.reports.get(&copy.node);
+        let mut statuses = report.into_iter().flat_map(|report| &report.drbd);
+        copy.drbd = statuses.find(|status| Some(&status.name) == data.drbd.as_ref()).cloned();
+        copy.resync = copy.drbd.as_ref().and_then(Status::progress).map(Some);
+
+        for trouble in troubles {
+            let Trouble::Condition { resource, node, code, severity, progress, text, advice } =
+                trouble
+            else {
+                continue;
+            };
+            if base(resource) != data.id || *node != copy.node {
+                continue;
+            }
+
+            let condition = Condition::new(*severity, code, text, advice);
+            copy.conditions.push(Condition { progress: *progress, ..condition });
+
+            // A database with a critical condition may only be busy, and then still needs a replica that can take over.
+            copy.is_failed |= is_drbd && *severity == Severity::Critical;
+            copy.is_unreadable |= code == crm_drbd::conditions::STATE_UNKNOWN;
+
+            // A DRBD primary also reports this condition while a peer is the one that catches up.
+            if code == RESYNC && !is_drbd {
+                copy.resync = Some(*progress);
             }
         }
     }
 }
 
-fn users(plan: &Plan, top: RscIx) -> BTreeSet<String> {
-    let (mut tops, mut pending) = (BTreeSet::from([top]), vec![top]);
+/// The IDs of a clone, of everything that must run with it, directly or indirectly, and of everything in those.
+fn users(plan: &Plan, clone: RscIx) -> BTreeSet<String> {
+    let mut tops = BTreeSet::from([clone]);
+    let mut pending = vec![clone];
+
     while let Some(primary) = pending.pop() {
-        let own = plan
-            .colocations
-            .iter()
-            .filter(|it| it.score >= Score::INFINITY && plan.top_of(it.primary) == primary);
-        pending.extend(
-            own.map(|it| plan.top_of(it.dependent)).filter(|&dependent| tops.insert(dependent)),
-        );
+        for colocation in plan.colocations.iter() {
+            if colocation.score >= Score::INFINITY && plan.top_of(colocation.primary) == primary {
+                let dependent = plan.top_of(colocation.dependent);
+                if tops.insert(dependent) {
+                    pending.push(dependent);
+                }
+            }
+        }
     }
+
     let parts = tops.into_iter().flat_map(|top| plan.descendants(top).into_iter().chain([top]));
     parts.map(|rsc| plan[rsc].xml_id.to_string()).collect()
 }

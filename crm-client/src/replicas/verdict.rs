@@ -1,5 +1,5 @@
 //! Whether a MySQL replica is current. Its agent decides that, and publishes the verdict as the promotion score, which
-//! the scheduler and the predictor read too. Conditions only explain it.
+//! the scheduler and the predictor read too. The conditions that the agent reports only explain the verdict.
 
 use crm_core::Score;
 use crm_core::scheduler::model::{Cluster, Node, Resource};
@@ -7,7 +7,7 @@ use crm_core::scheduler::model::{Cluster, Node, Resource};
 /// What the agent has published about a running instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Verdict {
-    /// Nothing.
+    /// It has published no promotion score.
     #[default]
     Unknown,
     /// It may be promoted.
@@ -17,6 +17,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
+    /// Reads the promotion score of an instance from its node's attributes. A negative score forbids the promotion.
     pub(super) fn read(cluster: &Cluster, instance: &Resource, node: &Node) -> Verdict {
         let score = |id: &str| node.attr(&format!("master-{id}"));
 

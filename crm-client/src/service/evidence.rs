@@ -1,4 +1,4 @@
-//! What the verdict about a service rests on: its real runs on each node, and the readiness checks.
+//! The evidence for a service's protection: where it has actually run, and the results of the readiness checks.
 
 use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};
 use schemars::JsonSchema;
@@ -55,47 +55,62 @@ impl Evidence {
 }
 
 impl NodeRun {
-    /// None if nothing is known. Each of `parts` has the instances of one primitive.
+    /// Combines the recorded runs of a service's primitives on one node. Each of `parts` has the instances of one
+    /// primitive. Returns `None` if the service does not run there, and none of its primitives has a record.
     pub(crate) fn of(
         cluster: &Cluster,
         parts: &[Vec<RscIx>],
         node: NodeIx,
         runs: &Runs,
     ) -> Option<NodeRun> {
-        let name = &*cluster[node].name;
-        let mut whole = NodeRun {
-            node: name.into(),
-            running: false,
-            last_ran: None,
-            definition_changed: false,
-            failed_since: false,
-        };
+        let node_name = &*cluster[node].name;
 
-        if parts.iter().all(|leaves| leaves.iter().any(|&leaf| runs_on(cluster, leaf, node))) {
-            return Some(NodeRun { running: true, ..whole });
+        let is_running =
+            parts.iter().all(|leaves| leaves.iter().any(|&leaf| runs_on(cluster, leaf, node)));
+        if is_running {
+            return Some(NodeRun {
+                node: node_name.into(),
+                running: true,
+                last_ran: None,
+                definition_changed: false,
+                failed_since: false,
+            });
         }
 
-        let mut times = Vec::new();
+        let mut run_times = Vec::new();
         let mut has_other_definition = false;
+        let mut failed_since = false;
         for leaves in parts {
-            let record = |&leaf: &RscIx| Some((leaf, runs.get(&cluster[leaf].xml_id, name)?));
-            let Some((leaf, run)) = leaves.iter().find_map(record) else {
+            let recorded = leaves.iter().find_map(|&leaf| {
+                let run = runs.get(&cluster[leaf].xml_id, node_name)?;
+                Some((leaf, run))
+            });
+            let Some((leaf, run)) = recorded else {
+                // If the other primitives have run there, this one is a new member of the service.
                 has_other_definition = true;
                 continue;
             };
 
-            times.push(run.ran_ms.and_then(|ms| i64::try_from(ms / 1000).ok()));
+            run_times.push(run.ran_ms.and_then(|ms| i64::try_from(ms / 1000).ok()));
             has_other_definition |= run.definition != definition(cluster, leaf, node);
-            whole.failed_since |= run.failed_ms.is_some();
+            failed_since |= run.failed_ms.is_some();
         }
 
-        whole.last_ran = times.into_iter().min()?;
-        whole.definition_changed = has_other_definition && whole.last_ran.is_some();
-        Some(whole)
+        // The oldest time counts. `None` sorts first, so if a primitive has only ever failed, the service has not run.
+        let last_ran: Option<i64> = run_times.into_iter().min()?;
+        Some(NodeRun {
+            node: node_name.into(),
+            running: false,
+            last_ran,
+            definition_changed: has_other_definition && last_ran.is_some(),
+            failed_since,
+        })
     }
 
-    /// Whether it shows that the service, as it is defined now, can run on that node.
+    /// Whether it shows that the service, with its current definition, can run on that node.
     pub fn is_proof(&self) -> bool {
-        self.running || self.last_ran.is_some() && !self.definition_changed && !self.failed_since
+        let has_valid_run =
+            self.last_ran.is_some() && !self.definition_changed && !self.failed_since;
+        self.running || has_valid_run
     }
 }

@@ -1,7 +1,7 @@
 //! The state of each service: whether it serves, and whether it would survive the loss of a node.
 //!
-//! A service is a top-level resource, other than a fence device or the connection to a remote node. Its state is a function
-//! of the CIB and of what the members have [`Observed`], so it is the same on every node. An
+//! A service is a top-level resource, other than a fence device or the connection to a remote node. Its state is a
+//! function of the CIB and of what the members have [`Observed`], so it is the same on every node. An
 //! [`Assessment`](crate::problems::Assessment) derives it.
 
 pub(crate) mod dependencies;
@@ -11,6 +11,7 @@ pub mod readiness;
 pub(crate) mod runs;
 pub(crate) mod since;
 
+use crm_core::model::status::history::base;
 use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -19,7 +20,7 @@ pub use evidence::{Evidence, NodeRun};
 pub use observed::{Bulletin, Forecast, Observed};
 pub use runs::Runs;
 
-/// After this many seconds an outage is critical, whatever the cluster is doing about it.
+/// After this many seconds an outage is critical, even if the cluster is still recovering the service.
 pub const LASTING_S: i64 = 60;
 
 /// Whether clients are served.
@@ -101,26 +102,33 @@ impl Service {
 
     /// Whether a resource, or an instance of one, belongs to it.
     pub fn has_part(&self, resource: &str) -> bool {
-        self.parts.iter().any(|id| id == crm_core::model::status::history::base(resource))
+        self.parts.iter().any(|id| id == base(resource))
     }
 
-    /// Both halves of the state in a few words, such as `up, not protected`.
+    /// Whether it serves and whether it is protected, in a few words, such as `up, not protected`.
     pub fn summary(&self) -> &'static str {
-        match (self.serving, self.protected) {
-            _ if self.is_stopped_indirectly => "stopped on purpose",
-            _ if !self.wanted => "disabled",
-            (Serving::Up, Some(true)) if self.evidence.failover_tested == Some(false) => {
-                "up, failover untested"
-            }
-            (Serving::Up, None) if self.evidence.doubt.is_some() => "up, protection unknown",
-            (Serving::Up, Some(true)) => "up, protected",
-            (Serving::Up, Some(false)) => "up, not protected",
-            (other, _) => other.as_str(),
+        if self.is_stopped_indirectly {
+            return "stopped on purpose";
+        }
+        if !self.wanted {
+            return "disabled";
+        }
+        if self.serving != Serving::Up {
+            return self.serving.as_str();
+        }
+
+        match self.protected {
+            Some(true) if self.evidence.failover_tested == Some(false) => "up, failover untested",
+            Some(true) => "up, protected",
+            Some(false) => "up, not protected",
+            None if self.evidence.doubt.is_some() => "up, protection unknown",
+            None => Serving::Up.as_str(),
         }
     }
 }
 
-/// Whether the cluster would notice the failure of an instance on a node, as far as holds decide that.
+/// Whether monitors are allowed to run for an instance on a node: neither of them, nor the cluster, is in maintenance.
+/// This does not check that the resource has a monitor.
 pub fn is_monitored(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
     !(cluster[leaf].maintenance || cluster[node].maintenance || cluster.options.maintenance)
 }

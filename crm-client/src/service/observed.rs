@@ -1,4 +1,7 @@
-//! What the observers of the members have shared.
+//! What the observers on the members share with the cluster: each member's report, and the coordinator's bulletin.
+//!
+//! The *ledger* is the state that the coordinator's observer keeps between its runs, and of which every member has a
+//! copy. The *bulletin* is the part of the ledger that clients read.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use super::runs::Runs;
 
-/// A prediction with the digest of its inputs.
+/// A prediction of what the loss of each node would do to the services.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forecast {
+    /// A digest of the inputs. The prediction can be reused while that stays the same.
     pub(crate) inputs: u64,
     /// The prediction, or why there is none.
     pub(crate) result: Result<Protection, String>,
@@ -25,7 +29,7 @@ pub struct Bulletin {
     pub forecast: Option<Forecast>,
     /// Since when each service has had its outage, in seconds of the epoch. The CIB forgets that during a recovery.
     pub down_since: BTreeMap<String, i64>,
-    /// The same for the services that are not monitored.
+    /// Since when the state of each unmonitored service has been unknown, in seconds of the epoch.
     pub unknown_since: BTreeMap<String, i64>,
     /// When each primitive has last run on each node.
     pub runs: Runs,
@@ -33,10 +37,10 @@ pub struct Bulletin {
     pub undelivered: BTreeMap<String, String>,
 }
 
-/// See the module's description.
+/// The members' reports and the coordinator's bulletin.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
-    /// By member. One that has just joined, or runs release 0.3 or older, is missing.
+    /// The report of each member. A member that has just joined, or runs release 0.3 or older, is missing.
     pub reports: BTreeMap<String, NodeReport>,
     /// Empty for a user who may not read the whole CIB.
     pub bulletin: Bulletin,
@@ -44,19 +48,27 @@ pub struct Observed {
 
 impl From<&ObservationReply> for Observed {
     fn from(reply: &ObservationReply) -> Observed {
-        #[derive(Default, Deserialize)]
-        struct Ledger {
-            bulletin: Bulletin,
-        }
-        let reports = reply.reports.iter().map(|(node, data)| {
-            let unreadable = |error| NodeReport {
-                errors: vec![format!("its report cannot be read: {error}")],
-                outdated: Some("its report cannot be read".into()),
-                ..NodeReport::default()
-            };
-            (node.clone(), serde_json::from_slice(data).unwrap_or_else(unreadable))
-        });
-        let Ledger { bulletin } = serde_json::from_slice(&reply.ledger).unwrap_or_default();
-        Observed { reports: reports.collect(), bulletin }
+        let reports = reply.reports.iter().map(|(node, json)| (node.clone(), parse_report(json)));
+        Observed { reports: reports.collect(), bulletin: parse_bulletin(&reply.ledger) }
     }
+}
+
+/// An unreadable report is replaced by one that has only the error.
+fn parse_report(json: &[u8]) -> NodeReport {
+    serde_json::from_slice(json).unwrap_or_else(|error| NodeReport {
+        errors: vec![format!("its report cannot be read: {error}")],
+        outdated: Some("its report cannot be read".into()),
+        ..NodeReport::default()
+    })
+}
+
+/// The bulletin is empty if the ledger is missing or unreadable.
+fn parse_bulletin(ledger_json: &[u8]) -> Bulletin {
+    #[derive(Default, Deserialize)]
+    struct Ledger {
+        bulletin: Bulletin,
+    }
+
+    let ledger: Ledger = serde_json::from_slice(ledger_json).unwrap_or_default();
+    ledger.bulletin
 }

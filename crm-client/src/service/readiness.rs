@@ -1,4 +1,8 @@
 //! Compares the readiness checks of the members.
+//!
+//! Each member checks whether it has what a takeover would need, such as agents, files and users. Many results only
+//! have a meaning next to those of the other members: a file that no node has may be optional, but one that a single
+//! node lacks is not. The comparison yields defects, differences, and the evidence that is shown for a service.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +45,7 @@ pub struct CheckEvidence {
 }
 
 impl CheckEvidence {
-    /// A check that could not tell, because of a fault.
+    /// A check that is inconclusive because of a fault.
     fn unknown(node: &str, subject: String, reason: &str, checked_at: Option<i64>) -> Self {
         CheckEvidence {
             node: node.into(),
@@ -66,8 +70,23 @@ pub(crate) struct Defect<'a> {
 #[derive(Debug)]
 pub(crate) struct Difference<'a> {
     pub check: &'a Check,
-    /// Each node with its digest or version.
-    pub variants: Vec<(&'a str, &'a str)>,
+    /// One for each node that has it.
+    pub variants: Vec<Variant<'a>>,
+}
+
+/// What one node has found for the subject of a check.
+#[derive(Debug)]
+pub(crate) struct Variant<'a> {
+    pub node: &'a str,
+    /// A digest or a version.
+    pub digest: &'a str,
+}
+
+/// A check, and the node that has made it.
+#[derive(Clone, Copy)]
+struct NodeCheck<'a> {
+    node: &'a str,
+    check: &'a Check,
 }
 
 /// What follows from the checks of all members.
@@ -84,210 +103,269 @@ pub struct Readiness<'a> {
 impl<'a> Readiness<'a> {
     /// Compares the reports.
     pub fn new(cib: &'a Element, observed: &'a Observed) -> Readiness<'a> {
-        let mut by_subject: BTreeMap<(Need, &str), Vec<(&str, &Check)>> = BTreeMap::new();
+        let mut by_subject: BTreeMap<(Need, &str), Vec<NodeCheck<'a>>> = BTreeMap::new();
         for (node, report) in &observed.reports {
             for check in &report.checks {
-                by_subject.entry((check.need, &check.subject)).or_default().push((node, check));
+                let checks = by_subject.entry((check.need, &check.subject)).or_default();
+                checks.push(NodeCheck { node, check });
             }
         }
-        let mut all = Readiness {
+
+        let mut readiness = Readiness {
             defects: Vec::new(),
             differences: Vec::new(),
             cib,
             observed,
             evidence: OnceCell::new(),
         };
-        by_subject.values().for_each(|checks| all.compare(cib, checks));
-        all
+        for checks in by_subject.values() {
+            readiness.compare(checks);
+        }
+        readiness
     }
 
-    fn compare(&mut self, cib: &Element, checks: &[(&'a str, &'a Check)]) {
-        let present = |&(node, check): &(&'a str, &'a Check)| match &check.outcome {
-            Outcome::Present(digest) => Some((node, digest.as_str())),
-            Outcome::Absent(_) | Outcome::Missing(_) | Outcome::Failed(_) => None,
-        };
-        let variants: Vec<(&str, &str)> = checks.iter().filter_map(present).collect();
-        let differs = variants.iter().map(|it| it.1).collect::<BTreeSet<_>>().len() > 1;
-        let Some(&(_, first)) = checks.first() else { return };
+    /// Compares the results of all nodes for one subject, and adds the defects and the difference.
+    fn compare(&mut self, checks: &[NodeCheck<'a>]) {
+        let Some(&NodeCheck { check: first, .. }) = checks.first() else { return };
         if first.need == Need::DataFiles {
-            return self.compare_data_files(cib, checks);
+            self.compare_data_files(checks);
+            return;
         }
-        // The files on shared storage have the IDs of the node that has written them.
-        let owner = variants.iter().find(|it| {
-            differs && first.need == Need::Owner && runs_any(cib, it.0, &first.resources)
+
+        let variants = variants(checks);
+        let digests: BTreeSet<&str> = variants.iter().map(|variant| variant.digest).collect();
+        let differs = digests.len() > 1;
+
+        // The files on shared storage have the user and group IDs of the node that has written them. The IDs on the
+        // active node are therefore the correct ones.
+        let correct_owner = if differs && first.need == Need::Owner {
+            variants.iter().find(|variant| runs_any(self.cib, variant.node, &first.resources))
+        } else {
+            None
+        };
+
+        // The node that runs a resource skips what is on its shared storage. What it reports as missing is therefore
+        // not on that storage either.
+        let is_missing_on_active_node = checks.iter().any(|&NodeCheck { node, check }| {
+            matches!(check.outcome, Outcome::Missing(_))
+                && runs_any(self.cib, node, &check.resources)
         });
-        // The node that runs a resource skips what is on its shared storage.
-        let is_nowhere = checks.iter().any(|(node, it)| {
-            matches!(it.outcome, Outcome::Missing(_)) && runs_any(cib, node, &it.resources)
-        });
-        for &(node, check) in checks {
-            let reason = match (&check.outcome, owner) {
-                (Outcome::Failed(reason), _) => reason.clone(),
-                (Outcome::Absent(reason) | Outcome::Missing(reason), _)
-                    if is_nowhere || !variants.is_empty() =>
-                {
+        let is_absence_a_defect = is_missing_on_active_node || !variants.is_empty();
+
+        for &NodeCheck { node, check } in checks {
+            let reason = match &check.outcome {
+                Outcome::Failed(reason) => reason.clone(),
+                Outcome::Absent(reason) | Outcome::Missing(reason) if is_absence_a_defect => {
                     reason.clone()
                 }
-                (Outcome::Missing(reason), _) if self.is_unknown_to_active_node(check) => {
-                    reason.clone()
-                }
-                (Outcome::Present(ids), Some((active, right))) if ids != right => {
-                    format!("the user {} has {ids} there, but {right} on {active}", check.subject)
-                }
-                _ => continue,
+                Outcome::Missing(reason) if self.is_unknown_to_active_node(check) => reason.clone(),
+                Outcome::Absent(_) | Outcome::Missing(_) => continue,
+                Outcome::Present(ids) => match correct_owner {
+                    Some(correct) if ids != correct.digest => format!(
+                        "the user {} has {ids} there, but {} on {}",
+                        check.subject, correct.digest, correct.node
+                    ),
+                    _ => continue,
+                },
             };
             self.defects.push(Defect { node, check, reason });
         }
-        if differs && owner.is_none() {
+
+        if differs && correct_owner.is_none() {
             self.differences.push(Difference { check: first, variants });
         }
     }
 
-    /// Whether a node runs a resource without needing what another node lacks for it, as when their units differ.
+    /// Whether a node runs one of the check's resources without needing the check's subject at all. That happens when
+    /// the nodes have different systemd units, for example.
     fn is_unknown_to_active_node(&self, check: &Check) -> bool {
         self.observed.reports.iter().any(|(node, report)| {
-            let checked = report.checks.iter().map(|own| (own.need, &own.subject));
-            let skipped = report.unchecked.iter().map(|own| (own.need, &own.subject));
-            let knows_subject =
-                checked.chain(skipped).any(|key| key == (check.need, &check.subject));
-
-            let names_resource =
-                |own: &Check| own.resources.iter().any(|id| check.resources.contains(id));
-            let is_comparable =
-                report.checked_at.is_some() && report.checks.iter().any(names_resource);
-            is_comparable && !knows_subject && runs_any(self.cib, node, &check.resources)
+            is_comparable(report, check)
+                && !mentions_subject(report, check)
+                && runs_any(self.cib, node, &check.resources)
         })
     }
 
     /// A node can take a database over only if it finds the files that the active node writes.
-    fn compare_data_files(&mut self, cib: &Element, checks: &[(&'a str, &'a Check)]) {
-        let active = checks.iter().find(|(node, check)| runs_any(cib, node, &check.resources));
-        let active = active.map(|(node, check)| (node, &check.outcome));
+    fn compare_data_files(&mut self, checks: &[NodeCheck<'a>]) {
+        let active = checks
+            .iter()
+            .find(|candidate| runs_any(self.cib, candidate.node, &candidate.check.resources));
 
-        for &(node, check) in checks {
-            let reason = match (&check.outcome, active) {
-                (Outcome::Failed(reason), _) => reason.clone(),
-                (_, Some((active, Outcome::Failed(reason)))) => format!("on {active}, {reason}"),
-                (Outcome::Present(own), Some((active, Outcome::Present(used)))) if own != used => {
-                    format!("the server has {own} there, but {used} on {active}")
-                }
-                _ => continue,
-            };
-            self.defects.push(Defect { node, check, reason });
+        for &NodeCheck { node, check } in checks {
+            if let Some(reason) = data_files_defect(check, active) {
+                self.defects.push(Defect { node, check, reason });
+            }
         }
+    }
+}
+
+/// What each node that has the subject has found.
+fn variants<'a>(checks: &[NodeCheck<'a>]) -> Vec<Variant<'a>> {
+    let mut variants = Vec::new();
+    for &NodeCheck { node, check } in checks {
+        if let Outcome::Present(digest) = &check.outcome {
+            variants.push(Variant { node, digest });
+        }
+    }
+    variants
+}
+
+/// Whether a report has results for a resource of `check`, and is from a release that also lists the skipped checks.
+fn is_comparable(report: &NodeReport, check: &Check) -> bool {
+    let mut checked_resources = report.checks.iter().flat_map(|own| &own.resources);
+    report.checked_at.is_some() && checked_resources.any(|id| check.resources.contains(id))
+}
+
+/// Whether a report lists the subject of `check`, as checked or as skipped.
+fn mentions_subject(report: &NodeReport, check: &Check) -> bool {
+    let checked = report.checks.iter().map(|own| (own.need, &own.subject));
+    let skipped = report.unchecked.iter().map(|own| (own.need, &own.subject));
+    checked.chain(skipped).any(|key| key == (check.need, &check.subject))
+}
+
+/// Why the node that made `check` could not take the database over from the `active` node.
+fn data_files_defect(check: &Check, active: Option<&NodeCheck<'_>>) -> Option<String> {
+    if let Outcome::Failed(reason) = &check.outcome {
+        return Some(reason.clone());
+    }
+
+    let active = active?;
+    match (&check.outcome, &active.check.outcome) {
+        (_, Outcome::Failed(reason)) => Some(format!("on {}, {reason}", active.node)),
+        (Outcome::Present(own), Outcome::Present(used)) if own != used => {
+            Some(format!("the server has {own} there, but {used} on {}", active.node))
+        }
+        _ => None,
     }
 }
 
 impl<'a> Readiness<'a> {
     /// The checks of these resources on these nodes, sorted by node. IDs of groups and clones are ignored.
     ///
-    /// A node without a current report has one entry that could not tell, and only the failures of its last report.
+    /// A node without a current report has one inconclusive entry, and only the failures of its last report.
     pub fn evidence(&self, nodes: &[&str], resources: &[String]) -> Vec<CheckEvidence> {
         let by_primitive = self.evidence.get_or_init(|| self.evidence_by_primitive());
-        let primitives = resources.iter().filter_map(|id| by_primitive.get_key_value(id.as_str()));
 
-        let mut all = BTreeSet::new();
+        let mut evidence = BTreeSet::new();
         for &node in nodes {
-            let report = self.observed.reports.get(node);
-            let gap = self.gap(node, report);
+            let gap = self.report_gap(node);
 
-            for (id, checks) in primitives.clone() {
-                let mut own = checks.iter().filter(|check| check.node == node).peekable();
-                if own.peek().is_none() && gap.is_none() {
+            for id in resources {
+                let Some(checks) = by_primitive.get(id.as_str()) else { continue };
+
+                let is_checked = checks.iter().any(|check| check.node == node);
+                if is_checked {
+                    evidence.extend(checks.iter().filter(|check| check.node == node).cloned());
+                } else if gap.is_none() {
                     let subject = describe(Need::Resource, id);
-                    all.insert(CheckEvidence::unknown(
-                        node,
-                        subject,
-                        "it has not been checked yet",
-                        None,
-                    ));
+                    let reason = "it has not been checked yet";
+                    evidence.insert(CheckEvidence::unknown(node, subject, reason, None));
                 }
-                all.extend(own.cloned());
             }
-            all.extend(gap);
+
+            if let Some(gap) = gap {
+                evidence.insert(gap);
+            }
         }
-        all.into_iter().collect()
+        evidence.into_iter().collect()
     }
 
-    /// Why the report of a node does not tell what it has checked, and when.
-    fn gap(&self, node: &str, report: Option<&NodeReport>) -> Option<CheckEvidence> {
+    /// An inconclusive entry for a whole node, if its report is missing, outdated or incomplete.
+    fn report_gap(&self, node: &str) -> Option<CheckEvidence> {
+        let report = self.observed.reports.get(node);
         let checked_at = report.and_then(|report| report.checked_at);
         let unknown = |reason| CheckEvidence::unknown(node, "the node".into(), reason, checked_at);
         let expected = |reason| CheckEvidence { is_expected: true, ..unknown(reason) };
 
-        match report {
-            None if status::node_named(self.cib, node)
-                .and_then(|state| state.remote())
-                .is_some() =>
-            {
-                Some(expected("remote nodes are not checked"))
+        let Some(report) = report else {
+            let state = status::node_named(self.cib, node);
+            if state.is_some_and(|state| state.remote().is_some()) {
+                return Some(expected("remote nodes are not checked"));
             }
-            None => Some(unknown("it has not reported any checks")),
-            Some(NodeReport { outdated: Some(reason), .. }) => Some(unknown(reason)),
-            Some(NodeReport { checked_at: None, errors, .. }) => Some(match errors.first() {
-                Some(error) => unknown(error),
-                None => expected("its release does not report which checks it has skipped"),
-            }),
-            Some(_) => None,
+            return Some(unknown("it has not reported any checks"));
+        };
+
+        if let Some(reason) = &report.outdated {
+            return Some(unknown(reason));
+        }
+        if checked_at.is_some() {
+            return None;
+        }
+        match report.errors.first() {
+            Some(error) => Some(unknown(error)),
+            None => Some(expected("its release does not report which checks it has skipped")),
         }
     }
 
+    /// The evidence from all nodes for each configured primitive.
     fn evidence_by_primitive(&self) -> BTreeMap<&'a str, Vec<CheckEvidence>> {
         let resources = self.cib.at(&["configuration", "resources"]).into_iter();
         let primitives = resources
             .flat_map(Element::descendants)
             .filter(|element| element.name() == "primitive");
-        let mut all: BTreeMap<&str, Vec<CheckEvidence>> =
+        let mut by_primitive: BTreeMap<&str, Vec<CheckEvidence>> =
             primitives.filter_map(Element::id).map(|id| (id, Vec::new())).collect();
-        let mut add = |ids: &[String], evidence: CheckEvidence| {
-            for id in ids {
-                if let Some(list) = all.get_mut(id.as_str()) {
-                    list.push(evidence.clone());
-                }
-            }
-        };
 
-        let defects: BTreeMap<_, _> = self
-            .defects
-            .iter()
-            .map(|defect| {
-                ((defect.node, defect.check.need, defect.check.subject.as_str()), &defect.reason)
-            })
-            .collect();
+        let mut defect_reasons = BTreeMap::new();
+        for Defect { node, check, reason } in &self.defects {
+            defect_reasons.insert((*node, check.need, check.subject.as_str()), reason);
+        }
+
         for (node, report) in &self.observed.reports {
             let is_current = report.outdated.is_none();
 
             for check in &report.checks {
-                let defect = defects.get(&(node.as_str(), check.need, check.subject.as_str()));
-                let (result, reason) = match (defect, &check.outcome) {
-                    (Some(&reason), _) | (None, Outcome::Failed(reason)) => {
-                        (CheckResult::Failed, Some(reason))
-                    }
-                    _ if !is_current => continue,
-                    (None, Outcome::Present(_)) => (CheckResult::Passed, None),
-                    (None, Outcome::Absent(reason) | Outcome::Missing(reason)) => {
-                        (CheckResult::CouldNotTell, Some(reason))
-                    }
-                };
-                let evidence = CheckEvidence {
-                    node: node.clone(),
-                    subject: describe(check.need, &check.subject),
-                    result,
-                    reason: reason.cloned(),
-                    is_expected: result == CheckResult::CouldNotTell && self.may_be_absent(check),
-                    checked_at: report.checked_at,
-                };
-                add(&check.resources, evidence);
+                let key = (node.as_str(), check.need, check.subject.as_str());
+                let defect_reason = defect_reasons.get(&key).copied();
+                let evidence = self.evidence_of(node, report, check, defect_reason);
+
+                // Of an outdated report, only the failures count.
+                if is_current || evidence.result == CheckResult::Failed {
+                    add_evidence(&mut by_primitive, &check.resources, &evidence);
+                }
             }
 
-            for check in report.unchecked.iter().filter(|_| is_current) {
-                let subject = describe(check.need, &check.subject);
-                let unknown =
-                    CheckEvidence::unknown(node, subject, &check.reason, report.checked_at);
-                add(&check.resources, CheckEvidence { is_expected: check.is_expected, ..unknown });
+            if is_current {
+                for skipped in &report.unchecked {
+                    let subject = describe(skipped.need, &skipped.subject);
+                    let evidence = CheckEvidence {
+                        is_expected: skipped.is_expected,
+                        ..CheckEvidence::unknown(node, subject, &skipped.reason, report.checked_at)
+                    };
+                    add_evidence(&mut by_primitive, &skipped.resources, &evidence);
+                }
             }
         }
-        all
+        by_primitive
+    }
+
+    /// The evidence from one check. `defect_reason` is set if the comparison of the nodes has made it a defect.
+    fn evidence_of(
+        &self,
+        node: &str,
+        report: &NodeReport,
+        check: &Check,
+        defect_reason: Option<&String>,
+    ) -> CheckEvidence {
+        let (result, reason) = match (defect_reason, &check.outcome) {
+            (Some(reason), _) | (None, Outcome::Failed(reason)) => {
+                (CheckResult::Failed, Some(reason))
+            }
+            (None, Outcome::Present(_)) => (CheckResult::Passed, None),
+            (None, Outcome::Absent(reason) | Outcome::Missing(reason)) => {
+                (CheckResult::CouldNotTell, Some(reason))
+            }
+        };
+
+        CheckEvidence {
+            node: node.into(),
+            subject: describe(check.need, &check.subject),
+            result,
+            reason: reason.cloned(),
+            is_expected: result == CheckResult::CouldNotTell && self.may_be_absent(check),
+            checked_at: report.checked_at,
+        }
     }
 
     /// Whether something that no node has found is optional, or is on storage that the active node does not check.
@@ -295,10 +373,24 @@ impl<'a> Readiness<'a> {
         if matches!(check.outcome, Outcome::Absent(_)) {
             return check.need != Need::Test;
         }
+
         let mut skipped = self.observed.reports.values().flat_map(|report| &report.unchecked);
         skipped.any(|other| {
             other.is_expected && other.need == check.need && other.subject == check.subject
         })
+    }
+}
+
+/// Adds `evidence` for each of `resources` that is a configured primitive.
+fn add_evidence(
+    by_primitive: &mut BTreeMap<&str, Vec<CheckEvidence>>,
+    resources: &[String],
+    evidence: &CheckEvidence,
+) {
+    for id in resources {
+        if let Some(checks) = by_primitive.get_mut(id.as_str()) {
+            checks.push(evidence.clone());
+        }
     }
 }
 
@@ -323,15 +415,23 @@ fn describe(need: Need, subject: &str) -> String {
     }
 }
 
+/// Whether one of `resources` is active on a node, according to its operation history.
 fn runs_any(cib: &Element, node: &str, resources: &[String]) -> bool {
     let mut histories =
         status::node_named(cib, node).into_iter().flat_map(|state| state.resources());
-    histories.any(|it| it.activity().is_some() && resources.iter().any(|id| id == base(it.id())))
+    histories.any(|history| {
+        history.activity().is_some() && resources.iter().any(|id| id == base(history.id()))
+    })
 }
 
 impl Defect<'_> {
+    /// What the administrator should do about it.
     pub(crate) fn remedy(&self) -> String {
+        const MOVE_DATA_FILES: &str = "stop the database, move these files to the volume, and set the same paths on all nodes";
+
         let node = self.node;
+        let subject = &self.check.subject;
+
         match self.check.need {
             Need::Agent | Need::Program | Need::Alert => format!("install or repair it on {node}"),
             Need::File if matches!(self.check.outcome, Outcome::Failed(_)) => {
@@ -347,14 +447,15 @@ impl Defect<'_> {
             Need::Interface => {
                 format!("check the interface, the cable and the switch port of {node}")
             }
-            Need::DataFiles => "stop the database, move these files to the volume, and set the same paths on all nodes".into(),
-            Need::Import => format!(
-                "run '{}' on {node}, or rename the file if it is no longer used",
-                self.check.subject
-            ),
+            Need::DataFiles => MOVE_DATA_FILES.into(),
+            Need::Import => {
+                format!("run '{subject}' on {node}, or rename the file if it is no longer used")
+            }
             Need::Secret => "set the secret again".into(),
-            Need::Test => format!("run '{}' on {node}, and correct what it reports", self.check.subject),
-            Need::Disk | Need::Directory | Need::Resource | Need::Other => format!("correct that on {node}"),
+            Need::Test => format!("run '{subject}' on {node}, and correct what it reports"),
+            Need::Disk | Need::Directory | Need::Resource | Need::Other => {
+                format!("correct that on {node}")
+            }
         }
     }
 }

@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::describe::agent_name;
 
-/// The most records, which keeps the ledger below its size limit.
+/// The maximum number of records, which keeps the ledger below its size limit.
 const MAX_RUNS: usize = 4000;
 /// The exit codes of a monitor whose resource works, but is degraded.
-const DEGRADED: [i32; 2] = [190, 191];
+const DEGRADED_EXIT_CODES: [i32; 2] = [190, 191];
 
 /// What is known of one primitive on one node. Times are milliseconds of the epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,8 @@ const DEGRADED: [i32; 2] = [190, 191];
 pub(crate) struct Run {
     /// The [`definition`] with which it ran.
     pub definition: String,
-    /// When it was last known to run. This is not renewed while it keeps running, so that an idle cluster writes nothing.
+    /// When it was last known to run. This is not renewed while it keeps running, so that an idle cluster writes
+    /// nothing.
     pub ran_ms: Option<u64>,
     /// When a later attempt to run it has failed.
     pub failed_ms: Option<u64>,
@@ -37,8 +38,11 @@ pub struct Runs(BTreeMap<String, BTreeMap<String, Run>>);
 
 /// What an event means for a run.
 enum Step {
+    /// The primitive was started or, if it is promotable, promoted.
     Began,
+    /// It was stopped or demoted, or its node was lost.
     Ended,
+    /// An attempt to run it has failed.
     Failed,
 }
 
@@ -50,8 +54,8 @@ impl Runs {
         self.0.get(primitive)?.get(node)
     }
 
-    /// Adds the runs that `events` show, however short they were, and those that are going on. An event may be passed
-    /// repeatedly. `cluster` must have been read after the events.
+    /// Adds the runs that `events` show, however short they were, and those that are in progress. An event may be
+    /// passed repeatedly. `cluster` must have been read after the events.
     pub fn update(&mut self, cluster: &Cluster, events: &[Event], is_idle: bool, now_ms: u64) {
         let tops = cluster.top.iter().filter(|&&top| !cluster[top].orphan);
         let leaves: Vec<RscIx> =
@@ -59,26 +63,34 @@ impl Runs {
         let by_id: BTreeMap<&str, RscIx> =
             leaves.iter().map(|&leaf| (&*cluster[leaf].xml_id, leaf)).collect();
 
-        self.0.retain(|id, nodes| {
-            nodes.retain(|node, _| cluster.node_named(node).is_some());
-            by_id.contains_key(id.as_str()) && !nodes.is_empty()
-        });
-        let room = MAX_RUNS.saturating_sub(self.0.values().map(BTreeMap::len).sum());
+        self.forget_deleted(cluster, &by_id);
+
+        let record_count: usize = self.0.values().map(BTreeMap::len).sum();
+        let room = MAX_RUNS.saturating_sub(record_count);
         let mut recorder = Recorder { runs: self, cluster, room };
 
         for event in events {
             recorder.add_event(event, &by_id);
         }
 
-        // Otherwise a restart with a new definition may be outstanding.
+        // While the cluster is busy, a resource may still run with its old definition, and be about to be restarted.
         if is_idle {
             for &leaf in leaves.iter().filter(|&&leaf| cluster[leaf].managed) {
                 recorder.add_current(leaf, now_ms);
             }
         }
     }
+
+    /// Drops the records of primitives and nodes that are no longer configured.
+    fn forget_deleted(&mut self, cluster: &Cluster, by_id: &BTreeMap<&str, RscIx>) {
+        self.0.retain(|id, nodes| {
+            nodes.retain(|node, _| cluster.node_named(node).is_some());
+            by_id.contains_key(id.as_str()) && !nodes.is_empty()
+        });
+    }
 }
 
+/// Adds and updates records, up to [`MAX_RUNS`].
 struct Recorder<'a> {
     runs: &'a mut Runs,
     cluster: &'a Cluster,
@@ -87,6 +99,7 @@ struct Recorder<'a> {
 }
 
 impl Recorder<'_> {
+    /// Records the loss of a node, or the result of an operation. Other events are ignored.
     fn add_event(&mut self, event: &Event, by_id: &BTreeMap<&str, RscIx>) {
         let Some(node) = self.cluster.node_named(&event.node) else { return };
 
@@ -107,7 +120,10 @@ impl Recorder<'_> {
 
     fn add_step(&mut self, leaf: RscIx, node: NodeIx, step: &Step, time_ms: u64) {
         let known = self.known(leaf, node);
-        if known.ran_ms.max(known.failed_ms) >= Some(time_ms) {
+
+        // The same events are passed again in later updates.
+        let last_recorded_ms = known.ran_ms.max(known.failed_ms);
+        if last_recorded_ms.is_some_and(|recorded_ms| recorded_ms >= time_ms) {
             return;
         }
 
@@ -125,6 +141,7 @@ impl Recorder<'_> {
         self.store(leaf, node, run);
     }
 
+    /// Records where an instance is running, unless the record already shows a run with the current definition.
     fn add_current(&mut self, leaf: RscIx, now_ms: u64) {
         let cluster = self.cluster;
         for &node in cluster[leaf].active_on.iter().filter(|&&node| runs_on(cluster, leaf, node)) {
@@ -137,41 +154,58 @@ impl Recorder<'_> {
         }
     }
 
+    /// The existing record, or an empty one.
     fn known(&self, leaf: RscIx, node: NodeIx) -> Run {
         let run = self.runs.get(&self.cluster[leaf].xml_id, &self.cluster[node].name);
         run.cloned().unwrap_or_default()
     }
 
+    /// Replaces a record. A new one is dropped if there is no room for it.
     fn store(&mut self, leaf: RscIx, node: NodeIx, run: Run) {
         let id = &*self.cluster[leaf].xml_id;
         let node = &*self.cluster[node].name;
 
         if self.runs.get(id, node).is_none() {
-            let Some(room) = self.room.checked_sub(1) else { return };
-            self.room = room;
+            if self.room == 0 {
+                return;
+            }
+            self.room -= 1;
         }
+
         self.runs.0.entry(id.into()).or_default().insert(node.into(), run);
     }
 }
 
+/// What the result of an operation means for the run of its primitive, if anything.
 fn step_of(result: &Event, is_promotable: bool) -> Option<Step> {
     // Only the first run of a recurring monitor has a cause. If it fails, the start has merely seemed to succeed.
     let is_first_monitor = result.interval_ms > 0 && !result.causes.is_empty();
-    let is_degraded = result.exit_code.is_some_and(|code| DEGRADED.contains(&code));
+    let is_degraded = result.exit_code.is_some_and(|code| DEGRADED_EXIT_CODES.contains(&code));
 
-    match (result.action.as_str(), result.failed, is_promotable) {
-        ("start" | "promote", true, _) => Some(Step::Failed),
-        ("monitor", true, _) if is_first_monitor && !is_degraded => Some(Step::Failed),
-        ("start" | "migrate_from", false, false) | ("promote", false, true) => Some(Step::Began),
-        ("stop" | "migrate_to", false, false) | ("demote", false, true) => Some(Step::Ended),
+    let action = result.action.as_str();
+    if result.failed {
+        return match action {
+            "start" | "promote" => Some(Step::Failed),
+            "monitor" if is_first_monitor && !is_degraded => Some(Step::Failed),
+            _ => None,
+        };
+    }
+
+    match action {
+        "promote" if is_promotable => Some(Step::Began),
+        "demote" if is_promotable => Some(Step::Ended),
+        "start" | "migrate_from" if !is_promotable => Some(Step::Began),
+        "stop" | "migrate_to" if !is_promotable => Some(Step::Ended),
         _ => None,
     }
 }
 
+/// Whether the last non-recurring operation of a primitive on a node used the agent and parameters that are configured.
+///
 /// An event does not contain the parameters of its operation, but the history of its node has their digest.
 fn has_used_current_parameters(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
     let resource = &cluster[leaf];
-    let current = recorded(&cluster.params(leaf, Some(node)), 0, None, &[]).digest;
+    let current_digest = recorded(&cluster.params(leaf, Some(node)), 0, None, &[]).digest;
 
     let histories = cluster.histories.iter().filter(|history| {
         history.node == node
@@ -180,18 +214,20 @@ fn has_used_current_parameters(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> 
     });
     let operations = histories.flat_map(|history| &history.ops).filter(|op| op.interval == 0);
     let last = operations.max_by_key(|op| op.call);
-    last.is_some_and(|op| op.digest.as_deref() == Some(current.as_str()))
+
+    last.is_some_and(|op| op.digest.as_deref() == Some(current_digest.as_str()))
 }
 
-/// A digest of what decides whether a primitive starts on a node: its agent, its parameters, and whether it is promotable.
+/// A digest of what decides whether a primitive starts on a node: its agent, its parameters, and whether it is
+/// promotable.
 pub(crate) fn definition(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> String {
-    let mut all = cluster.params(leaf, Some(node));
-    all.set("#agent", agent_name(&cluster[leaf].agent));
-    all.set("#promotable", is_promotable(cluster, leaf).to_string());
-    digest(&all)
+    let mut inputs = cluster.params(leaf, Some(node));
+    inputs.set("#agent", agent_name(&cluster[leaf].agent));
+    inputs.set("#promotable", is_promotable(cluster, leaf).to_string());
+    digest(&inputs)
 }
 
-/// Whether an instance works on a node now, in the role that counts.
+/// Whether an instance works on a node. An instance of a promotable primitive also has to be promoted.
 pub(crate) fn runs_on(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
     let resource = &cluster[leaf];
     let has_role = resource.role == Role::Promoted || !is_promotable(cluster, leaf);
@@ -204,6 +240,10 @@ pub(crate) fn runs_on(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
 /// Whether a primitive belongs to a clone or bundle that has promoted instances.
 pub(crate) fn is_promotable(cluster: &Cluster, leaf: RscIx) -> bool {
     let top = &cluster[cluster.top_of(leaf)];
-    let limit = top.clone_data().filter(|clone| clone.promotable).map(|clone| clone.promoted_max);
-    limit.or(top.bundle_data().map(|bundle| bundle.promoted_max)) > Some(0)
+    if let Some(clone) = top.clone_data()
+        && clone.promotable
+    {
+        return clone.promoted_max > 0;
+    }
+    top.bundle_data().is_some_and(|bundle| bundle.promoted_max > 0)
 }

@@ -1,7 +1,13 @@
-//! Since when a resource is in its state, from the operation histories in the CIB: the same answer
-//! on every node, and kept nowhere else.
+//! Since when a resource has been in its current state.
+//!
+//! The time is derived from the operation histories in the CIB, so it is the same on every node, and needs no storage.
 
 use crm_core::scheduler::model::{HistoryOp, Record, Task};
+
+// The OCF exit codes that indicate a state.
+const OCF_SUCCESS: i32 = 0;
+const OCF_NOT_RUNNING: i32 = 7;
+const OCF_RUNNING_PROMOTED: i32 = 8;
 
 /// What brought a resource into its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,7 +22,7 @@ pub enum Cause {
     Promoted,
     /// A demotion.
     Demoted,
-    /// A probe found it running: it is older than that.
+    /// A probe found it running, so it was started at some earlier time.
     Found,
 }
 
@@ -25,28 +31,29 @@ pub enum Cause {
 pub struct Since {
     /// When, in seconds of the epoch.
     pub at_s: i64,
-    /// By what.
+    /// The operation that caused it.
     pub cause: Cause,
 }
 
 /// Since when a resource is in its state on the node that has this history; none if nothing is known.
 pub fn of(history: &Record) -> Option<Since> {
-    // Numbers of calls grow with time and never jump as clocks do.
+    // The latest change is chosen by call ID, which only grows, whereas the clock can jump.
     let changes = history.ops.iter().filter_map(|op| Some((op.call, change(op)?)));
-    changes.max_by_key(|(call, _)| *call).map(|(_, since)| since)
+    let (_, latest) = changes.max_by_key(|(call, _)| *call)?;
+    Some(latest)
 }
 
-/// The change that an entry of the history stands for.
+/// The change that an entry of the history stands for. Failures and recurring monitors are not changes.
 fn change(op: &HistoryOp) -> Option<Since> {
     let cause = match (op.task.as_ref()?, op.rc) {
-        (Task::Start, 0) => Cause::Started,
-        (Task::Stop, 0) => Cause::Stopped,
-        (Task::Promote, 0) => Cause::Promoted,
-        (Task::Demote, 0) => Cause::Demoted,
-        (Task::MigrateFrom, 0) => Cause::Migrated,
-        (Task::MigrateTo, 0) => Cause::Stopped,
-        (Task::Monitor, 0 | 8) if op.is_probe() => Cause::Found,
-        (Task::Monitor, 7) if op.is_probe() => Cause::Stopped,
+        (Task::Start, OCF_SUCCESS) => Cause::Started,
+        (Task::Stop, OCF_SUCCESS) => Cause::Stopped,
+        (Task::Promote, OCF_SUCCESS) => Cause::Promoted,
+        (Task::Demote, OCF_SUCCESS) => Cause::Demoted,
+        (Task::MigrateFrom, OCF_SUCCESS) => Cause::Migrated,
+        (Task::MigrateTo, OCF_SUCCESS) => Cause::Stopped,
+        (Task::Monitor, OCF_SUCCESS | OCF_RUNNING_PROMOTED) if op.is_probe() => Cause::Found,
+        (Task::Monitor, OCF_NOT_RUNNING) if op.is_probe() => Cause::Stopped,
         _ => return None,
     };
     Some(Since { at_s: op.last_change?, cause })

@@ -1,4 +1,4 @@
-//! The health check: an assessment, completed with what the members have to be asked for.
+//! The health check: an assessment, completed with the replies to queries that are sent to every member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,8 +14,27 @@ pub struct Examination {
     pub assessment: Assessment,
     /// The [advice](super::advice) that follows from the members' replies.
     pub advice: Vec<Problem>,
-    /// What is worth knowing, and is no problem.
+    /// Information for the user that is not a problem.
     pub notes: Vec<String>,
+}
+
+/// One check, and the nodes on which it could not be made.
+struct Gap {
+    /// What should have been checked, in words.
+    check: &'static str,
+    silent: Silent,
+}
+
+/// The checks that could not be made, and the reason for the first of them.
+struct Unchecked<'a> {
+    checks: Vec<&'static str>,
+    reason: &'a str,
+}
+
+impl<'a> Unchecked<'a> {
+    fn because(reason: &'a str) -> Self {
+        Unchecked { checks: Vec::new(), reason }
+    }
 }
 
 impl Examination {
@@ -35,19 +54,20 @@ impl Examination {
 
         let has_all_units = units.silent.is_empty();
         let mut gaps = [
-            ("the requirements for a takeover", without_readiness),
-            ("the systemd units", units.silent),
-            ("the resource agents", agents.silent),
+            Gap { check: "the requirements for a takeover", silent: without_readiness },
+            Gap { check: "the systemd units", silent: units.silent },
+            Gap { check: "the resource agents", silent: agents.silent },
         ];
-        if gaps.iter().any(|(_, silent)| !silent.is_empty())
+        if gaps.iter().any(|gap| !gap.silent.is_empty())
             && let Ok(state) = access.state(None)
         {
-            gaps = gaps.map(|(what, silent)| (what, excuse_older_releases(silent, &state)));
+            gaps = gaps.map(|gap| Gap { silent: excuse_older_releases(gap.silent, &state), ..gap });
         }
+
         let mut notes = units.notes;
         let unchecked = report_gaps(&assessment, &gaps, &mut notes);
 
-        // The replies are newer than the members' regular reports.
+        // The replies are newer than the members' regular reports, and replace them if all members have replied.
         if has_all_units {
             assessment.problems.retain(|problem| problem.code != Code::UnitEnabled);
         }
@@ -58,8 +78,8 @@ impl Examination {
     }
 }
 
-/// The problems with units and agents that an assessment lacks, because the members have to be asked for them. None if
-/// one has failed to answer.
+/// Queries the members about their units and agents, and returns the problems that the assessment does not have yet.
+/// Returns `None` if a member that supports the queries has not answered.
 pub fn survey_members(assessment: &Assessment, access: &mut dyn Access) -> Option<Vec<Problem>> {
     let units = units::survey(assessment, access);
     let agents = agents::survey(assessment, access);
@@ -76,27 +96,28 @@ pub fn survey_members(assessment: &Assessment, access: &mut dyn Access) -> Optio
     Some(problems)
 }
 
-/// One problem for each node that has failed to answer, and one for all that the user may not ask. A node that does not
-/// have a check gets a note.
-fn report_gaps(
-    assessment: &Assessment,
-    gaps: &[(&str, Silent)],
-    notes: &mut Vec<String>,
-) -> Vec<Problem> {
-    let mut failed: BTreeMap<&str, (Vec<&str>, &str)> = BTreeMap::new();
-    let mut denied: Option<(Vec<&str>, &str)> = None;
-    for (what, silent) in gaps {
+/// Returns one problem for each node that has failed to answer, and one for all checks that the user may not make. A
+/// node whose release lacks a check only gets an entry in `notes`.
+fn report_gaps(assessment: &Assessment, gaps: &[Gap], notes: &mut Vec<String>) -> Vec<Problem> {
+    let mut failed: BTreeMap<&str, Unchecked<'_>> = BTreeMap::new();
+    let mut denied: Option<Unchecked<'_>> = None;
+
+    for Gap { check, silent } in gaps {
         for (silence, nodes) in silent {
             match silence {
-                Silence::Denied(why) => denied.get_or_insert((Vec::new(), why)).0.push(what),
-                Silence::Failed(why) => {
+                Silence::Denied(reason) => {
+                    let unchecked = denied.get_or_insert(Unchecked::because(reason));
+                    unchecked.checks.push(check);
+                }
+                Silence::Failed(reason) => {
                     for node in nodes {
-                        failed.entry(node).or_insert((Vec::new(), why)).0.push(what);
+                        let unchecked = failed.entry(node).or_insert(Unchecked::because(reason));
+                        unchecked.checks.push(check);
                     }
                 }
-                Silence::Unsupported(why) => {
+                Silence::Unsupported(reason) => {
                     let nodes = node_list(nodes.iter().map(String::as_str), ", ");
-                    notes.push(format!("{what} on {nodes} were not checked: {why}"));
+                    notes.push(format!("{check} on {nodes} were not checked: {reason}"));
                 }
             }
         }
@@ -107,15 +128,16 @@ fn report_gaps(
     failed.retain(|node, _| online.contains(node));
 
     let mut problems = Vec::new();
-    for (node, (checks, why)) in failed {
-        let text = format!("{} on {node} were not checked: {why}", checks.join(" and "));
+    for (node, Unchecked { checks, reason }) in failed {
+        let text = format!("{} on {node} were not checked: {reason}", checks.join(" and "));
         let help = format!(
             "look for a hanging mount or an overload on {node}; 'crm corosync log' there shows the daemon's log"
         );
         problems.push(Problem::new(Code::NodeNotChecked, node, text, help));
     }
-    if let Some((checks, why)) = denied {
-        let text = format!("{} were not checked: {why}", checks.join(" and "));
+
+    if let Some(Unchecked { checks, reason }) = denied {
+        let text = format!("{} were not checked: {reason}", checks.join(" and "));
         let help =
             "run the check on a member, as a user in the group haclient who may read the whole CIB";
         problems.push(Problem::new(Code::ChecksNotPermitted, "", text, help));

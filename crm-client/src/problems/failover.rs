@@ -1,4 +1,4 @@
-//! Two-node clusters that will not fail over, or will not start again after a reboot.
+//! Advice for two-node clusters that will not fail over, or will not start their services again after a reboot.
 
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
@@ -7,58 +7,71 @@ use crm_messaging::config::ClusterConf;
 
 use super::Daemon;
 
+/// The remedy that applies to every pair.
 const WITNESS: &str = "add a witness (a quorum device) or a third node";
 
-/// Says why the loss of one node will stop the services until an administrator acts, and what the choices are.
+/// Explains why the loss of one node will stop the services until an administrator acts, and what the choices are.
 /// That may be intended, so it is not a problem that fails a health check.
 pub fn failover_advice(cib: &Element, daemon: &Daemon) -> Option<String> {
     let members = &daemon.state()?.members;
     if members.len() != 2 || daemon.manages_nothing() {
         return None;
     }
+
+    // The local cluster.conf is irrelevant if the socket leads to another cluster.
     let conf = ClusterConf::parse("cluster.conf", &daemon.conf).ok()?;
-    // The file of this machine says nothing about another cluster that the socket leads to.
-    let is_own = conf.nodes.iter().all(|node| members.iter().any(|m| m.name == node.name));
+    let describes_this_cluster =
+        conf.nodes.iter().all(|node| members.iter().any(|member| member.name == node.name));
+    if !describes_this_cluster {
+        return None;
+    }
+
     match members.iter().find(|member| !member.online) {
-        _ if !is_own => None,
         None => for_pair(cib, &conf),
         Some(peer) => for_last_node(cib, &conf, &peer.name),
     }
 }
 
-/// `wait_for_all` applies again after a reboot, also to the node that has continued alone.
+/// The advice while `peer` is offline. `wait_for_all` applies again after a reboot, even to the node that has continued
+/// alone.
 fn for_last_node(cib: &Element, conf: &ClusterConf, peer: &str) -> Option<String> {
     let standing = status::node_named(cib, peer).and_then(NodeState::standing);
-    let is_down = standing == Some(Standing::Left);
-    let waits = conf.quorum.wait_for_all && !Properties::in_force(cib).ignores_quorum();
-    (is_down && waits).then(|| {
-        format!(
-            "while {peer} is offline, the other node starts no services after a reboot, and waits for 'crm cluster \
-             continue'"
-        )
-    })
+    let has_peer_left = standing == Some(Standing::Left);
+    let would_wait = conf.quorum.wait_for_all && !Properties::in_force(cib).ignores_quorum();
+    if !has_peer_left || !would_wait {
+        return None;
+    }
+
+    Some(format!(
+        "while {peer} is offline, the other node starts no services after a reboot, and waits for 'crm cluster \
+         continue'"
+    ))
 }
 
+/// The advice while both nodes are online.
 fn for_pair(cib: &Element, conf: &ClusterConf) -> Option<String> {
-    let (properties, options) = (Properties::in_force(cib), &conf.quorum_options);
+    let properties = Properties::in_force(cib);
+    let options = &conf.quorum_options;
     let [first, second] = &conf.nodes[..] else { return None };
     if options.device.is_some() || properties.ignores_quorum() {
         return None;
     }
+
     if conf.quorum.two_node {
-        return (!properties.is_fencing_enabled()).then(|| {
-            format!(
-                "this cluster does not fail over by itself: without fencing, the surviving node waits for 'crm \
-                 node clearstate NODE'. For automatic failover, enable fencing, or {WITNESS}"
-            )
-        });
+        if properties.is_fencing_enabled() {
+            return None;
+        }
+        return Some(format!(
+            "this cluster does not fail over by itself: without fencing, the surviving node waits for 'crm \
+             node clearstate NODE'. For automatic failover, enable fencing, or {WITNESS}"
+        ));
     }
-    let which = match options.tie_breaker.is_some() || first.votes != second.votes {
-        true => "the node that decides the quorum",
-        false => "either node",
-    };
+
+    let has_deciding_node = options.tie_breaker.is_some() || first.votes != second.votes;
+    let critical_node =
+        if has_deciding_node { "the node that decides the quorum" } else { "either node" };
     Some(format!(
-        "this cluster does not fail over if {which} is lost: the other one has no quorum. For automatic \
+        "this cluster does not fail over if {critical_node} is lost: the other one has no quorum. For automatic \
          failover, set 'two_node: 1' in cluster.conf and use fencing, or {WITNESS}"
     ))
 }

@@ -1,8 +1,8 @@
 //! The single list of a cluster's problems.
 //!
-//! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms, the console and the metrics all present this list.
-//! [`Assessment::new`] is pure; [`ask`] fetches its inputs. The health check adds an [`Examination`], which waits for a reply
-//! from every member, and [`advice`], which is also what `crm lint` prints.
+//! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms, the console and the metrics all present this
+//! list. [`Assessment::new`] is pure; [`ask`] fetches its inputs. The health check adds an [`Examination`], which waits
+//! for a reply from every member, and [`advice`], which is also what `crm lint` prints.
 
 pub mod advice;
 pub mod agents;
@@ -108,15 +108,13 @@ impl Problem {
         help: impl Into<String>,
     ) -> Problem {
         let subject = (code.scope() != Scope::Cluster).then(|| subject.to_string());
-        let (text, help) = (text.into(), help.into());
-        let (severity, scope) = (code.severity(), code.scope());
         Problem {
             code,
-            severity,
-            scope,
+            severity: code.severity(),
+            scope: code.scope(),
             subject,
-            text,
-            help,
+            text: text.into(),
+            help: help.into(),
             cause: None,
             condition: None,
             node: None,
@@ -131,13 +129,13 @@ impl Problem {
 
     /// The `crm` commands that its text and its help advise, each once.
     pub fn commands(&self) -> Vec<&str> {
-        let mut all = Vec::new();
+        let mut commands = Vec::new();
         for command in advised(&self.help).chain(advised(&self.text)) {
-            if !all.contains(&command) {
-                all.push(command);
+            if !commands.contains(&command) {
+                commands.push(command);
             }
         }
-        all
+        commands
     }
 
     /// The problem that [`cause`](Problem::cause) names.
@@ -152,6 +150,16 @@ impl Problem {
         filter.shows_text(&self.text) && (!is_predicted || filter.shows_reasons())
     }
 
+    /// Replaces its text with the general meaning of its code, and its help too if the user may not read that.
+    fn hide_reason(&mut self, filter: &Filter) {
+        if !filter.shows_text(&self.help) {
+            self.help = "ask an administrator".into();
+        }
+
+        let subject = self.subject.as_deref().unwrap_or("the cluster");
+        self.text = format!("{subject}: {} The reason is hidden from you.", self.code.meaning());
+    }
+
     /// Whether the subject is this node or resource.
     pub fn is_about(&self, scope: Scope, name: &str) -> bool {
         self.scope == scope && self.subject.as_deref() == Some(name)
@@ -161,8 +169,15 @@ impl Problem {
 /// The commands in a piece of advice. They are written in single quotes, and start with `crm`. One that is followed by
 /// "is" is the subject of a sentence, and not advice.
 pub fn advised(text: &str) -> impl Iterator<Item = &str> {
-    let quoted = text.match_indices("'crm ").filter_map(|(at, _)| text[at + 1..].split_once('\''));
-    quoted.filter(|(_, after)| !after.starts_with(" is ")).map(|(command, _)| command)
+    text.match_indices("'crm ").filter_map(|(opening_quote, _)| {
+        let (command, rest) = text[opening_quote + 1..].split_once('\'')?;
+        let is_advice = !rest.starts_with(" is ");
+        is_advice.then_some(command)
+    })
+}
+
+fn has_code(problems: &[Problem], code: Code) -> bool {
+    problems.iter().any(|problem| problem.code == code)
 }
 
 /// The highest severity in a list; none for a healthy cluster.
@@ -186,13 +201,13 @@ pub struct Assessment {
     pub services: Vec<Service>,
     /// The copies of replicated data; empty for a file.
     pub replicated: Vec<Replicated>,
-    /// The prediction behind their protection; see [`Assessment::with_protection`].
+    /// The prediction on which the protection of the services is based; see [`Assessment::with_protection`].
     pub forecast: Option<Forecast>,
     /// See [`manages_nothing`]. `cluster` and `schedule` then have maintenance mode and fencing on.
     manages_nothing: bool,
-    /// See [`Assessment::stuck`].
+    /// The cached result of [`Assessment::stuck`].
     stuck: OnceLock<BTreeSet<String>>,
-    /// What the user may learn.
+    /// What the access control lists let the user see.
     pub(crate) filter: Filter,
 }
 
@@ -203,27 +218,21 @@ impl Assessment {
         if daemon.is_some_and(Daemon::ignores_remote_nodes) {
             remove_remote_nodes(&mut cib);
         }
-        let manages_nothing = daemon.is_some_and(Daemon::manages_nothing);
-        let planned = daemon.map_or_else(|| cib.clone(), |daemon| as_planned(&cib, daemon));
-        let moment = Moment::local(now);
-        let input = Input { record: true, show_scores: false, ..Input::new(&planned, moment) };
-        let cluster = Arc::new(scheduler::status(&input));
-        // Like the daemon's plan, this one does not count on remote nodes that have yet to answer.
-        let mut reduced = planned.clone();
-        let schedule = if planning::keep_awaited_stopped(&mut reduced) {
-            scheduler::schedule(&Input {
-                record: true,
-                show_scores: false,
-                ..Input::new(&reduced, moment)
-            })
-        } else {
-            scheduler::decide(Arc::clone(&cluster), &input)
+
+        let planned = match daemon {
+            Some(daemon) => as_planned(&cib, daemon),
+            None => cib.clone(),
         };
+        let moment = Moment::local(now);
+        let cluster = Arc::new(scheduler::status(&scheduler_input(&planned, moment)));
+        let schedule = schedule_like_daemon(&planned, &cluster, moment);
+
         let quorate = match daemon.and_then(Daemon::state) {
             Some(state) => Some(state.quorate),
             None => status::has_quorum(&cib),
         };
-        let mut it = Assessment {
+
+        let mut assessment = Assessment {
             cib,
             cluster,
             schedule,
@@ -232,95 +241,141 @@ impl Assessment {
             services: Vec::new(),
             replicated: Vec::new(),
             forecast: None,
-            manages_nothing,
+            manages_nothing: daemon.is_some_and(Daemon::manages_nothing),
             stuck: OnceLock::new(),
             filter: Filter::Open,
         };
-        let mut all = daemon.map(Daemon::problems).unwrap_or_default();
-        it.settings(&mut all);
-        all.extend(unfinished::check(&it.cib));
-        all.extend(conflicts::check(&it.cib));
-        all.extend(twins::check(&it.cib));
-        nodes::check(&it, daemon, now, &mut all);
-        if !manages_nothing && !it.awaits_configuration(&all) {
-            fencing::check(&it, moment, &mut all);
-        }
-        resources::check(&it, daemon, &mut all);
-        conditions::excuse_stopped_peers(&it.cluster, &mut all);
-        agents::check(&it, &mut all);
-        agents::failed_probes(&it, &mut all);
-        all.extend(vrrp::check(&it));
+
+        // Each step reads the problems that the earlier ones have found.
+        let mut problems = assessment.check_cluster(daemon, now, moment);
+        assessment.derive_services(daemon, &mut problems);
+
+        // These checks need the present time and the members' reports. A file may have been recorded at any time.
         if let Some(daemon) = daemon {
-            it.replicated =
-                replicas::all(&it.cluster, &it.schedule.plan, &daemon.observed, &daemon.troubles());
+            assessment.check_live_cluster(daemon, now, &mut problems);
         }
-        it.services = serving::all(&it, daemon, &mut all);
-        vrrp::doubt_services(&mut it, daemon, &all);
-        // A file may have been recorded at any time.
-        if let Some(daemon) = daemon {
-            all.extend(outdated::check(&it));
-            all.extend(tickets::check(&it.cib, now));
-            all.extend(units::reported_strays(&it, &daemon.observed));
-            readiness::check(&it, &daemon.observed, &mut all);
-            services::outages(&it, now, &mut all);
-        }
-        order::worst_first(&mut all);
-        causes::link(&it, &mut all);
-        it.problems = all;
-        it
+
+        order::worst_first(&mut problems);
+        causes::link(&assessment, &mut problems);
+        assessment.problems = problems;
+        assessment
     }
 
-    /// As [`new`](Assessment::new) with the protection, for a user who may have read only a part of the CIB. A hidden resource would look
-    /// like an orphan, and a hidden constraint or fence device would be missing from the plan.
+    /// The problems that the daemon reports, and those of the configuration, the nodes, fencing and the resources.
+    fn check_cluster(&self, daemon: Option<&Daemon>, now: i64, moment: Moment) -> Vec<Problem> {
+        let mut problems = daemon.map_or_else(Vec::new, Daemon::problems);
+
+        self.check_cluster_wide_conditions(&mut problems);
+        problems.extend(unfinished::check(&self.cib));
+        problems.extend(conflicts::check(&self.cib));
+        problems.extend(twins::check(&self.cib));
+
+        nodes::check(self, daemon, now, &mut problems);
+        if !self.manages_nothing && !self.awaits_configuration(&problems) {
+            fencing::check(self, moment, &mut problems);
+        }
+
+        resources::check(self, daemon, &mut problems);
+        conditions::excuse_stopped_peers(&self.cluster, &mut problems);
+        agents::check(self, &mut problems);
+        agents::failed_probes(self, &mut problems);
+        problems.extend(vrrp::check(self));
+
+        problems
+    }
+
+    /// Fills in `replicated` and `services`. The problem of a resource that is stopped on purpose becomes a notice.
+    fn derive_services(&mut self, daemon: Option<&Daemon>, problems: &mut [Problem]) {
+        if let Some(daemon) = daemon {
+            let plan = &self.schedule.plan;
+            self.replicated =
+                replicas::all(&self.cluster, plan, &daemon.observed, &daemon.troubles());
+        }
+
+        self.services = serving::all(self, daemon, problems);
+        vrrp::doubt_services(self, daemon, problems);
+    }
+
+    /// Adds the problems that only apply to a running cluster.
+    fn check_live_cluster(&self, daemon: &Daemon, now: i64, problems: &mut Vec<Problem>) {
+        problems.extend(outdated::check(self));
+        problems.extend(tickets::check(&self.cib, now));
+        problems.extend(units::reported_strays(self, &daemon.observed));
+        readiness::check(self, &daemon.observed, problems);
+        services::outages(self, now, problems);
+    }
+
+    /// As [`new`](Assessment::new), but includes the protection, and allows for a user who can read only a part of the
+    /// CIB. In that part, a hidden resource looks like an orphan, and hidden constraints and fence devices are missing.
     pub fn for_user(cib: &Element, sight: Sight, daemon: Option<&Daemon>, now: i64) -> Assessment {
-        Assessment::within(cib, sight, daemon, now, Duration::ZERO)
+        Assessment::for_user_within(cib, sight, daemon, now, Duration::ZERO)
     }
 
-    fn within(
+    /// As [`for_user`](Assessment::for_user), and spends up to `budget` on the protection of a large cluster.
+    fn for_user_within(
         cib: &Element,
         sight: Sight,
         daemon: Option<&Daemon>,
         now: i64,
         budget: Duration,
     ) -> Assessment {
-        let mut it = Assessment::new(cib, daemon, now);
+        let mut assessment = Assessment::new(cib, daemon, now);
         if !sight.is_partial() {
-            return it.with_protection(daemon, budget);
+            return assessment.with_protection(daemon, budget);
         }
-        let (filter, whole) = Filter::new(sight, cib);
-        if let Some(whole) = whole.and_then(|whole| upgrade(&whole).ok()) {
-            let whole = Assessment::new(&whole, daemon, now).with_protection(daemon, budget);
-            it.services =
-                whole.services.into_iter().filter_map(|service| filter.service(service)).collect();
-            (it.problems, it.schedule.graph) = (whole.problems, whole.schedule.graph);
-            it.problems
-                .retain(|problem| problem.subject.as_ref().is_none_or(|name| filter.shows(name)));
-            for problem in it.problems.iter_mut().filter(|problem| !problem.is_shown_by(&filter)) {
-                if !filter.shows_text(&problem.help) {
-                    problem.help = "ask an administrator".into();
-                }
-                let subject = problem.subject.as_deref().unwrap_or("the cluster");
-                problem.text =
-                    format!("{subject}: {} The reason is hidden from you.", problem.code.meaning());
+
+        let (filter, whole_cib) = Filter::new(sight, cib);
+        match whole_cib.and_then(|whole_cib| upgrade(&whole_cib).ok()) {
+            Some(whole_cib) => {
+                let whole =
+                    Assessment::new(&whole_cib, daemon, now).with_protection(daemon, budget);
+                assessment.adopt_visible_results(whole, &filter);
             }
-        } else {
-            let is_orphan = |name: &str| {
-                it.cluster.resources.iter().any(|rsc| rsc.orphan && *rsc.xml_id == *name)
-            };
-            it.problems.retain(|problem| {
-                let needs_devices =
-                    matches!(problem.code, Code::NoFenceDevice | Code::NodeNotFenceable);
-                let subject =
-                    problem.subject.as_deref().filter(|_| problem.scope == Scope::Resource);
-                !needs_devices && !subject.is_some_and(is_orphan)
-            });
-            it.schedule.graph = Default::default();
+            None => assessment.drop_unreliable_results(),
         }
-        let shown: BTreeSet<Cause> = it.problems.iter().map(Cause::of).collect();
-        for problem in &mut it.problems {
+        assessment.drop_hidden_causes(&filter);
+
+        Assessment { filter, ..assessment }
+    }
+
+    /// Takes the results from an assessment of the whole CIB, without what the user may not read.
+    fn adopt_visible_results(&mut self, whole: Assessment, filter: &Filter) {
+        self.services =
+            whole.services.into_iter().filter_map(|service| filter.service(service)).collect();
+        self.schedule.graph = whole.schedule.graph;
+
+        self.problems = whole.problems;
+        self.problems
+            .retain(|problem| problem.subject.as_ref().is_none_or(|name| filter.shows(name)));
+        for problem in &mut self.problems {
+            if !problem.is_shown_by(filter) {
+                problem.hide_reason(filter);
+            }
+        }
+    }
+
+    /// Drops the results that may only be due to hidden objects: missing fence devices, orphans and planned actions.
+    fn drop_unreliable_results(&mut self) {
+        let resources = &self.cluster.resources;
+        let is_orphan = |name: &str| resources.iter().any(|rsc| rsc.orphan && *rsc.xml_id == *name);
+
+        self.problems.retain(|problem| {
+            let is_about_devices =
+                matches!(problem.code, Code::NoFenceDevice | Code::NodeNotFenceable);
+            let is_about_orphan = problem.scope == Scope::Resource
+                && problem.subject.as_deref().is_some_and(is_orphan);
+            !is_about_devices && !is_about_orphan
+        });
+
+        self.schedule.graph = Default::default();
+    }
+
+    /// Removes the link from a problem to its cause, unless the user may see reasons and the cause is in the list.
+    fn drop_hidden_causes(&mut self, filter: &Filter) {
+        let shown: BTreeSet<Cause> = self.problems.iter().map(Cause::of).collect();
+        for problem in &mut self.problems {
             problem.cause.take_if(|cause| !filter.shows_reasons() || !shown.contains(cause));
         }
-        Assessment { filter, ..it }
     }
 
     /// For each service that is tied to others by mandatory constraints, the one at the bottom of their stack.
@@ -331,58 +386,90 @@ impl Assessment {
     /// The resources whose start is planned, but waits for a cycle of actions.
     fn stuck(&self) -> &BTreeSet<String> {
         self.stuck.get_or_init(|| {
-            let starts = self.schedule.graph.deadlocked().filter(|it| it.operation == "start");
+            let starts =
+                self.schedule.graph.deadlocked().filter(|action| action.operation == "start");
             starts.filter_map(|action| action.owner.clone()).collect()
         })
     }
 
     /// Whether this node has no configuration, and cannot be given one before others have joined, as during an import.
-    fn awaits_configuration(&self, all: &[Problem]) -> bool {
-        self.cluster.nodes.is_empty() && all.iter().any(|p| p.code == Code::ConfigurationReadOnly)
+    fn awaits_configuration(&self, problems: &[Problem]) -> bool {
+        self.cluster.nodes.is_empty() && has_code(problems, Code::ConfigurationReadOnly)
     }
 
-    /// Cluster-wide conditions that keep resources from being managed.
-    fn settings(&self, all: &mut Vec<Problem>) {
-        if self.quorate == Some(false) && !all.iter().any(|p| p.code == Code::NoQuorum) {
+    /// Adds the cluster-wide conditions that keep resources from being managed.
+    fn check_cluster_wide_conditions(&self, problems: &mut Vec<Problem>) {
+        if self.quorate == Some(false) && !has_code(problems, Code::NoQuorum) {
+            let text = "no quorum: too few nodes are online";
             let help = "run 'crm cluster start' on the nodes that are offline";
-            all.push(Problem::new(Code::NoQuorum, "", "no quorum: too few nodes are online", help));
+            problems.push(Problem::new(Code::NoQuorum, "", text, help));
         }
+
         if self.cluster.options.maintenance && !self.manages_nothing {
             let text = "maintenance mode is on: resources are not monitored or recovered";
-            let help = match all.iter().any(|p| p.code == Code::ConfigurationReadOnly) {
-                true => "it can be ended once the configuration can be changed again",
-                false => "'crm maintenance off' ends it",
+            let help = if has_code(problems, Code::ConfigurationReadOnly) {
+                "it can be ended once the configuration can be changed again"
+            } else {
+                "'crm maintenance off' ends it"
             };
-            all.push(Problem::new(Code::Maintenance, "", text, help));
+            problems.push(Problem::new(Code::Maintenance, "", text, help));
         }
+
         if self.cluster.options.stop_all {
             let text = "stop-all-resources is on: no resource may run";
             let help = "'crm configure property stop-all-resources=false' starts them again";
-            all.push(Problem::new(Code::AllResourcesStopped, "", text, help));
+            problems.push(Problem::new(Code::AllResourcesStopped, "", text, help));
         }
     }
 }
 
-/// The corrected document, with the restrictions that the daemon has reported.
+fn scheduler_input(cib: &Element, moment: Moment) -> Input<'_> {
+    Input { record: true, show_scores: false, ..Input::new(cib, moment) }
+}
+
+/// Runs the scheduler. Like the daemon's plan, the result does not count on remote nodes that have yet to answer.
+/// `cluster` is the state that was read from `planned`, and is reused if there are no such nodes.
+fn schedule_like_daemon(planned: &Element, cluster: &Arc<Cluster>, moment: Moment) -> Schedule {
+    let mut reduced = planned.clone();
+    let has_awaited_nodes = planning::keep_awaited_stopped(&mut reduced);
+
+    if has_awaited_nodes {
+        scheduler::schedule(&scheduler_input(&reduced, moment))
+    } else {
+        scheduler::decide(Arc::clone(cluster), &scheduler_input(planned, moment))
+    }
+}
+
+/// The CIB as the daemon plans with it: [corrected](Situation::corrected), and with the restrictions that the daemon
+/// has reported.
 pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     let mut planned = Situation::corrected(cib);
     let properties = Properties::in_force(cib);
+
     if daemon.manages_nothing() && !properties.is_fencing_enabled() {
         override_value(&mut planned, name::MAINTENANCE, "true");
-        // Without fencing the scheduler takes the resources of an offline node for stopped.
+        // Without fencing, the scheduler would assume that the resources of an offline node have stopped.
         override_value(&mut planned, name::FENCING, "true");
     }
+
     for (node, resources) in daemon.holds() {
         let node = node.as_str();
         hold_on_remote_node(&mut planned, node, |id| resources.iter().any(|held| held == id));
-        // The scheduler would fence it for the resources that it has left running.
+
+        // Without maintenance, the scheduler would fence the node for the resources that it has left running.
         if properties.is_fencing_enabled() && !properties.is_in_maintenance() {
-            let (name, value) = ("maintenance", Some("true"));
-            let change =
-                AttributeChange { node, name, value, delta: None, transient: false, set: "" };
+            let change = AttributeChange {
+                node,
+                name: "maintenance",
+                value: Some("true"),
+                delta: None,
+                transient: false,
+                set: "",
+            };
             set_attribute(&mut planned, &change);
         }
     }
+
     planned
 }
 
@@ -392,11 +479,14 @@ pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
 /// # Errors
 /// The section is hidden.
 pub fn require_status(cib: &Element) -> Result<(), AccessError> {
-    // Without the nodes, every resource would look stopped.
-    let has = |section| cib.at(&["configuration", section]).is_some();
-    if status::section(cib).is_some() && (has("nodes") || !has("resources")) {
+    let has_section = |section| cib.at(&["configuration", section]).is_some();
+
+    // Without the nodes section, too, every resource would appear to be stopped.
+    let has_resources_without_nodes = has_section("resources") && !has_section("nodes");
+    if status::section(cib).is_some() && !has_resources_without_nodes {
         return Ok(());
     }
+
     let text = "the access control lists do not let you read the nodes and the status; ask for a role with \
                 'read xpath:/cib'";
     Err(AccessError::Invalid(text.to_string()))
@@ -440,11 +530,8 @@ pub fn assess_within(
         require_status(cib)?;
     }
     let cib = upgrade(cib).map_err(|error| AccessError::Invalid(error.to_string()))?;
-    Ok(Assessment::within(
-        &cib,
-        access.sight()?,
-        Daemon::ask(access).as_ref(),
-        crate::clock::now(),
-        budget,
-    ))
+
+    let sight = access.sight()?;
+    let daemon = Daemon::ask(access);
+    Ok(Assessment::for_user_within(&cib, sight, daemon.as_ref(), crate::clock::now(), budget))
 }

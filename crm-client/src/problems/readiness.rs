@@ -1,4 +1,5 @@
-//! The problems in the members' reports: what they lack for a takeover, their witness, and their alerts.
+//! Derives problems from the members' reports: failed readiness checks, files that differ between the nodes, an
+//! unreachable witness (quorum device), and alerts that cannot be sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,166 +13,226 @@ use super::resources::is_enabled;
 use super::{Assessment, Code, Problem, Scope};
 use crate::describe::node_list;
 use crate::service::Observed;
-use crate::service::readiness::{Defect, Difference, Readiness};
+use crate::service::readiness::{Defect, Difference, Readiness, Variant};
 
-pub(super) fn check(it: &Assessment, observed: &Observed, all: &mut Vec<Problem>) {
-    of_members(observed, all);
-    let Readiness { defects, differences, .. } = Readiness::new(&it.cib, observed);
-    let (alerts, defects): (Vec<_>, Vec<_>) =
-        defects.into_iter().partition(|it| it.check.need == Need::Alert);
-    of_alerts(it, observed, &alerts, all);
+/// Adds the problems in the members' reports.
+pub(super) fn check(assessment: &Assessment, observed: &Observed, problems: &mut Vec<Problem>) {
+    check_observers(observed, problems);
+    check_witness(observed, problems);
+
+    let Readiness { defects, differences, .. } = Readiness::new(&assessment.cib, observed);
+    let (alert_defects, defects): (Vec<_>, Vec<_>) =
+        defects.into_iter().partition(|defect| defect.check.need == Need::Alert);
+    check_alerts(assessment, observed, &alert_defects, problems);
+
     if defects.is_empty() && differences.is_empty() {
         return;
     }
-    let users = Users { it, primitives: primitives(&it.cluster) };
-    for defect in &defects {
-        if defect.check.need == Need::Import {
-            let text = format!("on {}, {}", defect.node, defect.reason);
-            all.push(Problem::new(Code::ImportOutdated, defect.node, text, defect.remedy()));
-            continue;
-        }
 
-        let (node, ids) = (defect.node, users.on(defect.check, defect.node));
-        let Some(&first) = ids.first() else { continue };
-        if defect.check.need != Need::Agent {
-            let text =
-                format!("{node} is not ready for {}: {}", node_list(ids, ", "), defect.reason);
-            let help = format!("{}; 'crm cluster health' checks again", defect.remedy());
-            let problem = Problem::new(Code::NodeNotReady, first, text, help);
-            all.push(Problem { node: Some(node.into()), ..problem });
-        } else if !all
-            .iter()
-            .any(|it| it.code == Code::ProbeFailed && it.is_about(Scope::Resource, first))
-        {
-            all.push(is_missing(first, &defect.check.subject, vec![node]));
-        }
+    let placement = Placement { assessment, primitives: primitives(&assessment.cluster) };
+    for defect in &defects {
+        report_defect(&placement, defect, problems);
     }
-    all.extend(differences.iter().filter_map(|it| users.difference(it)));
+    problems.extend(
+        differences.iter().filter_map(|difference| difference_problem(&placement, difference)),
+    );
 }
 
-fn of_members(observed: &Observed, all: &mut Vec<Problem>) {
-    let mut without_witness: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+/// Reports the errors that the members' observers have run into.
+fn check_observers(observed: &Observed, problems: &mut Vec<Problem>) {
     for (node, report) in &observed.reports {
-        report
-            .witness
-            .iter()
-            .for_each(|state| without_witness.entry(state).or_default().push(node));
         for error in &report.errors {
+            let text = format!("on {node}, {error}");
             let help = format!(
                 "check the memory, the process limit and the disks of {node}; 'crm corosync log' there shows the daemon's log"
             );
-            all.push(Problem::new(Code::ObserverFailed, node, format!("on {node}, {error}"), help));
+            problems.push(Problem::new(Code::ObserverFailed, node, text, help));
         }
-    }
-    for (state, nodes) in without_witness {
-        let nodes = node_list(nodes, ", ");
-        let help = format!("'crm corosync status qdevice' on {nodes} shows its state");
-        all.push(Problem::new(
-            Code::QuorumDevice,
-            "",
-            format!("quorum device {state} (on {nodes})"),
-            help,
-        ));
     }
 }
 
-fn of_alerts(it: &Assessment, observed: &Observed, defects: &[Defect<'_>], all: &mut Vec<Problem>) {
-    let recipients = alerts::all(&it.cib, it.cluster.now);
-    let is_configured = |id: &String| recipients.iter().any(|it| it.id == *id);
-    let mut by_reason: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for defect in defects.iter().filter(|it| it.check.resources.iter().any(is_configured)) {
-        by_reason.entry(&defect.reason).or_default().insert(defect.node);
+/// Reports each faulty state of the witness once, with the nodes that see it.
+fn check_witness(observed: &Observed, problems: &mut Vec<Problem>) {
+    let mut nodes_by_state: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (node, report) in &observed.reports {
+        if let Some(state) = &report.witness {
+            nodes_by_state.entry(state).or_default().push(node);
+        }
+    }
+
+    for (state, nodes) in nodes_by_state {
+        let nodes = node_list(nodes, ", ");
+        let text = format!("quorum device {state} (on {nodes})");
+        let help = format!("'crm corosync status qdevice' on {nodes} shows its state");
+        problems.push(Problem::new(Code::QuorumDevice, "", text, help));
+    }
+}
+
+/// Reports the alerts and notifications that cannot be sent, unless they have been removed from the configuration.
+fn check_alerts(
+    assessment: &Assessment,
+    observed: &Observed,
+    defects: &[Defect<'_>],
+    problems: &mut Vec<Problem>,
+) {
+    let recipients = alerts::all(&assessment.cib, assessment.cluster.now);
+    let is_configured = |id: &String| recipients.iter().any(|recipient| recipient.id == *id);
+
+    let mut nodes_by_reason: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for defect in defects {
+        if defect.check.resources.iter().any(is_configured) {
+            nodes_by_reason.entry(&defect.reason).or_default().insert(defect.node);
+        }
     }
     for (node, report) in &observed.reports {
         for (_, reason) in report.alerts.iter().filter(|(id, _)| is_configured(id)) {
-            by_reason.entry(reason).or_default().insert(node);
+            nodes_by_reason.entry(reason).or_default().insert(node);
         }
     }
-    for (reason, nodes) in by_reason {
+
+    for (reason, nodes) in nodes_by_reason {
         let text = format!("alerts cannot be sent from {}: {reason}", node_list(nodes, ", "));
         let help = "install or repair the program, or delete the alert; 'crm configure show type:alert' lists them";
-        all.push(Problem::new(Code::AlertFailed, "", text, help));
+        problems.push(Problem::new(Code::AlertFailed, "", text, help));
     }
+
     for (_, text) in observed.bulletin.undelivered.iter().filter(|(id, _)| is_configured(id)) {
         let help = "repair or remove the recipient; waiting messages are retried, and 'crm cluster notify test' sends a new one";
-        all.push(Problem::new(Code::AlertFailed, "", text, help));
+        problems.push(Problem::new(Code::AlertFailed, "", text, help));
     }
 }
 
-struct Users<'a> {
-    it: &'a Assessment,
+/// Reports what a node lacks. What a resource needs only matters if the cluster may start the resource there.
+fn report_defect(placement: &Placement<'_>, defect: &Defect<'_>, problems: &mut Vec<Problem>) {
+    let node = defect.node;
+    if defect.check.need == Need::Import {
+        let text = format!("on {node}, {}", defect.reason);
+        problems.push(Problem::new(Code::ImportOutdated, node, text, defect.remedy()));
+        return;
+    }
+
+    let resources = placement.startable_resources(defect.check, node);
+    let Some(&first) = resources.first() else { return };
+
+    if defect.check.need == Need::Agent {
+        let has_failed_probe = problems.iter().any(|problem| {
+            problem.code == Code::ProbeFailed && problem.is_about(Scope::Resource, first)
+        });
+        if !has_failed_probe {
+            problems.push(is_missing(first, &defect.check.subject, vec![node]));
+        }
+        return;
+    }
+
+    let text = format!("{node} is not ready for {}: {}", node_list(resources, ", "), defect.reason);
+    let help = format!("{}; 'crm cluster health' checks again", defect.remedy());
+    let problem = Problem::new(Code::NodeNotReady, first, text, help);
+    problems.push(Problem { node: Some(node.into()), ..problem });
+}
+
+/// The problem for something that differs between the nodes. Only nodes that may start its resources are compared.
+fn difference_problem(placement: &Placement<'_>, difference: &Difference<'_>) -> Option<Problem> {
+    let check = difference.check;
+
+    let mut nodes_by_digest: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut affected_resource = None;
+    for &Variant { node, digest } in &difference.variants {
+        if let Some(&first) = placement.startable_resources(check, node).first() {
+            nodes_by_digest.entry(digest).or_default().push(node);
+            affected_resource = Some(first);
+        }
+    }
+    if nodes_by_digest.len() <= 1 {
+        return None;
+    }
+
+    let id = affected_resource?;
+    let subject = &check.subject;
+    let text = if check.need == Need::Directory {
+        let strays = strays(&nodes_by_digest).join("; ");
+        format!("the files {subject}, which {id} uses, differ between the nodes: {strays}")
+    } else {
+        let variants: Vec<String> = nodes_by_digest
+            .into_iter()
+            .map(|(digest, nodes)| format!("{digest} on {}", node_list(nodes, ", ")))
+            .collect();
+        format!("{subject}, which {id} uses, differs between the nodes: {}", variants.join("; "))
+    };
+    let help = format!(
+        "make it equal; if the difference is intended, run 'crm resource meta {id} set readiness-checks presence'"
+    );
+    Some(Problem::new(Code::ServiceFilesDiffer, id, text, help))
+}
+
+/// Decides where the cluster may start a primitive.
+struct Placement<'a> {
+    assessment: &'a Assessment,
+    /// The instances of each primitive, by its ID.
     primitives: BTreeMap<&'a str, Vec<RscIx>>,
 }
 
-impl Users<'_> {
-    /// The resources of a check that the cluster may have to start on a node. During a hold, its software may be upgraded.
-    fn on<'c>(&self, check: &'c Check, name: &str) -> Vec<&'c str> {
-        let (it, cluster) = (self.it, &*self.it.cluster);
-        let is_available = cluster.node_named(name).is_some_and(|node| cluster[node].available());
-        let may_start = |id: &&str| {
-            let leaf = self
-                .primitives
-                .get(*id)
-                .and_then(|all| all.iter().find(|&&leaf| cluster[leaf].managed));
-            is_available
-                && leaf.is_some_and(|&leaf| is_enabled(it, leaf) && self.is_allowed(leaf, name))
-        };
-        check.resources.iter().map(String::as_str).filter(may_start).collect()
+impl Placement<'_> {
+    /// The resources of a check that the cluster may have to start on a node.
+    ///
+    /// Unavailable nodes and unmanaged resources are left out, because their software may be in the middle of an
+    /// upgrade.
+    fn startable_resources<'c>(&self, check: &'c Check, node: &str) -> Vec<&'c str> {
+        let cluster = &*self.assessment.cluster;
+        let is_available = cluster.node_named(node).is_some_and(|index| cluster[index].available());
+        if !is_available {
+            return Vec::new();
+        }
+
+        check.resources.iter().map(String::as_str).filter(|id| self.may_start(id, node)).collect()
     }
 
-    /// Whether the location constraints allow a node to a primitive, and to everything that it must run with.
+    fn may_start(&self, id: &str, node: &str) -> bool {
+        let cluster = &*self.assessment.cluster;
+        let Some(instances) = self.primitives.get(id) else { return false };
+
+        let managed = instances.iter().find(|&&leaf| cluster[leaf].managed);
+        managed
+            .is_some_and(|&leaf| is_enabled(self.assessment, leaf) && self.is_allowed(leaf, node))
+    }
+
+    /// Whether the location constraints allow a primitive on a node, and everything that it must run with.
     fn is_allowed(&self, leaf: RscIx, node: &str) -> bool {
-        let (cluster, plan) = (&*self.it.cluster, &self.it.schedule.plan);
-        let (mut tops, mut next) = (vec![cluster.top_of(leaf)], 0);
-        while let Some(&top) = tops.get(next) {
-            next += 1;
-            let own = plan
-                .colocations
-                .iter()
-                .filter(|it| it.score >= Score::INFINITY && plan.top_of(it.dependent) == top);
-            let needed: BTreeSet<RscIx> =
-                own.map(|it| plan.top_of(it.primary)).filter(|it| !tops.contains(it)).collect();
-            tops.extend(needed);
+        let cluster = &*self.assessment.cluster;
+
+        // What runs in a bundle uses the files of its container, and not those of the node.
+        if cluster.bundle_of(leaf).is_some() {
+            return false;
         }
-        // What runs in a bundle has the files of its container.
-        cluster.bundle_of(leaf).is_none()
-            && tops
-                .into_iter()
-                .flat_map(|top| cluster.leaves(top))
-                .all(|it| is_candidate(self.it, it, node))
+
+        let tops = self.with_primaries(cluster.top_of(leaf));
+        let mut leaves = tops.into_iter().flat_map(|top| cluster.leaves(top));
+        leaves.all(|needed| is_candidate(self.assessment, needed, node))
     }
 
-    fn difference(&self, Difference { check, variants }: &Difference<'_>) -> Option<Problem> {
-        let (mut nodes, mut id) = (BTreeMap::<&str, Vec<&str>>::new(), None);
-        for (node, digest) in variants {
-            if let Some(&first) = self.on(check, node).first() {
-                nodes.entry(digest).or_default().push(node);
-                id = Some(first);
+    /// A top-level resource, and those that it must be colocated with, directly or indirectly.
+    fn with_primaries(&self, top: RscIx) -> BTreeSet<RscIx> {
+        let plan = &self.assessment.schedule.plan;
+        let mut tops = BTreeSet::from([top]);
+        let mut pending = vec![top];
+
+        while let Some(dependent) = pending.pop() {
+            for colocation in plan.colocations.iter() {
+                if colocation.score >= Score::INFINITY
+                    && plan.top_of(colocation.dependent) == dependent
+                {
+                    let primary = plan.top_of(colocation.primary);
+                    if tops.insert(primary) {
+                        pending.push(primary);
+                    }
+                }
             }
         }
-        let id = id.filter(|_| nodes.len() > 1)?;
-        let text = match check.need {
-            Need::Directory => {
-                let strays = strays(&nodes).join("; ");
-                format!(
-                    "the files {}, which {id} uses, differ between the nodes: {strays}",
-                    check.subject
-                )
-            }
-            _ => {
-                let variant = |(digest, nodes)| format!("{digest} on {}", node_list(nodes, ", "));
-                let variants = Vec::from_iter(nodes.into_iter().map(variant)).join("; ");
-                format!("{}, which {id} uses, differs between the nodes: {variants}", check.subject)
-            }
-        };
-        let help = format!(
-            "make it equal; if the difference is intended, run 'crm resource meta {id} set readiness-checks presence'"
-        );
-        Some(Problem::new(Code::ServiceFilesDiffer, id, text, help))
+        tops
     }
 }
 
-/// Names each file that only some nodes have. `listings` has the nodes for each digest of a [`Need::Directory`].
+/// Names each file that only some nodes have. `listings` has the nodes for each digest of a [`Need::Directory`],
+/// which consists of the file names, separated by slashes.
 fn strays(listings: &BTreeMap<&str, Vec<&str>>) -> Vec<String> {
     let mut holders: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (listing, nodes) in listings {
@@ -180,8 +241,8 @@ fn strays(listings: &BTreeMap<&str, Vec<&str>>) -> Vec<String> {
         }
     }
 
-    let count: usize = listings.values().map(Vec::len).sum();
-    let partial = holders.into_iter().filter(|(_, nodes)| nodes.len() < count);
+    let node_count: usize = listings.values().map(Vec::len).sum();
+    let partial = holders.into_iter().filter(|(_, nodes)| nodes.len() < node_count);
     partial.map(|(name, nodes)| format!("{name} is only on {}", node_list(nodes, ", "))).collect()
 }
 

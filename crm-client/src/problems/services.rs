@@ -1,4 +1,7 @@
-//! The problems that follow from the state of the services, whether or not another check knows their reason.
+//! The problems that follow from the state of the services: outages, and missing or unknown protection.
+//!
+//! A service is *protected* if it would survive the loss of any one node. It has a *risk* if the prediction shows that
+//! it would not, and a *doubt* if the cluster would move it, but it is not known whether that would work.
 
 mod doubts;
 mod proof;
@@ -14,42 +17,57 @@ use super::code::MEMBERSHIP;
 use super::forecast::forecast;
 use super::{Assessment, Cause, Code, Daemon, Problem, Scope, Severity};
 use crate::describe::{ctime, node_list};
-use crate::service::{LASTING_S, Risk, Serving};
+use crate::service::{LASTING_S, Risk, Service, Serving};
 
-/// Makes every outage at least a warning, and a lasting one critical.
-pub(super) fn outages(it: &Assessment, now: i64, all: &mut Vec<Problem>) {
-    let mut reported: BTreeMap<String, Severity> = BTreeMap::new();
-    for problem in all.iter().filter(|it| it.scope == Scope::Resource) {
-        if problem.severity == Severity::Critical || problem.code == Code::ResourceStarting {
-            let known = reported.entry(base(problem.subject.as_deref().unwrap_or_default()).into());
-            let known = known.or_insert(problem.severity);
-            *known = problem.severity.max(*known);
-        }
-    }
-    for service in it.services.iter().filter(|it| it.has_outage()) {
-        let (name, reason) = (&service.name, service.reason.as_deref().unwrap_or_default());
-        let seconds = service.since.map_or(0, |since| now.saturating_sub(since));
-        let (code, text) = match seconds >= LASTING_S {
-            true => (
-                Code::ServiceDown,
-                format!("{name} has been down since {} or earlier: {reason}", ctime(now - seconds)),
-            ),
-            false => (Code::ServiceInterrupted, format!("{name} is down: {reason}")),
-        };
-        if service.parts.iter().filter_map(|id| reported.get(id)).max() < Some(&code.severity()) {
-            all.push(Problem::new(
-                code,
-                name,
-                text,
-                format!("'crm why {name}' shows what the cluster does about it"),
-            ));
+/// Ensures that every outage is at least a warning, and a lasting one critical, even if no other check knows its
+/// reason.
+pub(super) fn outages(assessment: &Assessment, now: i64, problems: &mut Vec<Problem>) {
+    let reported = reported_outages(problems);
+
+    for service in assessment.services.iter().filter(|service| service.has_outage()) {
+        let problem = outage_problem(service, now);
+
+        let worst_reported = service.parts.iter().filter_map(|id| reported.get(id)).max();
+        if worst_reported.is_none_or(|&severity| severity < problem.severity) {
+            problems.push(problem);
         }
     }
 }
 
+/// The highest severity with which each resource is already reported as down, by its ID.
+fn reported_outages(problems: &[Problem]) -> BTreeMap<String, Severity> {
+    let mut reported = BTreeMap::new();
+
+    for problem in problems.iter().filter(|problem| problem.scope == Scope::Resource) {
+        if problem.severity == Severity::Critical || problem.code == Code::ResourceStarting {
+            // Only a problem of the whole cluster has no subject.
+            let id = base(problem.subject.as_deref().unwrap_or_default());
+            let worst = reported.entry(id.to_string()).or_insert(problem.severity);
+            *worst = problem.severity.max(*worst);
+        }
+    }
+    reported
+}
+
+fn outage_problem(service: &Service, now: i64) -> Problem {
+    let name = &service.name;
+    let reason = service.reason.as_deref().unwrap_or_default();
+    let help = format!("'crm why {name}' shows what the cluster does about it");
+
+    // An outage whose beginning is not known counts as new.
+    let duration_s = service.since.map_or(0, |since| now.saturating_sub(since));
+    if duration_s >= LASTING_S {
+        let since = ctime(now - duration_s);
+        let text = format!("{name} has been down since {since} or earlier: {reason}");
+        Problem::new(Code::ServiceDown, name, text, help)
+    } else {
+        Problem::new(Code::ServiceInterrupted, name, format!("{name} is down: {reason}"), help)
+    }
+}
+
 impl Assessment {
-    /// Adds whether each service is protected. In a large cluster that stays unknown if the coordinator's prediction is out
-    /// of date, and a new one takes longer than `budget`.
+    /// Adds whether each service is protected. In a large cluster that stays unknown if the coordinator's prediction is
+    /// out of date, and a new one takes longer than `budget`.
     #[must_use]
     pub fn with_protection(mut self, daemon: Option<&Daemon>, budget: Duration) -> Assessment {
         let Some(daemon) = daemon.filter(|daemon| daemon.state().is_some()) else { return self };
@@ -67,17 +85,19 @@ impl Assessment {
 
         match protection {
             Ok(protection) => {
-                self.apply(protection);
-                self.conclude();
+                self.add_risks(protection);
+                self.report_unfenceable_nodes(protection);
+                self.judge_services_without_risk();
             }
-            Err(reason) => self.lack_prediction(reason),
+            Err(reason) => self.report_missing_prediction(reason),
         }
 
         self.problems.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
         Assessment { forecast, ..self }
     }
 
-    fn lack_prediction(&mut self, reason: &str) {
+    /// Marks the protection of all services that are up as unknown.
+    fn report_missing_prediction(&mut self, reason: &str) {
         for service in self.services.iter_mut().filter(|service| service.serving == Serving::Up) {
             service.evidence.doubt = Some(reason.into());
         }
@@ -86,8 +106,9 @@ impl Assessment {
         self.problems.push(protection_unknown("the services", reason, help));
     }
 
-    /// Decides about the services that the prediction has left without a risk. Only one without a doubt is protected.
-    fn conclude(&mut self) {
+    /// Decides whether the services without a risk are protected. They are if they run, and there is no doubt about
+    /// them.
+    fn judge_services_without_risk(&mut self) {
         let mut doubts = doubts::all(self, self.cluster.now.epoch);
         let mut doubted: BTreeMap<Doubt, Vec<&str>> = BTreeMap::new();
 
@@ -97,7 +118,8 @@ impl Assessment {
             }
 
             if !service.is_running() {
-                // The hold, the probe or the restart has a problem of its own.
+                // Its state is unknown, as during maintenance, a probe or a restart of the daemon. That is
+                // reported as a problem of its own.
                 service.protected = Some(false);
             } else if let Some(doubt) = doubts.remove(&service.name) {
                 service.evidence.doubt = Some(doubt.text.clone());
@@ -105,47 +127,71 @@ impl Assessment {
                 doubted.entry(doubt).or_default().push(&service.name);
             } else {
                 service.protected = Some(true);
-                proof::judge_test(service);
+                proof::judge_failover_test(service);
             }
         }
 
-        for (doubt, names) in doubted.into_iter().filter(|(doubt, _)| doubt.term != Term::Passing) {
+        for (doubt, names) in doubted.into_iter().filter(|(doubt, _)| doubt.term != Term::Transient)
+        {
             let names = node_list(names, ", ");
             self.problems.push(protection_unknown(&names, &doubt.text, &doubt.help));
         }
     }
 
-    /// Adds the risks.
-    fn apply(&mut self, protection: &Protection) {
-        let running = self.services.iter_mut().filter(|it| it.serving != Serving::Down);
-        let mut running: BTreeMap<String, _> = running.map(|it| (it.name.clone(), it)).collect();
-        let absence = self
+    /// Marks the exposed services as not protected, and adds a problem for each exposure.
+    fn add_risks(&mut self, protection: &Protection) {
+        // If a node is missing, that is taken as the cause of all protection that was lost.
+        let membership_problem = self
             .problems
             .iter()
-            .find(|it| MEMBERSHIP.contains(&it.code) && it.cause.is_none())
+            .find(|problem| MEMBERSHIP.contains(&problem.code) && problem.cause.is_none())
             .map(Cause::of);
-        let mut exposures = Vec::from_iter(&protection.exposures);
-        exposures.sort_by_key(|it| it.is_chosen);
+
+        let mut without_risk: BTreeMap<String, &mut Service> = self
+            .services
+            .iter_mut()
+            .filter(|service| service.serving != Serving::Down)
+            .map(|service| (service.name.clone(), service))
+            .collect();
+
+        // A service gets only its first risk, so the risks that result from a failure precede the chosen ones.
+        let mut exposures: Vec<&Exposure> = protection.exposures.iter().collect();
+        exposures.sort_by_key(|exposure| exposure.is_chosen);
+
         for exposure in exposures {
-            let (risk, mut names) = (risk(exposure), BTreeSet::new());
+            let risk = risk(exposure);
+
+            let mut names = BTreeSet::new();
             for name in &exposure.services {
-                let Some(service) = running.remove(name) else { continue };
-                (service.protected, service.risk) = (Some(false), Some(risk.clone()));
-                // The hold that has ended its monitoring has a notice of its own.
-                names.extend(service.is_running().then_some(name.as_str()));
+                let Some(service) = without_risk.remove(name) else { continue };
+                service.protected = Some(false);
+                service.risk = Some(risk.clone());
+
+                // If a hold such as maintenance has suspended its monitoring, the hold has a notice of its own.
+                if service.is_running() {
+                    names.insert(name.as_str());
+                }
             }
+
             let Some(&first) = names.first() else { continue };
-            let code = if risk.chosen { Code::ServiceUnprotected } else { Code::ProtectionLost };
             let text = format!("{} would not survive {}", node_list(names, ", "), risk.text);
-            let cause = absence.clone().filter(|_| !risk.chosen);
-            self.problems.push(Problem { cause, ..Problem::new(code, first, text, risk.help) });
+            let problem = if risk.chosen {
+                Problem::new(Code::ServiceUnprotected, first, text, risk.help)
+            } else {
+                let cause = membership_problem.clone();
+                Problem { cause, ..Problem::new(Code::ProtectionLost, first, text, risk.help) }
+            };
+            self.problems.push(problem);
         }
+    }
+
+    /// Adds a problem for each node that cannot be fenced because a device has failed its test.
+    fn report_unfenceable_nodes(&mut self, protection: &Protection) {
         for (node, reason) in &protection.unfenceable {
-            if !self
-                .problems
-                .iter()
-                .any(|it| it.code == Code::NodeNotFenceable && it.is_about(Scope::Node, node))
-            {
+            let is_reported = self.problems.iter().any(|problem| {
+                problem.code == Code::NodeNotFenceable && problem.is_about(Scope::Node, node)
+            });
+            if !is_reported {
                 let help = "repair the device, then run 'crm cluster fence-test'";
                 self.problems.push(Problem::new(Code::NodeNotFenceable, node, reason, help));
             }
@@ -159,23 +205,28 @@ fn protection_unknown(services: &str, reason: &str, help: &str) -> Problem {
     Problem::new(Code::ProtectionUnknown, "", text, help)
 }
 
+/// Puts an exposure into words.
 fn risk(exposure: &Exposure) -> Risk {
-    let Exposure { failures, reasons, remedies, is_chosen, .. } = exposure;
-    let failures = match &failures[..] {
-        [_] | [_, _] => failures.join(" or "),
-        all => format!("one of {} nodes fails", all.len()),
+    let failures = match exposure.failures.len() {
+        1 | 2 => exposure.failures.join(" or "),
+        count => format!("one of {count} nodes fails"),
     };
-    let step = |remedy: &String| match remedy.starts_with("crm ") && !remedy.contains(',') {
-        true => format!("run '{remedy}'"),
-        false => remedy.clone(),
-    };
-    let steps: Vec<String> =
-        remedies.iter().map(step).chain(["'crm assess' has the details".into()]).collect();
+
+    let mut steps: Vec<String> =
+        exposure.remedies.iter().map(|remedy| as_instruction(remedy)).collect();
+    steps.push("'crm assess' has the details".into());
+
     Risk {
-        text: format!("if {failures}: {}", reasons.join("; ")),
+        text: format!("if {failures}: {}", exposure.reasons.join("; ")),
         help: steps.join("; "),
-        chosen: *is_chosen,
+        chosen: exposure.is_chosen,
     }
+}
+
+/// Quotes a remedy that consists of just a command. Any other remedy is an instruction already.
+fn as_instruction(remedy: &str) -> String {
+    let is_command = remedy.starts_with("crm ") && !remedy.contains(',');
+    if is_command { format!("run '{remedy}'") } else { remedy.into() }
 }
 
 #[cfg(test)]

@@ -1,84 +1,106 @@
-//! Whether each service serves its clients, whatever the cluster is doing about it.
+//! Decides whether each service serves its clients, regardless of what the cluster is doing about it.
+//!
+//! The state is derived on three levels:
+//!
+//! - An *instance* is one primitive on one node.
+//! - A *part* is a primitive with all of its instances, and has the state of the best one.
+//! - A *service* has the state of its worst part.
 
 mod intent;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::observation::{Need, Outcome};
 use crm_api::trouble::Trouble;
 use crm_core::model::status::{self, NodeState, history::base};
 use crm_core::scalar::condition::Severity;
-use crm_core::scheduler::model::{History, NodeIx, Role, RscIx, Task, View as _};
+use crm_core::scheduler::model::{History, HistoryOp, NodeIx, Role, RscIx, Task, View as _};
 
-use self::intent::Intent;
+use self::intent::{Intent, NeededRole};
 use super::resources::is_enabled;
 use super::{Assessment, Code, Daemon, Problem};
 use crate::replicas::Replicated;
 use crate::service::runs::is_promotable;
-use crate::service::{Evidence, Service, Serving, is_monitored, since};
+use crate::service::{Bulletin, Evidence, Service, Serving, is_monitored, since};
 
+/// The `op-status` of an operation that has no result yet.
+const STATUS_PENDING: i32 = -1;
+
+/// Why a primitive cannot serve clients on a node even if it runs there, by primitive ID and node name.
 type Impairments = BTreeMap<(String, String), String>;
 
-/// The state of an instance, a part or a service.
+/// The state of an instance or a part.
 struct State {
     serving: Serving,
+    /// In seconds of the epoch, if it is known.
     since: Option<i64>,
+    /// Why it is not up.
     reason: Option<String>,
     /// It has been started, and nothing checks whether it still works.
     lacks_monitor: bool,
 }
 
 impl State {
-    fn new(serving: Serving, reason: String) -> State {
-        State { serving, since: None, reason: Some(reason), lacks_monitor: false }
+    fn up(since: Option<i64>) -> State {
+        State { serving: Serving::Up, since, reason: None, lacks_monitor: false }
+    }
+
+    fn down(reason: String) -> State {
+        State { serving: Serving::Down, since: None, reason: Some(reason), lacks_monitor: false }
+    }
+
+    fn unknown(reason: String) -> State {
+        State { serving: Serving::Unknown, since: None, reason: Some(reason), lacks_monitor: false }
     }
 }
 
 impl Daemon {
-    /// Why primitives serve nobody although they may run, by ID and node.
+    /// Why primitives cannot serve clients even if they run, by primitive ID and node name: their agent reports a
+    /// critical condition, or their network interface has failed its check.
     pub fn impairments(&self) -> Impairments {
-        let mut all = BTreeMap::new();
+        let mut impairments = BTreeMap::new();
+
         for trouble in self.troubles() {
-            if let Trouble::Condition {
-                resource, node, severity: Severity::Critical, text, ..
-            } = trouble
+            if let Trouble::Condition { resource, node, severity, text, .. } = trouble
+                && severity == Severity::Critical
             {
-                all.insert((base(&resource).to_string(), node), text);
+                impairments.insert((base(&resource).to_string(), node), text);
             }
         }
+
         for (node, report) in &self.observed.reports {
-            for check in report.checks.iter().filter(|it| it.need == Need::Interface) {
-                if let Outcome::Failed(reason) = &check.outcome {
-                    all.extend(
-                        check
-                            .resources
-                            .iter()
-                            .map(|id| ((id.clone(), node.clone()), reason.clone())),
-                    );
+            for check in report.checks.iter().filter(|check| check.need == Need::Interface) {
+                let Outcome::Failed(reason) = &check.outcome else { continue };
+                for id in &check.resources {
+                    impairments.insert((id.clone(), node.clone()), reason.clone());
                 }
             }
         }
-        all
+
+        impairments
     }
 }
 
-/// What runs on a DRBD device that serves nobody does not serve either, whatever its monitors say.
-fn with_users(mut all: Impairments, replicated: &[Replicated]) -> Impairments {
-    for data in replicated.iter().filter(|it| it.drbd.is_some()) {
+/// Extends the impairment of a DRBD device to the resources that use it on that node, whatever their monitors report.
+fn with_users(mut impairments: Impairments, replicated: &[Replicated]) -> Impairments {
+    for data in replicated.iter().filter(|data| data.drbd.is_some()) {
         for copy in &data.copies {
-            let Some(reason) = all.get(&(data.id.clone(), copy.node.clone())).cloned() else {
-                continue;
-            };
+            let device = (data.id.clone(), copy.node.clone());
+            let Some(reason) = impairments.get(&device).cloned() else { continue };
+
             for user in &data.users {
-                all.entry((user.clone(), copy.node.clone())).or_insert_with(|| reason.clone());
+                impairments
+                    .entry((user.clone(), copy.node.clone()))
+                    .or_insert_with(|| reason.clone());
             }
         }
     }
-    all
+    impairments
 }
 
 /// The node that a trouble is about, if its disk cannot be written.
-fn failed_disk(trouble: Trouble) -> Option<String> {
+fn node_with_failed_disk(trouble: Trouble) -> Option<String> {
     match trouble {
         Trouble::OwnDisk { node, .. }
         | Trouble::Disk { node, .. }
@@ -87,206 +109,281 @@ fn failed_disk(trouble: Trouble) -> Option<String> {
     }
 }
 
-struct Judge<'a> {
-    it: &'a Assessment,
-    impairments: Impairments,
-    intent: Intent,
-    /// Those of the active instances.
-    histories: BTreeMap<(RscIx, NodeIx), &'a History>,
-    /// The nodes whose daemon is restarting.
-    away: BTreeSet<&'a str>,
-    /// The nodes whose disk has failed or hangs. A monitor that writes nothing does not notice that.
-    without_disk: BTreeSet<String>,
-    subjects: BTreeSet<(Code, &'a str)>,
-}
-
-/// `problems` are those of the resources. For one that is down on purpose, a notice replaces the critical problem.
+/// The state of every service, without its protection.
+///
+/// `problems` must include those of the resources. For a resource that is stopped on purpose, the critical problem is
+/// replaced with a notice.
 pub(super) fn all(
-    it: &Assessment,
+    assessment: &Assessment,
     daemon: Option<&Daemon>,
     problems: &mut [Problem],
 ) -> Vec<Service> {
-    let intent = Intent::read(it, problems);
-    intent.excuse(&it.schedule.plan, problems);
+    let intent = Intent::read(assessment, problems);
+    intent.downgrade_problems(&assessment.schedule.plan, problems);
 
-    let cluster = &*it.cluster;
-    let histories = cluster
-        .histories
-        .iter()
-        .filter_map(|history| Some(((history.rsc?, history.node), history)));
-    let judge = Judge {
-        it,
-        intent,
-        impairments: with_users(
-            daemon.map(Daemon::impairments).unwrap_or_default(),
-            &it.replicated,
-        ),
-        histories: histories
-            .filter(|((rsc, node), _)| cluster[*rsc].active_on.contains(node))
-            .collect(),
-        without_disk: daemon
-            .into_iter()
-            .flat_map(Daemon::troubles)
-            .filter_map(failed_disk)
-            .collect(),
-        away: status::away(&it.cib).filter_map(NodeState::name).collect(),
-        subjects: problems
-            .iter()
-            .filter_map(|it| Some((it.code, base(it.subject.as_deref()?))))
-            .collect(),
-    };
-    let mut all: Vec<Service> = cluster.top.iter().filter_map(|&top| judge.service(top)).collect();
-    let Some(bulletin) = daemon.map(|it| &it.observed.bulletin) else { return all };
-    for service in all.iter_mut().filter(|service| service.wanted && !service.is_running()) {
-        let times =
-            if service.has_outage() { &bulletin.down_since } else { &bulletin.unknown_since };
-        service.since = times.get(&service.name).copied().or(service.since);
+    let judge = Judge::new(assessment, daemon, intent, problems);
+    let tops = assessment.cluster.top.iter();
+    let mut services: Vec<Service> = tops.filter_map(|&top| judge.service(top)).collect();
+
+    if let Some(daemon) = daemon {
+        date_from_bulletin(&mut services, &daemon.observed.bulletin);
     }
-    all
+    services
 }
 
-impl Judge<'_> {
+/// Prefers the coordinator's record of when a service became down or unknown. The CIB loses that during a recovery.
+fn date_from_bulletin(services: &mut [Service], bulletin: &Bulletin) {
+    for service in services.iter_mut().filter(|service| service.wanted && !service.is_running()) {
+        let times =
+            if service.has_outage() { &bulletin.down_since } else { &bulletin.unknown_since };
+        if let Some(&since) = times.get(&service.name) {
+            service.since = Some(since);
+        }
+    }
+}
+
+/// Derives the states, from lookup tables that are built once for all services.
+struct Judge<'a> {
+    assessment: &'a Assessment,
+    impairments: Impairments,
+    intent: Intent,
+    /// The operation history of each active instance.
+    histories: BTreeMap<(RscIx, NodeIx), &'a History>,
+    /// The nodes whose daemon is restarting.
+    restarting_nodes: BTreeSet<&'a str>,
+    /// The nodes whose disk has failed or hangs. A monitor that writes nothing does not notice that.
+    nodes_without_disk: BTreeSet<String>,
+    /// The code and the subject of each problem, without instance numbers.
+    problem_subjects: BTreeSet<(Code, &'a str)>,
+}
+
+/// The parts of a service that are meant to run.
+struct WantedParts<'a> {
+    states: Vec<State>,
+    /// Why the part after these is stopped on purpose, if it is.
+    stop_cause: Option<&'a String>,
+}
+
+impl<'a> Judge<'a> {
+    fn new(
+        assessment: &'a Assessment,
+        daemon: Option<&Daemon>,
+        intent: Intent,
+        problems: &'a [Problem],
+    ) -> Judge<'a> {
+        let cluster = &*assessment.cluster;
+        let mut histories = BTreeMap::new();
+        for history in cluster.histories.iter() {
+            if let Some(rsc) = history.rsc
+                && cluster[rsc].active_on.contains(&history.node)
+            {
+                histories.insert((rsc, history.node), history);
+            }
+        }
+
+        let mut problem_subjects = BTreeSet::new();
+        for problem in problems {
+            if let Some(subject) = &problem.subject {
+                problem_subjects.insert((problem.code, base(subject)));
+            }
+        }
+
+        // A CIB file comes without a daemon, and so without impairments and troubles.
+        let impairments = daemon.map(Daemon::impairments).unwrap_or_default();
+        let troubles = daemon.map(Daemon::troubles).unwrap_or_default();
+
+        Judge {
+            assessment,
+            impairments: with_users(impairments, &assessment.replicated),
+            intent,
+            histories,
+            restarting_nodes: status::away(&assessment.cib).filter_map(NodeState::name).collect(),
+            nodes_without_disk: troubles.into_iter().filter_map(node_with_failed_disk).collect(),
+            problem_subjects,
+        }
+    }
+
+    /// The state of a top-level resource. None if it is not a service.
     fn service(&self, top: RscIx) -> Option<Service> {
-        let cluster = &*self.it.cluster;
+        let cluster = &*self.assessment.cluster;
         let primitives = crm_assess::primitives(cluster, top);
         if primitives.is_empty() || cluster[top].orphan || cluster[top].internal {
             return None;
         }
-        let ids = cluster
-            .descendants(top)
-            .into_iter()
-            .chain([top])
-            .map(|rsc| cluster[rsc].xml_id.to_string());
-        let parts = Vec::from_iter(BTreeSet::from_iter(ids));
-        // The members of a group after a disabled one are stopped with it.
-        let wanted = primitives
-            .iter()
-            .take_while(|leaves| leaves.iter().any(|&leaf| is_enabled(self.it, leaf)));
-        let mut states: Vec<State> = Vec::new();
-        let mut purpose = None;
-        for leaves in wanted {
-            let state = self.part(leaves);
-            purpose = self.purpose(leaves).filter(|_| state.serving == Serving::Down);
-            if purpose.is_some() {
-                break;
-            }
-            states.push(state);
-        }
 
-        let serving = states.iter().map(|it| it.serving).min().unwrap_or(Serving::Down);
-        let deciding = || states.iter().filter(|it| it.serving == serving);
-        let times = deciding().filter_map(|it| it.since);
-        let lacks_ticket =
-            parts.iter().any(|id| self.subjects.contains(&(Code::ResourceAwaitsTicket, id)));
-        let purpose = purpose.filter(|_| states.is_empty() && !lacks_ticket);
+        let resources = cluster.descendants(top).into_iter().chain([top]);
+        let ids: BTreeSet<String> = resources.map(|rsc| cluster[rsc].xml_id.to_string()).collect();
+        let lacks_ticket = ids.iter().any(|id| self.has_problem(Code::ResourceAwaitsTicket, id));
+
+        let WantedParts { states, stop_cause } = self.wanted_parts(&primitives);
+        let is_wholly_stopped = states.is_empty() && !lacks_ticket;
+        let stop_cause = if is_wholly_stopped { stop_cause } else { None };
+
+        let serving = states.iter().map(|part| part.serving).min().unwrap_or(Serving::Down);
+        let worst_parts: Vec<&State> =
+            states.iter().filter(|part| part.serving == serving).collect();
         let lacks_monitor =
-            serving == Serving::Unknown && deciding().all(|part| part.lacks_monitor);
-        // An operation that is under way says more than the parts that wait for it.
-        let decisive = deciding().min_by_key(|part| (part.lacks_monitor, part.since.is_none()));
+            serving == Serving::Unknown && worst_parts.iter().all(|part| part.lacks_monitor);
+
+        // A service is up since its last part came up, and down or unknown since the first part was.
+        let times = worst_parts.iter().filter_map(|part| part.since);
+        let since = if serving == Serving::Up { times.max() } else { times.min() };
+
+        // A missing monitor is the least informative reason. A part with a time, as for an operation in progress,
+        // explains more than the parts that wait for it.
+        let most_informative =
+            worst_parts.iter().min_by_key(|part| (part.lacks_monitor, part.since.is_none()));
+        let reason = most_informative.and_then(|part| part.reason.as_ref()).or(stop_cause);
 
         Some(Service {
             name: cluster[top].xml_id.to_string(),
             serving,
-            since: if serving == Serving::Up { times.max() } else { times.min() },
-            reason: decisive.and_then(|part| part.reason.as_ref()).or(purpose).cloned(),
+            since,
+            reason: reason.cloned(),
             wanted: !states.is_empty() && !lacks_ticket,
             protected: None,
             risk: None,
             evidence: Evidence::default(),
             lacks_monitor,
-            is_stopped_indirectly: purpose.is_some(),
-            parts,
+            is_stopped_indirectly: stop_cause.is_some(),
+            parts: ids.into_iter().collect(),
         })
+    }
+
+    /// The parts before the first one that is disabled or stopped on purpose. The later members of a group are stopped
+    /// with that one.
+    fn wanted_parts(&self, primitives: &[Vec<RscIx>]) -> WantedParts<'_> {
+        let mut states = Vec::new();
+
+        for leaves in primitives {
+            if !leaves.iter().any(|&leaf| is_enabled(self.assessment, leaf)) {
+                break;
+            }
+
+            let state = self.part(leaves);
+            if state.serving == Serving::Down
+                && let Some(cause) = self.stop_cause(leaves)
+            {
+                return WantedParts { states, stop_cause: Some(cause) };
+            }
+            states.push(state);
+        }
+
+        WantedParts { states, stop_cause: None }
     }
 
     /// Why a primitive is meant to be down, if it is.
-    fn purpose(&self, leaves: &[RscIx]) -> Option<&String> {
+    fn stop_cause(&self, leaves: &[RscIx]) -> Option<&String> {
         let &leaf = leaves.first()?;
-        self.intent.cause(&self.it.cluster[leaf].xml_id, self.needs_promotion(leaf))
+        let role = NeededRole::promoted_if(self.needs_promotion(leaf));
+        self.intent.cause(&self.assessment.cluster[leaf].xml_id, role)
     }
 
-    /// The best instance decides.
+    /// The state of a primitive, which is that of its best instance. Among equals, the earliest time counts.
     fn part(&self, leaves: &[RscIx]) -> State {
-        let cluster = &*self.it.cluster;
-        let places = leaves
-            .iter()
-            .flat_map(|&leaf| cluster[leaf].active_on.iter().map(move |&node| (leaf, node)));
-        let states = places.filter_map(|(leaf, node)| self.instance(leaf, node));
-        let best = states.max_by_key(|it| (it.serving, it.since.map(std::cmp::Reverse)));
-        best.unwrap_or_else(|| {
-            let (id, all) =
-                (&*cluster[leaves[0]].xml_id, || leaves.iter().map(|&leaf| &cluster[leaf]));
-            match () {
-                () if self.subjects.contains(&(Code::ResourceProbing, id)) => {
-                    State::new(Serving::Unknown, format!("{id} is being probed"))
-                }
-                // It may have been started or promoted by hand.
-                () if all().all(|it| !it.managed && !it.failed) => {
-                    State::new(Serving::Unknown, format!("{id} is unmanaged"))
-                }
-                () if all().any(|it| !it.active_on.is_empty()) => {
-                    State::new(Serving::Down, format!("{id} is not promoted"))
-                }
-                () => State::new(Serving::Down, format!("{id} does not run")),
-            }
-        })
-    }
+        let cluster = &*self.assessment.cluster;
 
-    /// None if it lacks the promoted role.
-    fn instance(&self, leaf: RscIx, node: NodeIx) -> Option<State> {
-        let cluster = &*self.it.cluster;
-        let (resource, host) = (&cluster[leaf], &*cluster[node].name);
-        if resource.role != Role::Promoted && self.needs_promotion(leaf) {
-            return None;
+        let mut states = Vec::new();
+        for &leaf in leaves {
+            let has_needed_role =
+                cluster[leaf].role == Role::Promoted || !self.needs_promotion(leaf);
+            if has_needed_role {
+                states
+                    .extend(cluster[leaf].active_on.iter().map(|&node| self.instance(leaf, node)));
+            }
         }
-        let (id, history) = (&*resource.xml_id, self.histories.get(&(leaf, node)));
-        let operations = || history.into_iter().flat_map(|it| &it.ops);
-        let pending = operations().filter(|op| op.status == -1).find_map(|op| {
-            let verb = match op.task.as_ref()? {
-                Task::Start => "starting",
-                Task::Stop => "stopping",
-                Task::Promote => "being promoted",
-                Task::Demote => "being demoted",
-                _ => return None,
-            };
-            Some((verb, op.last_change))
-        });
-        let down = |reason, since| State { since, ..State::new(Serving::Down, reason) };
-        Some(if self.away.contains(host) {
-            State::new(Serving::Unknown, format!("the daemon of {host} is restarting"))
-        } else if !is_monitored(cluster, leaf, node) {
-            State::new(Serving::Unknown, format!("{id} is not monitored during maintenance"))
-        } else if cluster[node].unclean || !cluster[node].online {
-            State::new(
-                if resource.managed { Serving::Down } else { Serving::Unknown },
-                format!("{host} is lost"),
-            )
-        } else if let Some((verb, since)) = pending {
-            down(format!("{id} is {verb} on {host}"), since)
-        } else if resource.failed {
-            down(
-                format!("{id} has failed on {host}"),
-                operations().filter_map(|op| op.last_change).max(),
-            )
-        } else if let Some(reason) = self.impairments.get(&(id.to_string(), host.to_string())) {
-            down(format!("{id} on {host}: {reason}"), None)
-        } else if self.without_disk.contains(host) {
-            State::new(Serving::Unknown, format!("the disk of {host} cannot be written"))
-        } else {
-            let since = history.and_then(|record| since::of(record)).map(|change| change.at_s);
-            if crm_assess::monitor_interval(resource).is_some() {
-                State { serving: Serving::Up, since, reason: None, lacks_monitor: false }
-            } else {
-                let role =
-                    if resource.role == Role::Promoted { " for the promoted role" } else { "" };
-                let reason = format!("{id} has no monitor{role}, so its failure is not detected");
-                State { since, lacks_monitor: true, ..State::new(Serving::Unknown, reason) }
-            }
-        })
+
+        let best = states.into_iter().max_by_key(|state| (state.serving, state.since.map(Reverse)));
+        best.unwrap_or_else(|| self.inactive_part(leaves))
     }
 
+    /// The state of a primitive that has no active instance in the role that it needs.
+    fn inactive_part(&self, leaves: &[RscIx]) -> State {
+        let cluster = &*self.assessment.cluster;
+        let id = &*cluster[leaves[0]].xml_id;
+
+        if self.has_problem(Code::ResourceProbing, id) {
+            State::unknown(format!("{id} is being probed"))
+        } else if leaves.iter().all(|&leaf| !cluster[leaf].managed && !cluster[leaf].failed) {
+            // It may have been started or promoted by hand.
+            State::unknown(format!("{id} is unmanaged"))
+        } else if leaves.iter().any(|&leaf| !cluster[leaf].active_on.is_empty()) {
+            State::down(format!("{id} is not promoted"))
+        } else {
+            State::down(format!("{id} does not run"))
+        }
+    }
+
+    /// The state of an instance that is active on a node. The first condition that applies decides.
+    fn instance(&self, leaf: RscIx, node: NodeIx) -> State {
+        let cluster = &*self.assessment.cluster;
+        let resource = &cluster[leaf];
+        let id = &*resource.xml_id;
+        let host = &*cluster[node].name;
+
+        if self.restarting_nodes.contains(host) {
+            return State::unknown(format!("the daemon of {host} is restarting"));
+        }
+        if !is_monitored(cluster, leaf, node) {
+            return State::unknown(format!("{id} is not monitored during maintenance"));
+        }
+        if cluster[node].unclean || !cluster[node].online {
+            let reason = format!("{host} is lost");
+            return if resource.managed { State::down(reason) } else { State::unknown(reason) };
+        }
+
+        let history = self.histories.get(&(leaf, node));
+        let operations = history.into_iter().flat_map(|history| &history.ops);
+        for op in operations.clone() {
+            if let Some(activity) = pending_activity(op) {
+                let reason = format!("{id} is {activity} on {host}");
+                return State { since: op.last_change, ..State::down(reason) };
+            }
+        }
+        if resource.failed {
+            let since = operations.filter_map(|op| op.last_change).max();
+            return State { since, ..State::down(format!("{id} has failed on {host}")) };
+        }
+
+        if let Some(reason) = self.impairments.get(&(id.to_string(), host.to_string())) {
+            return State::down(format!("{id} on {host}: {reason}"));
+        }
+        if self.nodes_without_disk.contains(host) {
+            return State::unknown(format!("the disk of {host} cannot be written"));
+        }
+
+        let since = history.and_then(|history| since::of(history)).map(|change| change.at_s);
+        if crm_assess::monitor_interval(resource).is_none() {
+            let role = if resource.role == Role::Promoted { " for the promoted role" } else { "" };
+            let reason = format!("{id} has no monitor{role}, so its failure is not detected");
+            return State { since, lacks_monitor: true, ..State::unknown(reason) };
+        }
+        State::up(since)
+    }
+
+    fn has_problem(&self, code: Code, id: &str) -> bool {
+        self.problem_subjects.contains(&(code, id))
+    }
+
+    /// Whether an instance only serves while it is promoted: it is promotable, and has no target role that limits it.
     fn needs_promotion(&self, leaf: RscIx) -> bool {
-        is_promotable(&self.it.cluster, leaf) && self.it.cluster[leaf].goal.is_none()
+        let cluster = &*self.assessment.cluster;
+        is_promotable(cluster, leaf) && cluster[leaf].goal.is_none()
+    }
+}
+
+/// What is happening to a resource, in words, if `op` is a change of its role that is still in progress.
+fn pending_activity(op: &HistoryOp) -> Option<&'static str> {
+    if op.status != STATUS_PENDING {
+        return None;
+    }
+
+    match op.task.as_ref()? {
+        Task::Start => Some("starting"),
+        Task::Stop => Some("stopping"),
+        Task::Promote => Some("being promoted"),
+        Task::Demote => Some("being demoted"),
+        _ => None,
     }
 }
 

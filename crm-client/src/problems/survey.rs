@@ -1,4 +1,6 @@
-//! Asking the members for what only their machines know.
+//! Queries the members for facts that are not in the CIB, such as the state of their systemd units and agents.
+//!
+//! A node that gives no usable reply is *silent*. The reason, a [`Silence`], decides whether that is a problem.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +16,7 @@ use crate::describe::node_list;
 
 /// The first release whose members check their readiness.
 const FIRST_WITH_READINESS: (u32, u32) = (0, 4);
+/// The reason for [`Silence::Unsupported`] if the queried node is too old.
 const PREDATES: &str = "its release predates this check";
 
 /// What the nodes have reported.
@@ -22,8 +25,9 @@ pub struct Survey {
     pub(super) problems: Vec<Problem>,
     /// See [`advice`](super::advice).
     pub(super) advice: Vec<Problem>,
-    /// What is worth knowing, and is no problem.
+    /// Information for the user that is not a problem.
     pub notes: Vec<String>,
+    /// The nodes that could not be checked.
     pub(super) silent: Silent,
 }
 
@@ -60,67 +64,92 @@ impl From<AccessError> for Silence {
 pub(super) type Silent = BTreeMap<Silence, BTreeSet<String>>;
 
 /// The nodes that can be expected to reply.
-pub(super) fn online(it: &Assessment) -> impl Iterator<Item = &Node> {
-    let hangs = |name: &str| {
-        let mut own = it.problems.iter().filter(|problem| problem.is_about(Scope::Node, name));
-        own.any(|problem| problem.code == Code::NodeUnresponsive)
-    };
-    it.cluster.nodes.iter().filter(move |n| n.online && !n.unclean && !n.pending && !hangs(&n.name))
+pub(super) fn online(assessment: &Assessment) -> impl Iterator<Item = &Node> {
+    assessment.cluster.nodes.iter().filter(move |node| {
+        node.online && !node.unclean && !node.pending && !is_unresponsive(assessment, &node.name)
+    })
 }
 
-/// Asks every online member about these names. Returns the replies by node and name.
+fn is_unresponsive(assessment: &Assessment, node: &str) -> bool {
+    let mut problems = assessment.problems.iter();
+    problems.any(|problem| {
+        problem.code == Code::NodeUnresponsive && problem.is_about(Scope::Node, node)
+    })
+}
+
+/// The names of the [`online`] nodes, without the remote ones.
+fn online_members(assessment: &Assessment) -> Vec<String> {
+    let members = online(assessment).filter(|node| !node.is_remote());
+    members.map(|node| node.name.to_string()).collect()
+}
+
+/// Sends a query about `names` to every online member. Returns the answers by node and name, and the silent nodes.
 pub(super) fn ask<T: DeserializeOwned>(
-    it: &Assessment,
+    assessment: &Assessment,
     access: &mut dyn Access,
     topic: fn(Vec<String>) -> Topic,
     names: &BTreeSet<&str>,
 ) -> (BTreeMap<String, BTreeMap<String, T>>, Silent) {
-    let members = online(it).filter(|node| !node.is_remote());
-    let nodes: Vec<String> = members.map(|node| node.name.to_string()).collect();
-    let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-    let (mut found, mut silent) = (BTreeMap::<String, BTreeMap<String, T>>::new(), Silent::new());
+    let mut answers: BTreeMap<String, BTreeMap<String, T>> = BTreeMap::new();
+    let mut silent = Silent::new();
+
     // A query without nodes would go to all of them.
-    for chunk in names.chunks(MAX_NAMES).filter(|_| !nodes.is_empty()) {
-        let replies = access.query_nodes(&topic(chunk.to_vec()), &nodes).unwrap_or_else(|error| {
-            silent.entry(error.into()).or_default().extend(nodes.iter().cloned());
-            Vec::new()
-        });
+    let nodes = online_members(assessment);
+    if nodes.is_empty() {
+        return (answers, silent);
+    }
+
+    let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+    for chunk in names.chunks(MAX_NAMES) {
+        let replies = match access.query_nodes(&topic(chunk.to_vec()), &nodes) {
+            Ok(replies) => replies,
+            Err(error) => {
+                silent.entry(error.into()).or_default().extend(nodes.iter().cloned());
+                continue;
+            }
+        };
+
         for reply in replies {
-            let why = match serde_json::from_slice::<BTreeMap<String, T>>(&reply.content) {
-                Ok(answers) => {
-                    found.entry(reply.node).or_default().extend(answers);
-                    continue;
+            match serde_json::from_slice::<BTreeMap<String, T>>(&reply.content) {
+                Ok(by_name) => answers.entry(reply.node).or_default().extend(by_name),
+                Err(error) => {
+                    let silence = if is_misunderstood(&reply) {
+                        Silence::Unsupported(PREDATES)
+                    } else if reply.trouble.is_empty() {
+                        Silence::Failed(format!("invalid reply: {error}"))
+                    } else {
+                        Silence::Failed(reply.trouble)
+                    };
+                    silent.entry(silence).or_default().insert(reply.node);
                 }
-                Err(_) if is_misunderstood(&reply) => Silence::Unsupported(PREDATES),
-                Err(error) if reply.trouble.is_empty() => {
-                    Silence::Failed(format!("invalid reply: {error}"))
-                }
-                Err(_) => Silence::Failed(reply.trouble),
-            };
-            silent.entry(why).or_default().insert(reply.node);
+            }
         }
     }
-    (found, silent)
+
+    (answers, silent)
 }
 
-/// Where the cluster never probes a resource, a unit or agent of that name is independent of it.
-pub(super) fn is_probed_on(it: &Assessment, rsc: RscIx, node: &str) -> bool {
-    let plan = &it.schedule.plan;
-    let Some((rsc, node)) = plan.resource(&it.cluster[rsc].id).zip(plan.node_named(node)) else {
-        return true;
-    };
+/// Whether `resource-discovery` lets the cluster probe a resource on a node. If not, a unit or agent of that name on
+/// the node has nothing to do with the resource.
+pub(super) fn is_probed_on(assessment: &Assessment, rsc: RscIx, node: &str) -> bool {
+    let plan = &assessment.schedule.plan;
+    let Some(rsc) = plan.resource(&assessment.cluster[rsc].id) else { return true };
+    let Some(node) = plan.node_named(node) else { return true };
+
     let allowed = &plan[rsc].allowed;
-    let discovery = |node| allowed.get(node).map(|entry| entry.discovery);
-    let is_exclusive = plan.node_order.iter().any(|&n| discovery(n) == Some(Discovery::Exclusive));
-    match discovery(node) {
+    let discovery_on = |node| allowed.get(node).map(|entry| entry.discovery);
+    let has_exclusive_node =
+        plan.node_order.iter().any(|&other| discovery_on(other) == Some(Discovery::Exclusive));
+
+    match discovery_on(node) {
         Some(Discovery::Exclusive) => true,
         Some(Discovery::Never) => false,
-        Some(Discovery::Always) | None => !is_exclusive,
+        Some(Discovery::Always) | None => !has_exclusive_node,
     }
 }
 
-/// Has every online member repeat its readiness checks. The next assessment has their results. The notes name the members
-/// that have not.
+/// Makes every online member repeat its readiness checks, so that the next assessment has fresh results. The notes of
+/// the survey name the members that did not repeat them.
 pub fn renew_readiness(assessment: &Assessment, access: &mut dyn Access) -> Survey {
     let silent = ask_for_readiness(assessment, access);
 
@@ -136,8 +165,7 @@ pub fn renew_readiness(assessment: &Assessment, access: &mut dyn Access) -> Surv
 }
 
 fn ask_for_readiness(assessment: &Assessment, access: &mut dyn Access) -> Silent {
-    let members = online(assessment).filter(|node| !node.is_remote());
-    let nodes: Vec<String> = members.map(|node| node.name.to_string()).collect();
+    let nodes = online_members(assessment);
     let mut silent = Silent::new();
     if !access.is_live() || nodes.is_empty() {
         return silent;
@@ -154,15 +182,17 @@ fn ask_for_readiness(assessment: &Assessment, access: &mut dyn Access) -> Silent
     silent
 }
 
-/// Older releases refuse an unknown query only in words, so their version has to tell that from a failure. A query also
-/// needs the support of the local daemon.
+/// Reclassifies a failure as [`Silence::Unsupported`] if the node or the local daemon is too old for the query.
+///
+/// An older release rejects an unknown query only with an error text, so its version is needed to distinguish that from
+/// a real failure. The local daemon has to support the query too.
 pub(super) fn excuse_older_releases(silent: Silent, state: &StateReply) -> Silent {
     let is_older = |node: &str| {
         let member = state.members.iter().find(|member| member.name == node);
         member.is_some_and(|member| member.online && predates_readiness(&member.daemon_version))
     };
 
-    let mut result = Silent::new();
+    let mut reclassified = Silent::new();
     for (silence, nodes) in silent {
         for node in nodes {
             let silence = match silence {
@@ -172,15 +202,21 @@ pub(super) fn excuse_older_releases(silent: Silent, state: &StateReply) -> Silen
                 }
                 _ => silence.clone(),
             };
-            result.entry(silence).or_default().insert(node);
+            reclassified.entry(silence).or_default().insert(node);
         }
     }
-    result
+    reclassified
 }
 
-/// The first release reports no version.
+/// Whether a daemon's version is older than [`FIRST_WITH_READINESS`]. One that cannot be parsed counts as new.
 fn predates_readiness(version: &str) -> bool {
-    let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
-    let release = numbers.next().flatten().zip(numbers.next().flatten());
-    version.is_empty() || release.is_some_and(|release| release < FIRST_WITH_READINESS)
+    // The first release reports no version.
+    if version.is_empty() {
+        return true;
+    }
+
+    let mut numbers = version.split('.').map(str::parse::<u32>);
+    let Some(Ok(major)) = numbers.next() else { return false };
+    let Some(Ok(minor)) = numbers.next() else { return false };
+    (major, minor) < FIRST_WITH_READINESS
 }

@@ -1,4 +1,4 @@
-//! Why it is not known whether a service is protected, although the cluster would move it.
+//! Finds the *doubts*: reasons why it is not known whether a service is protected, although the cluster would move it.
 
 use std::collections::BTreeMap;
 
@@ -18,17 +18,18 @@ const FIRST_CHECK_S: i64 = 20;
 /// The condition with which a VRRP router reports that a check with a weight fails.
 const CHECK_FAILED: &str = "check-failed";
 
-/// How long a doubt will last.
+/// How long a doubt will last, from the longest to the shortest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Term {
     /// As long as the configuration stays as it is.
     Permanent,
+    /// Until a fault has been repaired.
     UntilRepaired,
-    /// The first checks or a start are about to end it, so it is no problem yet.
-    Passing,
+    /// The first checks or a start are about to end it, so it is not reported as a problem.
+    Transient,
 }
 
-/// One such reason.
+/// Why it is not known whether a service is protected.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Doubt {
     pub term: Term,
@@ -36,7 +37,7 @@ pub(super) struct Doubt {
     pub help: String,
 }
 
-/// The doubt about each service that has one, by its name. The services have their evidence.
+/// The doubt about each service that has one, by its name. The evidence must have been collected.
 pub(super) fn all(assessment: &Assessment, now: i64) -> BTreeMap<String, Doubt> {
     let implementations = Implementations::of(&assessment.cib);
 
@@ -46,14 +47,16 @@ pub(super) fn all(assessment: &Assessment, now: i64) -> BTreeMap<String, Doubt> 
             .or_else(|| unreported_replication(assessment, service, &implementations))
             .or_else(|| inconclusive_check(assessment, service, now))
             .or_else(|| unstarted_copy(assessment, service));
-        doubts.extend(doubt.map(|doubt| (service.name.clone(), doubt)));
+        if let Some(doubt) = doubt {
+            doubts.insert(service.name.clone(), doubt);
+        }
     }
 
     if !doubts.is_empty() {
         pass_to_dependents(assessment, &mut doubts);
     }
 
-    // A missing monitor does not keep the service, or its dependents, from moving.
+    // These doubts are not passed on: a missing monitor does not keep the service, or its dependents, from moving.
     for service in assessment.services.iter().filter(|service| service.lacks_monitor) {
         let text = service.reason.clone().unwrap_or_default();
         let help = format!("add one with '{}'", monitor_command(&assessment.cluster, service));
@@ -78,50 +81,64 @@ fn monitor_command(cluster: &Cluster, service: &Service) -> String {
     }
 }
 
-/// A service cannot move without those that it depends on.
+/// Passes each doubt on to all dependent services, because a service cannot move without those that it depends on.
 fn pass_to_dependents(assessment: &Assessment, doubts: &mut BTreeMap<String, Doubt>) {
     let plan = &assessment.schedule.plan;
     let dependencies = dependencies::all(&plan.constraints);
     let service_of = |rsc: RscIx| &*plan[plan.top_of(rsc)].xml_id;
 
     loop {
-        let before = doubts.len();
+        let previous_count = doubts.len();
         for dependency in &dependencies {
-            if let Some(doubt) = doubts.get(service_of(dependency.primary.resource)).cloned() {
-                doubts.entry(service_of(dependency.dependent.resource).into()).or_insert(doubt);
+            let primary = service_of(dependency.primary.resource);
+            if let Some(doubt) = doubts.get(primary).cloned() {
+                let dependent = service_of(dependency.dependent.resource);
+                doubts.entry(dependent.into()).or_insert(doubt);
             }
         }
-        if doubts.len() == before {
+
+        if doubts.len() == previous_count {
             return;
         }
     }
 }
 
+/// A doubt if a readiness check on a takeover node is unexpectedly inconclusive. Of several, the longest-lasting
+/// counts.
 fn inconclusive_check(assessment: &Assessment, service: &Service, now: i64) -> Option<Doubt> {
     let evidence = &service.evidence;
-    let counts = |check: &&CheckEvidence| {
+    let inconclusive = evidence.checks.iter().filter(|check| {
         check.result == CheckResult::CouldNotTell
             && !check.is_expected
             && evidence.takeover_nodes.contains(&check.node)
-    };
-    let doubt = |check: &CheckEvidence| Doubt {
-        term: if precedes_first_check(assessment, service, check, now) {
-            Term::Passing
-        } else {
-            Term::UntilRepaired
-        },
-        text: format!(
-            "{} on {} is not checked: {}",
-            check.subject,
-            check.node,
-            check.reason.as_deref().unwrap_or_default()
-        ),
-        help: "'crm cluster health' checks again".into(),
-    };
-    evidence.checks.iter().filter(counts).map(doubt).min()
+    });
+
+    inconclusive.map(|check| doubt_about_check(assessment, service, check, now)).min()
 }
 
-/// A node probes a resource when it joins, and when the resource is added.
+fn doubt_about_check(
+    assessment: &Assessment,
+    service: &Service,
+    check: &CheckEvidence,
+    now: i64,
+) -> Doubt {
+    let term = if precedes_first_check(assessment, service, check, now) {
+        Term::Transient
+    } else {
+        Term::UntilRepaired
+    };
+
+    // Only a check that has passed lacks a reason.
+    let reason = check.reason.as_deref().unwrap_or_default();
+    Doubt {
+        term,
+        text: format!("{} on {} is not checked: {reason}", check.subject, check.node),
+        help: "'crm cluster health' checks again".into(),
+    }
+}
+
+/// Whether the check's node has probed the service less than [`FIRST_CHECK_S`] ago, and has not checked it since. A
+/// node probes a resource when it joins, and when the resource is added.
 fn precedes_first_check(
     assessment: &Assessment,
     service: &Service,
@@ -134,30 +151,39 @@ fn precedes_first_check(
     });
     let probes = histories.flat_map(|history| &history.ops).filter(|op| op.is_probe());
 
-    probes.filter_map(|probe| probe.last_change).any(|probed| {
-        (0..FIRST_CHECK_S).contains(&now.saturating_sub(probed))
-            && check.checked_at.is_none_or(|checked| checked < probed)
+    probes.filter_map(|probe| probe.last_change).any(|probed_at| {
+        let is_recent = (0..FIRST_CHECK_S).contains(&now.saturating_sub(probed_at));
+        is_recent && check.checked_at.is_none_or(|checked_at| checked_at < probed_at)
     })
 }
 
-/// The cluster cannot tell whether clients depend on what such a check tests.
+/// A doubt if a check with a weight fails on a takeover node, in a VRRP router that the service follows. The cluster
+/// cannot determine whether clients depend on what that check tests.
 fn failing_router_check(assessment: &Assessment, service: &Service) -> Option<Doubt> {
-    assessment.problems.iter().find_map(|problem| {
-        let condition = problem.condition.as_ref().filter(|own| own.code == CHECK_FAILED)?;
-        let router = base(problem.subject.as_deref()?);
+    for problem in &assessment.problems {
+        let Some(condition) = &problem.condition else { continue };
+        let Some(subject) = &problem.subject else { continue };
+        if condition.code != CHECK_FAILED {
+            continue;
+        }
 
+        let router = base(subject);
         let followers = crm_assess::followers(&assessment.cib, &assessment.cluster, router);
         let is_affected = service.evidence.takeover_nodes.contains(&condition.node)
             && followers.iter().any(|id| service.has_part(id));
-        is_affected.then(|| Doubt {
-            term: Term::UntilRepaired,
-            text: format!("{router} on {}: {}", condition.node, condition.text),
-            help: problem.help.clone(),
-        })
-    })
+        if is_affected {
+            return Some(Doubt {
+                term: Term::UntilRepaired,
+                text: format!("{router} on {}: {}", condition.node, condition.text),
+                help: problem.help.clone(),
+            });
+        }
+    }
+    None
 }
 
-/// The prediction assumes that a copy is current once it has started. Only its agent can tell.
+/// A doubt if the copy of replicated data on a takeover node has not started yet. The prediction assumes that the copy
+/// will be current once it has started, but only its agent can determine that.
 fn unstarted_copy(assessment: &Assessment, service: &Service) -> Option<Doubt> {
     let cluster = &*assessment.cluster;
     let data = assessment.replicated.iter().find(|data| data.clone == service.name)?;
@@ -174,13 +200,14 @@ fn unstarted_copy(assessment: &Assessment, service: &Service) -> Option<Doubt> {
     })?;
 
     Some(Doubt {
-        term: Term::Passing,
+        term: Term::Transient,
         text: format!("{} has not started on {} yet", data.id, copy.node),
         help: WATCH.into(),
     })
 }
 
-/// An installed MySQL agent keeps the promotion score of a replica that has stopped replicating, and reports no condition.
+/// A doubt if a takeover node uses an installed MySQL agent. Such an agent keeps the promotion score of a replica that
+/// has stopped replicating, and reports no condition.
 fn unreported_replication(
     assessment: &Assessment,
     service: &Service,
@@ -192,7 +219,7 @@ fn unreported_replication(
 
     let leaves = cluster.leaves(cluster.resource(&database.clone)?);
     let mut nodes = implementations.nodes(cluster, &leaves, Implementation::Installed);
-    nodes.retain(|node| service.evidence.takeover_nodes.iter().any(|own| own == node));
+    nodes.retain(|node| service.evidence.takeover_nodes.iter().any(|takeover| takeover == node));
     if nodes.is_empty() {
         return None;
     }

@@ -1,13 +1,13 @@
-//! Collects the evidence about each service.
+//! Collects the evidence for each service's protection: its earlier runs, and the readiness checks of other nodes.
 
 use crm_assess::Protection;
-use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};
+use crm_core::scheduler::model::{Cluster, RscIx};
 
 use crate::problems::Assessment;
 use crate::service::readiness::Readiness;
 use crate::service::{Evidence, NodeRun, Observed, Service};
 
-/// Adds the runs and the checks. Without a prediction, it is not known which nodes would take over.
+/// Sets the evidence of every service. Without a prediction, it is not known which nodes would take over.
 pub(super) fn collect(
     assessment: &mut Assessment,
     observed: &Observed,
@@ -21,22 +21,33 @@ pub(super) fn collect(
         let Some(top) = cluster.resource(&service.name) else { continue };
         let parts = needed_parts(cluster, top, service);
 
-        let run = |&node: &NodeIx| NodeRun::of(cluster, &parts, node, &observed.bulletin.runs);
-        let runs: Vec<NodeRun> = cluster.node_order.iter().filter_map(run).collect();
+        let runs: Vec<NodeRun> = cluster
+            .node_order
+            .iter()
+            .filter_map(|&node| NodeRun::of(cluster, &parts, node, &observed.bulletin.runs))
+            .collect();
 
         let takeovers = protection.and_then(|protection| protection.takeovers.get(&service.name));
         let takeover_nodes: Vec<String> = takeovers.into_iter().flatten().cloned().collect();
 
-        let mut checked: Vec<&str> = takeover_nodes.iter().map(String::as_str).collect();
-        if checked.is_empty() && is_small {
-            let online = cluster.nodes.iter().filter(|node| node.online && !node.is_remote());
-            checked.extend(online.map(|node| &*node.name));
-            checked.retain(|name| !runs.iter().any(|run| run.running && run.node == *name));
-        }
-        let checks = readiness.evidence(&checked, &service.parts);
+        let checked_nodes = if takeover_nodes.is_empty() && is_small {
+            other_online_members(cluster, &runs)
+        } else {
+            takeover_nodes.iter().map(String::as_str).collect()
+        };
+        let checks = readiness.evidence(&checked_nodes, &service.parts);
 
         service.evidence = Evidence { takeover_nodes, runs, checks, ..Evidence::default() };
     }
+}
+
+/// The online members on which a service with these `runs` is not running.
+fn other_online_members<'a>(cluster: &'a Cluster, runs: &[NodeRun]) -> Vec<&'a str> {
+    let members = cluster.nodes.iter().filter(|node| node.online && !node.is_remote());
+    members
+        .map(|node| &*node.name)
+        .filter(|name| !runs.iter().any(|run| run.running && run.node == *name))
+        .collect()
 }
 
 /// The primitives that a takeover would start. The disabled members of a running group are not among them.
@@ -51,8 +62,8 @@ fn needed_parts(cluster: &Cluster, top: RscIx, service: &Service) -> Vec<Vec<Rsc
     parts
 }
 
-/// Decides whether the failover of a protected service has been tested.
-pub(super) fn judge_test(service: &mut Service) {
+/// Decides whether the failover of a protected service has been tested: it must have run on every takeover node.
+pub(super) fn judge_failover_test(service: &mut Service) {
     let evidence = &mut service.evidence;
     let has_run =
         |node: &&String| evidence.runs.iter().any(|run| run.node == **node && run.is_proof());

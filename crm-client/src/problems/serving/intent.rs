@@ -1,7 +1,7 @@
-//! Which primitives the administrator keeps from running, without having disabled them: through a resource that they
-//! depend on, or with a rule about the time.
+//! Finds the primitives that are *stopped on purpose*. The administrator keeps them from running without having
+//! disabled them: through a resource that they depend on, or with a location rule about the time.
 //!
-//! A ban or a standby that leaves a service without a node is no such intention, and remains an outage.
+//! A ban or a standby that leaves a service without a node does not count as intended, and remains an outage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,14 +17,29 @@ use crate::service::dependencies::{self, Dependency};
 /// The first cause for each primitive, as a clause, by its ID.
 type Causes = BTreeMap<String, String>;
 
+/// The role that a primitive needs, or is kept from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum NeededRole {
+    Started,
+    Promoted,
+}
+
+impl NeededRole {
+    pub(super) fn promoted_if(is_promoted: bool) -> NeededRole {
+        if is_promoted { NeededRole::Promoted } else { NeededRole::Started }
+    }
+}
+
+/// The primitives that are not meant to run or to be promoted, with the causes.
 #[derive(Default)]
 pub(super) struct Intent {
     stopped: Causes,
+    /// These may run, but are not meant to be promoted.
     unpromoted: Causes,
 }
 
 impl Intent {
-    /// `problems` are those of the resources.
+    /// Finds the direct causes, and passes them on to all dependents. `problems` must include those of the resources.
     pub(super) fn read(assessment: &Assessment, problems: &[Problem]) -> Intent {
         let plan = &assessment.schedule.plan;
         let mut intent = Intent::default();
@@ -34,25 +49,33 @@ impl Intent {
 
         if !intent.stopped.is_empty() || !intent.unpromoted.is_empty() {
             let dependencies = dependencies::all(&plan.constraints);
+            // Repeat until the causes have reached the end of every chain.
             while intent.add_dependents(plan, &dependencies) {}
         }
         intent
     }
 
-    /// Why a primitive is not meant to run or, if it `needs_promotion`, to be promoted.
-    pub(super) fn cause(&self, id: &str, needs_promotion: bool) -> Option<&String> {
-        self.stopped.get(id).or(self.unpromoted.get(id).filter(|_| needs_promotion))
+    /// Why a primitive is not meant to reach `role`.
+    pub(super) fn cause(&self, id: &str, role: NeededRole) -> Option<&String> {
+        match role {
+            NeededRole::Started => self.stopped.get(id),
+            NeededRole::Promoted => self.stopped.get(id).or(self.unpromoted.get(id)),
+        }
     }
 
-    /// Replaces the critical problem of each resource that is down on purpose with a notice.
-    pub(super) fn excuse(&self, plan: &Plan, problems: &mut [Problem]) {
+    /// Replaces the critical problem of each resource that is stopped on purpose with a notice.
+    pub(super) fn downgrade_problems(&self, plan: &Plan, problems: &mut [Problem]) {
         for problem in problems {
             let Some(name) = problem.subject.clone() else { continue };
 
             let (state, cause) = match problem.code {
-                Code::ResourceStopped => ("does not run", self.cause(base(&name), false)),
+                Code::ResourceStopped => {
+                    ("does not run", self.cause(base(&name), NeededRole::Started))
+                }
                 Code::ResourceNotPromoted => {
-                    let cause = plan.resource(&name).and_then(|rsc| self.within(plan, rsc, true));
+                    let cause = plan
+                        .resource(&name)
+                        .and_then(|rsc| self.cause_within(plan, rsc, NeededRole::Promoted));
                     ("is not promoted", cause)
                 }
                 _ => continue,
@@ -65,122 +88,144 @@ impl Intent {
         }
     }
 
-    /// The cause for any primitive in a resource.
-    fn within(&self, plan: &Plan, rsc: RscIx, needs_promotion: bool) -> Option<&String> {
-        plan.leaves(rsc)
-            .into_iter()
-            .find_map(|leaf| self.cause(&plan[leaf].xml_id, needs_promotion))
+    /// The first cause that applies to any primitive in a resource.
+    fn cause_within(&self, plan: &Plan, rsc: RscIx, role: NeededRole) -> Option<&String> {
+        plan.leaves(rsc).into_iter().find_map(|leaf| self.cause(&plan[leaf].xml_id, role))
     }
 
-    /// Adds the primitives in a resource. Returns whether one of them was new.
-    fn add(&mut self, plan: &Plan, rsc: RscIx, only_promotion: bool, cause: &str) -> bool {
-        let causes = if only_promotion { &mut self.unpromoted } else { &mut self.stopped };
-        let before = causes.len();
+    /// Records that `cause` keeps the primitives in a resource from `role`. Returns whether one of them was new.
+    fn add(&mut self, plan: &Plan, rsc: RscIx, role: NeededRole, cause: &str) -> bool {
+        let causes = match role {
+            NeededRole::Started => &mut self.stopped,
+            NeededRole::Promoted => &mut self.unpromoted,
+        };
+
+        let previous_count = causes.len();
         for leaf in plan.leaves(rsc) {
             causes.entry(plan[leaf].xml_id.to_string()).or_insert_with(|| cause.into());
         }
-        causes.len() > before
+        causes.len() > previous_count
     }
 
+    /// Adds the primitives whose target role stops or demotes them.
     fn add_disabled(&mut self, plan: &Plan) {
         for rsc in plan.all_resources().filter(|&rsc| plan[rsc].is_primitive()) {
-            let id = &plan[rsc].xml_id;
-            // The cluster does not apply the role to it.
+            // The cluster does not apply the target role to an unmanaged resource, so it keeps running.
             if !plan[rsc].managed && !plan[rsc].active_on.is_empty() {
                 continue;
             }
 
+            let id = &plan[rsc].xml_id;
             match configured_role(&plan[rsc]) {
-                Some(Role::Stopped) => self.add(plan, rsc, false, &format!("{id} is disabled")),
-                Some(Role::Unpromoted) => self.add(plan, rsc, true, &format!("{id} is demoted")),
-                _ => false,
-            };
-        }
-    }
-
-    fn add_tickets(&mut self, plan: &Plan, problems: &[Problem]) {
-        let waiting = problems.iter().filter(|problem| problem.code == Code::ResourceAwaitsTicket);
-        for name in waiting.filter_map(|problem| problem.subject.as_deref()) {
-            let Some(rsc) = plan.all_resources().find(|&rsc| *plan[rsc].xml_id == *name) else {
-                continue;
-            };
-            let only_promotion = !plan[rsc].is_primitive();
-            self.add(plan, rsc, only_promotion, &format!("{name} waits for its ticket"));
-        }
-    }
-
-    fn add_time_rules(&mut self, plan: &Plan, rules: &LocationRules<'_>) {
-        for timed in
-            plan.locations.iter().filter(|location| rules.timed.contains_key(&*location.id))
-        {
-            let only_promotion = timed.role == Some(Role::Promoted);
-            let applies = |location: &&Location| {
-                let is_own = location.rsc == timed.rsc || plan.is_ancestor(location.rsc, timed.rsc);
-                is_own && rules.is_fixed(location) && (location.role.is_none() || only_promotion)
-            };
-            let is_closed = |&node: &NodeIx| {
-                let mut entries =
-                    plan.locations.iter().filter(applies).flat_map(|location| &location.nodes);
-                entries.any(|(at, score)| *at == node && score.is_forbidden())
-                    || plan.lacks_location(timed.rsc, node)
-            };
-
-            // In an opt-in cluster, a rule that does not hold withdraws the permission.
-            let is_in_force = timed.nodes.iter().any(|(_, score)| score.is_forbidden())
-                || timed.nodes.is_empty() && !plan.options.symmetric;
-            if is_in_force && plan.node_order.iter().all(is_closed) {
-                let constraint = rules.timed.get(&*timed.id).copied().unwrap_or_default();
-                let subject = &plan[timed.rsc].xml_id;
-                let cause = format!("location '{constraint}' excludes {subject} at this time");
-                self.add(plan, timed.rsc, only_promotion, &cause);
+                Some(Role::Stopped) => {
+                    self.add(plan, rsc, NeededRole::Started, &format!("{id} is disabled"));
+                }
+                Some(Role::Unpromoted) => {
+                    self.add(plan, rsc, NeededRole::Promoted, &format!("{id} is demoted"));
+                }
+                _ => {}
             }
         }
     }
 
-    /// Follows each dependency and each group by one step. Returns whether that has added anything.
+    /// Adds the resources that wait for a ticket: a primitive in order to start, and any other to be promoted.
+    fn add_tickets(&mut self, plan: &Plan, problems: &[Problem]) {
+        let waiting = problems.iter().filter(|problem| problem.code == Code::ResourceAwaitsTicket);
+
+        for name in waiting.filter_map(|problem| problem.subject.as_deref()) {
+            let Some(rsc) = plan.all_resources().find(|&rsc| *plan[rsc].xml_id == *name) else {
+                continue;
+            };
+            let role = NeededRole::promoted_if(!plan[rsc].is_primitive());
+            self.add(plan, rsc, role, &format!("{name} waits for its ticket"));
+        }
+    }
+
+    /// Adds the resources that a rule about the time excludes from all nodes that other constraints allow.
+    fn add_time_rules(&mut self, plan: &Plan, rules: &LocationRules<'_>) {
+        for location in plan.locations.iter() {
+            let Some(constraint) = rules.timed.get(&*location.id) else { continue };
+            if !is_restricting(plan, location) {
+                continue;
+            }
+
+            let rsc = location.rsc;
+            let role = NeededRole::promoted_if(location.role == Some(Role::Promoted));
+            if plan.node_order.iter().all(|&node| rules.excludes(plan, rsc, role, node)) {
+                let id = &plan[rsc].xml_id;
+                let cause = format!("location '{constraint}' excludes {id} at this time");
+                self.add(plan, rsc, role, &cause);
+            }
+        }
+    }
+
+    /// Passes the causes on along each dependency, and to the next member of each group. Returns whether that has
+    /// added anything.
     fn add_dependents(&mut self, plan: &Plan, dependencies: &[Dependency]) -> bool {
         let mut has_grown = false;
+
         for Dependency { dependent, primary } in dependencies {
-            if let Some(cause) = self.within(plan, primary.resource, primary.is_promoted).cloned() {
-                has_grown |= self.add(plan, dependent.resource, dependent.is_promoted, &cause);
+            let primary_role = NeededRole::promoted_if(primary.is_promoted);
+            let dependent_role = NeededRole::promoted_if(dependent.is_promoted);
+            if let Some(cause) = self.cause_within(plan, primary.resource, primary_role).cloned() {
+                has_grown |= self.add(plan, dependent.resource, dependent_role, &cause);
             }
         }
 
         for group in plan.all_resources().filter(|&rsc| plan[rsc].group_data().is_some()) {
             let members = plan.children(group);
-            for (&first, &then) in members.iter().zip(members.iter().skip(1)) {
-                if let Some(cause) = self.within(plan, first, false).cloned() {
-                    has_grown |= self.add(plan, then, false, &cause);
+            for (&member, &next) in members.iter().zip(members.iter().skip(1)) {
+                if let Some(cause) = self.cause_within(plan, member, NeededRole::Started).cloned() {
+                    has_grown |= self.add(plan, next, NeededRole::Started, &cause);
                 }
             }
         }
+
         has_grown
     }
 }
 
-/// The locations whose result no failure can change, by the ID of the constraint or of its rule.
+/// Whether a location currently keeps its resource off any node.
+fn is_restricting(plan: &Plan, location: &Location) -> bool {
+    let bans_a_node = location.nodes.iter().any(|(_, score)| score.is_forbidden());
+
+    // In an opt-in cluster, a rule that matches no node withdraws the permission to run.
+    let withdraws_permission = location.nodes.is_empty() && !plan.options.symmetric;
+    bans_a_node || withdraws_permission
+}
+
+/// The *fixed* locations, whose result no failure can change. Each is identified by the ID of its constraint or rule.
 #[derive(Default)]
 struct LocationRules<'a> {
     /// Those that depend on the time, each with the ID of its constraint.
     timed: BTreeMap<&'a str, &'a str>,
+    /// Those that always have the same result.
     constant: BTreeSet<&'a str>,
 }
 
 impl<'a> LocationRules<'a> {
     fn read(cib: &'a Element) -> LocationRules<'a> {
         let mut rules = LocationRules::default();
-        let section = cib.at(&["configuration", "constraints"]);
+        let Some(section) = cib.at(&["configuration", "constraints"]) else { return rules };
 
-        for constraint in section.into_iter().flat_map(|all| all.children_named("rsc_location")) {
-            // The date in the constraint of a move or a ban is its lifetime.
-            let Some(id) = constraint.id().filter(|id| !id.starts_with("cli-")) else { continue };
+        for constraint in section.children_named("rsc_location") {
+            let Some(constraint_id) = constraint.id() else { continue };
+
+            // In the constraint of a move or a ban, a date is only the lifetime.
+            if constraint_id.starts_with("cli-") {
+                continue;
+            }
 
             for element in constraint.children_named("rule").chain([constraint]) {
-                let Some(own_id) = element.id().filter(|_| !reads_state(element)) else { continue };
+                let Some(id) = element.id() else { continue };
+                if reads_state(element) {
+                    continue;
+                }
+
                 if element.descendants().any(|inner| inner.name() == "date_expression") {
-                    rules.timed.insert(own_id, id);
+                    rules.timed.insert(id, constraint_id);
                 } else {
-                    rules.constant.insert(own_id);
+                    rules.constant.insert(id);
                 }
             }
         }
@@ -189,6 +234,20 @@ impl<'a> LocationRules<'a> {
 
     fn is_fixed(&self, location: &Location) -> bool {
         self.timed.contains_key(&*location.id) || self.constant.contains(&*location.id)
+    }
+
+    /// Whether a resource cannot have `role` on a node: a fixed location bans it, or it lacks a location that permits
+    /// it.
+    fn excludes(&self, plan: &Plan, rsc: RscIx, role: NeededRole, node: NodeIx) -> bool {
+        let applicable = plan.locations.iter().filter(|location| {
+            let covers_resource = location.rsc == rsc || plan.is_ancestor(location.rsc, rsc);
+            let covers_role = location.role.is_none() || role == NeededRole::Promoted;
+            covers_resource && covers_role && self.is_fixed(location)
+        });
+
+        let mut scores = applicable.flat_map(|location| &location.nodes);
+        let is_banned = scores.any(|(scored, score)| *scored == node && score.is_forbidden());
+        is_banned || plan.lacks_location(rsc, node)
     }
 }
 

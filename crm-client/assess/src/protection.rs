@@ -1,6 +1,7 @@
 //! Which running services would not survive the loss of a node, and whether the administrator has chosen that.
 //!
-//! A risk is *chosen* if the same configuration would have it in a cluster in which nothing has failed.
+//! A risk is *chosen* if the same configuration would also have it in the *intact* cluster, in which nothing has
+//! failed. Otherwise a failure has caused it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,7 +45,7 @@ pub struct Protection {
     pub takeovers: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// Simulates the loss of each node, on the calling thread. None if `may_continue` has ended that.
+/// Simulates the loss of each node, on the calling thread. Returns `None` if `may_continue` cancels the simulation.
 ///
 /// # Errors
 /// See [`Baseline::new`].
@@ -55,54 +56,80 @@ pub fn protection(
 ) -> Result<Option<Protection>, Error> {
     let actual = Baseline::new(cib, settings)?;
     let Some(scenarios) = node_losses(&actual, may_continue)? else { return Ok(None) };
-    let found = findings(&scenarios);
+    let findings = findings(&scenarios);
 
-    let mut protection =
-        Protection { takeovers: takeovers(&actual, &scenarios), ..Protection::default() };
-    if settings.failed_tests.iter().any(|it| actual.members.contains(it.from.as_str())) {
-        let reason = |node: &crate::Name| {
-            Some((node.to_string(), actual.why_unfenceable(node, &[])?.reasons.join("; ")))
-        };
-        protection.unfenceable = actual.members.iter().filter_map(reason).collect();
-    }
-    if found.is_empty() {
+    let mut protection = Protection {
+        exposures: Vec::new(),
+        takeovers: takeovers(&actual, &scenarios),
+        unfenceable: unfenceable_members(&actual, settings),
+    };
+    if findings.is_empty() {
         return Ok(Some(protection));
     }
-    let Some(intended) = Intended::simulate(cib, &actual.cluster, settings, may_continue)? else {
+
+    let Some(intact) = Intact::simulate(cib, &actual.cluster, settings, may_continue)? else {
         return Ok(None);
     };
-    let is_held = |name: &str| {
-        let mut leaves =
-            actual.cluster.resource(name).into_iter().flat_map(|top| actual.cluster.leaves(top));
-        leaves.any(|leaf| !actual.cluster[leaf].managed && !actual.cluster[leaf].blocked)
-    };
-    // The intact cluster starts from nothing, so it runs neither a held service nor what depends on one.
-    let has_holds = actual.services.running.iter().any(|service| is_held(&service.name));
-    let is_lost = |name: &String| {
-        let is_explained = has_holds && !intended.running.contains(name);
-        !intended.exposed.contains(name) && !is_held(name) && !is_explained
+    protection.exposures = exposures(&findings, &actual, &intact);
+    Ok(Some(protection))
+}
+
+/// The members that cannot be fenced, each with the reason. Empty unless a member reports a failed test of a device.
+fn unfenceable_members(baseline: &Baseline, settings: &Settings) -> Vec<(String, String)> {
+    let has_failed_test =
+        settings.failed_tests.iter().any(|test| baseline.members.contains(test.from.as_str()));
+    if !has_failed_test {
+        return Vec::new();
+    }
+
+    let mut unfenceable = Vec::new();
+    for node in &baseline.members {
+        if let Some(cause) = baseline.why_unfenceable(node, &[]) {
+            unfenceable.push((node.to_string(), cause.reasons.join("; ")));
+        }
+    }
+    unfenceable
+}
+
+/// Splits each finding into the services whose risk a failure has caused, and those whose risk is chosen.
+fn exposures(findings: &[Finding], actual: &Baseline, intact: &Intact) -> Vec<Exposure> {
+    let cluster = &actual.cluster;
+    let has_holds = actual.services.running.iter().any(|service| is_held(cluster, &service.name));
+    let is_chosen = |name: &String| {
+        // The intact cluster starts from nothing, so it runs neither a held service nor what depends on one.
+        let may_depend_on_hold = has_holds && !intact.running.contains(name);
+        intact.exposed.contains(name) || is_held(cluster, name) || may_depend_on_hold
     };
 
-    for Finding { services, failures, cause, .. } in found {
-        let (lost, chosen): (Vec<_>, Vec<_>) = services.into_iter().partition(is_lost);
-        for (services, is_chosen) in
-            [(lost, false), (chosen, true)].into_iter().filter(|it| !it.0.is_empty())
-        {
-            let (failures, reasons, remedies) =
-                (failures.clone(), cause.reasons.clone(), cause.remedies.clone());
-            protection.exposures.push(Exposure {
+    let mut exposures = Vec::new();
+    for finding in findings {
+        let (chosen, caused_by_failure): (Vec<_>, Vec<_>) =
+            finding.services.iter().cloned().partition(is_chosen);
+
+        for (services, is_chosen) in [(caused_by_failure, false), (chosen, true)] {
+            if services.is_empty() {
+                continue;
+            }
+            exposures.push(Exposure {
                 services,
-                failures,
-                reasons,
-                remedies,
+                failures: finding.failures.clone(),
+                reasons: finding.cause.reasons.clone(),
+                remedies: finding.cause.remedies.clone(),
                 is_chosen,
             });
         }
     }
-    Ok(Some(protection))
+    exposures
 }
 
-/// Each scenario has only the services that move, or do not survive.
+/// Whether the administrator has made a part of a service unmanaged. A part that a failure has blocked does not count.
+fn is_held(cluster: &Cluster, service: &str) -> bool {
+    let mut leaves = cluster.resource(service).into_iter().flat_map(|top| cluster.leaves(top));
+    leaves.any(|leaf| !cluster[leaf].managed && !cluster[leaf].blocked)
+}
+
+/// One scenario for the loss of each node, with only the services that move or do not survive. Returns `None` if
+/// `may_continue` cancels the simulation.
 fn node_losses(
     baseline: &Baseline,
     may_continue: &dyn Fn() -> bool,
@@ -120,50 +147,55 @@ fn node_losses(
     Ok(Some(scenarios))
 }
 
+/// The nodes to which each service moves in any of the scenarios, other than those on which it already runs.
 fn takeovers(baseline: &Baseline, scenarios: &[Scenario]) -> BTreeMap<String, BTreeSet<String>> {
-    let mut all: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let mut takeovers: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for impact in scenarios.iter().flat_map(|scenario| &scenario.impacts) {
         if impact.verdict == Verdict::Moved {
-            all.entry(impact.service.clone()).or_default().extend(impact.nodes.iter().cloned());
+            takeovers
+                .entry(impact.service.clone())
+                .or_default()
+                .extend(impact.nodes.iter().cloned());
         }
     }
 
     for service in &baseline.services.running {
-        if let Some(nodes) = all.get_mut(&*service.name) {
+        if let Some(nodes) = takeovers.get_mut(&*service.name) {
             let current = service.nodes();
             nodes.retain(|node| !current.contains(node));
         }
     }
-    all
+    takeovers
 }
 
-/// The services if nothing had failed.
-struct Intended {
+/// The services of the intact cluster.
+struct Intact {
+    /// Those that would run.
     running: BTreeSet<String>,
     /// Those that would run, and not survive the loss of a node.
     exposed: BTreeSet<String>,
 }
 
-impl Intended {
+impl Intact {
     fn simulate(
         cib: &Element,
         actual: &Cluster,
         settings: &Settings,
         may_continue: &dyn Fn() -> bool,
-    ) -> Result<Option<Intended>, Error> {
+    ) -> Result<Option<Intact>, Error> {
         let mut chosen_losses = settings.lossy_instances.clone();
         chosen_losses.retain(|instance| instance.is_chosen);
 
         let settings =
             Settings { now: settings.now, conf: settings.conf.clone(), ..Settings::default() };
-        let mut intended = without_failures(cib, actual, &settings);
-        obstacles::apply_lossy(&mut intended, actual, &chosen_losses);
+        let mut intact_cib = without_failures(cib, actual, &settings);
+        obstacles::apply_lossy(&mut intact_cib, actual, &chosen_losses);
 
-        let intact = Baseline::new(&intended, &settings)?;
+        let intact = Baseline::new(&intact_cib, &settings)?;
         let Some(scenarios) = node_losses(&intact, may_continue)? else { return Ok(None) };
 
         let running = intact.services.running.iter().map(|service| service.name.to_string());
         let exposed = findings(&scenarios).into_iter().flat_map(|finding| finding.services);
-        Ok(Some(Intended { running: running.collect(), exposed: exposed.collect() }))
+        Ok(Some(Intact { running: running.collect(), exposed: exposed.collect() }))
     }
 }

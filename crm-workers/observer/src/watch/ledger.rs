@@ -1,4 +1,6 @@
-//! What one watch leaves for the next, on whichever member that runs.
+//! The ledger: the state that one run of the watch leaves for the next.
+//!
+//! Every member has a copy, because the next run may be on another member.
 
 use std::collections::BTreeMap;
 
@@ -12,35 +14,47 @@ use crate::notify::Outbox;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ledger {
+    /// The part that clients read.
     pub bulletin: Bulletin,
     pub states: States,
     /// None while there is no recipient.
     pub alarms: Option<Alarms>,
+    /// The notifications that have yet to be delivered.
     pub queues: Outbox,
     /// A version vector: the serial number of each node's last write that this ledger includes.
     writes: BTreeMap<String, u64>,
 }
 
 impl Ledger {
+    /// Adds a write to the version vector.
     pub fn note_write(&mut self, node: &str, serial: u64) {
         let known = self.writes.entry(node.into()).or_default();
         *known = serial.max(*known);
     }
 
-    /// Takes over the alarms that the other side of a partition has reported, so that they end too. An earlier version of
-    /// this ledger adds nothing.
+    /// Takes over the alarms that the other side of a partition has reported, so that their end is reported too. An
+    /// earlier version of this ledger adds nothing.
     pub fn merge(&mut self, other: Ledger) {
-        let is_included = |(node, serial)| self.writes.get::<String>(node) >= Some(serial);
-        if other.writes.iter().all(is_included) {
+        if self.includes(&other) {
             return;
         }
 
         for (node, serial) in &other.writes {
             self.note_write(node, *serial);
         }
-        if let Some((own, theirs)) = self.alarms.as_mut().zip(other.alarms) {
+        if let Some(own) = &mut self.alarms
+            && let Some(theirs) = other.alarms
+        {
             own.adopt(theirs, |id| other.queues.has_delivered(id));
         }
+    }
+
+    /// Whether this ledger includes all writes of `other`.
+    fn includes(&self, other: &Ledger) -> bool {
+        other
+            .writes
+            .iter()
+            .all(|(node, serial)| self.writes.get(node).is_some_and(|own| own >= serial))
     }
 }
 

@@ -1,4 +1,6 @@
-//! What the ledger of release 0.4 says about notifications.
+//! Reads the open alarms from a ledger that release 0.4 has written.
+//!
+//! The types here are the relevant parts of that release's format.
 
 use serde::Deserialize;
 
@@ -25,16 +27,26 @@ struct Incidents {
     known: Vec<(String, Option<u64>)>,
 }
 
-/// The kind and the ID of what it has reported without an end.
+/// The kind and the ID of each alarm whose beginning has been reported, but not its end.
 pub fn open_alarms(ledger: &[u8]) -> Vec<(Kind, String)> {
+    // A ledger that is missing, or is not in this format, has no such alarms.
     let Ledger { states, incidents } = serde_json::from_slice(ledger).unwrap_or_default();
 
-    let known = incidents.into_iter().flat_map(|incidents| incidents.known);
-    let open = known.filter(|(_, end)| end.is_none()).map(|(id, _)| (Kind::Incident, id));
-    let outage = (!states.reported_down.is_empty()).then(|| (Kind::Outage, "outage".into()));
-    let protection =
-        (!states.reported_exposed.is_empty()).then(|| (Kind::Protection, "protection".into()));
-    open.chain(outage).chain(protection).collect()
+    let mut alarms = Vec::new();
+    if let Some(incidents) = incidents {
+        for (id, end) in incidents.known {
+            if end.is_none() {
+                alarms.push((Kind::Incident, id));
+            }
+        }
+    }
+    if !states.reported_down.is_empty() {
+        alarms.push((Kind::Outage, "outage".into()));
+    }
+    if !states.reported_exposed.is_empty() {
+        alarms.push((Kind::Protection, "protection".into()));
+    }
+    alarms
 }
 
 #[cfg(test)]

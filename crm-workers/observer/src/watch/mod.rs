@@ -1,6 +1,8 @@
-//! The coordinator's duty: it renews the prediction and the record of runs, records lasting states in the history, and sends notifications.
+//! The *watch*: the part of the observer that runs on the coordinator (DC), or on a deputy if the coordinator cannot.
 //!
-//! What it has to remember is in the [`Ledger`], of which every member has a copy.
+//! Each run renews the prediction and the record of where each primitive has run, records lasting states of the
+//! services in the event history, and sends notifications. What it has to remember is in the [`Ledger`], of which every
+//! member has a copy.
 
 mod ledger;
 mod legacy;
@@ -10,7 +12,7 @@ mod survey;
 use std::time::Duration;
 
 use crm_api::observation::{Order, Output};
-use crm_api::proto::{Event, EventQuery};
+use crm_api::proto::{Event, EventQuery, StateReply};
 use crm_client::access::Access;
 use crm_client::incident::{self, Analysis};
 use crm_client::notifications;
@@ -20,35 +22,46 @@ use crm_core::cib::{Element, upgrade};
 use crm_core::redact::{self, Concealer};
 
 use self::ledger::Ledger;
-use self::states::Situation;
+use self::states::{Changes, Situation};
 use self::survey::Survey;
 use crate::alarms::{Alarms, News, View};
 use crate::notify::Message;
 use crate::{Result, history};
 
 /// How long the prediction for a large cluster may take.
-const BUDGET: Duration = Duration::from_secs(120);
-/// A partition with quorum raises the serial number at least by this much, so that its ledger replaces that of a minority.
+const PREDICTION_BUDGET: Duration = Duration::from_secs(120);
+/// A partition with quorum raises the serial number at least by this much, so that its ledger replaces that of a
+/// minority.
 const QUORATE_STEP: u64 = 1 << 20;
-/// The events of this many seconds are searched for short runs. That covers a watch that was delayed or killed.
+/// The events of this many seconds are searched for resources that ran only briefly. That covers a watch that was
+/// delayed or killed.
 const RECENT_S: i64 = 600;
-/// The most events that are searched.
+/// The maximum number of events that are searched.
 const RECENT_EVENTS: u32 = 10_000;
 
+/// Runs the watch once. The output has the new ledger if that has changed, and the events to record.
 pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
     let stored = access.observations()?;
+    // A missing ledger, as before the first run, or an unreadable one is replaced by an empty one.
     let previous: Ledger = serde_json::from_slice(&stored.ledger).unwrap_or_default();
+
+    // `Runs::update` requires that the CIB is read after the events.
     let operations = recent_operations(access)?;
     let cib = upgrade(&access.cib()?)?;
     let daemon = Daemon::ask(access).ok_or("there is no daemon")?;
-    let (state, now) = (daemon.reply.clone()?, crm_client::predict::now());
-    if state.dc != state.local_node && !order.is_deputy {
+    let state = daemon.reply.clone()?;
+    let now = crm_client::predict::now();
+
+    let is_coordinator = state.dc == state.local_node;
+    if !is_coordinator && !order.is_deputy {
         return Ok(Output::default());
     }
+
     // A large cluster is not simulated while it is recovering.
-    let budget = if state.idle { BUDGET } else { Duration::ZERO };
+    let budget = if state.idle { PREDICTION_BUDGET } else { Duration::ZERO };
     let assessment =
         Assessment::new(&cib, Some(&daemon), now).with_protection(Some(&daemon), budget);
+
     let recipients = notifications::recipients(&cib);
     let has_outage = assessment.services.iter().any(Service::has_outage);
     let needs_history = has_outage || !recipients.is_empty() || has_recorded_states(access)?;
@@ -56,14 +69,72 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
         if needs_history { incident::read(&mut history()?, access)? } else { Analysis::default() };
 
     let mut ledger = previous.clone();
-    for replaced in order.replaced_ledgers.iter().filter_map(|json| serde_json::from_str(json).ok())
-    {
-        ledger.merge(replaced);
+    merge_replaced_ledgers(&mut ledger, order);
+    ledger.bulletin.runs.update(&assessment.cluster, &operations, state.idle, to_millis(now));
+    let changes = update_states(&mut ledger, &assessment, &state, &analysis, now);
+
+    // The cache is empty in the first run.
+    let mut survey: Survey = serde_json::from_str(&order.cache).unwrap_or_default();
+    let mut news = if recipients.is_empty() {
+        ledger.alarms = None;
+        News::default()
+    } else {
+        let incidents = &analysis.incidents;
+        let view =
+            View::new(&assessment, &state, &daemon.observed, survey.problems(), incidents, now);
+        let first_alarms = || Alarms::new(&view, legacy::open_alarms(&stored.ledger));
+        ledger.alarms.get_or_insert_with(first_alarms).update(&view)
+    };
+
+    conceal_secrets(&mut news.messages, &cib);
+    ledger.bulletin.undelivered = ledger.queues.deliver(&recipients, &news.messages, &state, now);
+
+    let waits_s = [ledger.queues.due_in(now), changes.again_in, news.again_in];
+    let next_run_in_s = waits_s.into_iter().flatten().min();
+
+    // The survey waits for a quiet run, because a member that is slow to answer must not delay a message.
+    let is_at_rest = state.idle && state.quorate && news.messages.is_empty();
+    if is_at_rest && !recipients.is_empty() {
+        survey.renew(&assessment, access, now);
     }
 
-    let now_ms = now.unsigned_abs().saturating_mul(1000);
-    ledger.bulletin.runs.update(&assessment.cluster, &operations, state.idle, now_ms);
+    if let Some(forecast) = assessment.forecast {
+        ledger.bulletin.forecast = Some(forecast);
+    }
 
+    let serial = next_serial(stored.ledger_serial, state.quorate, now);
+    let has_changed = ledger != previous;
+    if has_changed {
+        ledger.note_write(&state.local_node, serial);
+    }
+    let ledger_json = serde_json::to_string(&ledger)?;
+
+    Ok(Output {
+        again_in_ms: next_run_in_s.map(|seconds| seconds.unsigned_abs() * 1000),
+        ledger: has_changed.then_some((serial, ledger_json)),
+        events: changes.events,
+        cache: serde_json::to_string(&survey)?,
+        ..Output::default()
+    })
+}
+
+/// Merges the members' ledgers that differ from the newest one, as after a partition. Unreadable ones are skipped.
+fn merge_replaced_ledgers(ledger: &mut Ledger, order: &Order) {
+    for json in &order.replaced_ledgers {
+        if let Ok(replaced) = serde_json::from_str(json) {
+            ledger.merge(replaced);
+        }
+    }
+}
+
+/// Updates the states of the services in the ledger, and publishes their times in its bulletin.
+fn update_states(
+    ledger: &mut Ledger,
+    assessment: &Assessment,
+    state: &StateReply,
+    analysis: &Analysis,
+    now: i64,
+) -> Changes {
     let situation = Situation {
         services: &assessment.services,
         problems: &assessment.problems,
@@ -71,48 +142,21 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
         is_quorate: state.quorate,
         now,
     };
+
     let changes = ledger.states.update(&situation, analysis.open_states());
     ledger.states.date_outages(&analysis.down_since());
     ledger.states.publish(&mut ledger.bulletin);
-
-    let mut survey: Survey = serde_json::from_str(&order.cache).unwrap_or_default();
-    let mut news = News::default();
-    if recipients.is_empty() {
-        ledger.alarms = None;
-    } else {
-        let (observed, incidents) = (&daemon.observed, &analysis.incidents);
-        let view = View::new(&assessment, &state, observed, survey.problems(), incidents, now);
-        let first_alarms = || Alarms::new(&view, legacy::open_alarms(&stored.ledger));
-        news = ledger.alarms.get_or_insert_with(first_alarms).update(&view);
-    }
-
-    conceal_secrets(&mut news.messages, &cib);
-    ledger.bulletin.undelivered = ledger.queues.deliver(&recipients, &news.messages, &state, now);
-
-    // A member that is slow to answer must not delay a message.
-    let waits = [ledger.queues.due_in(now), changes.again_in, news.again_in];
-    let again_in = waits.into_iter().flatten().min();
-    let is_at_rest = state.idle && state.quorate && news.messages.is_empty();
-    if is_at_rest && !recipients.is_empty() {
-        survey.renew(&assessment, access, now);
-    }
-
-    ledger.bulletin.forecast = assessment.forecast.or(ledger.bulletin.forecast);
-    let serial = next_serial(stored.ledger_serial, state.quorate, now);
-    if ledger != previous {
-        ledger.note_write(&state.local_node, serial);
-    }
-
-    Ok(Output {
-        again_in_ms: again_in.map(|seconds| seconds.unsigned_abs() * 1000),
-        ledger: (ledger != previous).then_some((serial, serde_json::to_string(&ledger)?)),
-        events: changes.events,
-        cache: serde_json::to_string(&survey)?,
-        ..Output::default()
-    })
+    changes
 }
 
-/// Of two nodes that have had quorum one after the other, as around a blackout, the later one knows which alarms are open.
+fn to_millis(seconds: i64) -> u64 {
+    seconds.unsigned_abs().saturating_mul(1000)
+}
+
+/// The serial number for the next version of the ledger. The version with the highest number replaces the others.
+///
+/// With quorum, the number also grows with the time. If two nodes have had quorum one after the other, as around a
+/// blackout, the later one knows which alarms are open, so its ledger has to win.
 fn next_serial(serial: u64, is_quorate: bool, now: i64) -> u64 {
     if !is_quorate {
         return serial.saturating_add(1);
@@ -122,6 +166,7 @@ fn next_serial(serial: u64, is_quorate: bool, now: i64) -> u64 {
     serial.saturating_add(QUORATE_STEP).max(by_time)
 }
 
+/// Masks the CIB's secrets in the messages, because those leave the cluster.
 fn conceal_secrets(messages: &mut [Message], cib: &Element) {
     let Some(concealer) = Concealer::new(&[redact::RULE.into()]) else { return };
     let concealer = concealer.knowing(cib);
@@ -131,11 +176,12 @@ fn conceal_secrets(messages: &mut [Message], cib: &Element) {
     }
 }
 
+/// The recent operation results and membership changes, from which [`Runs`] is updated.
 fn recent_operations(access: &mut dyn Access) -> Result<Vec<Event>> {
     let since = crm_client::predict::now().saturating_sub(RECENT_S);
     let query = EventQuery {
         kinds: Runs::EVENT_KINDS.map(String::from).into(),
-        since_ms: since.unsigned_abs().saturating_mul(1000),
+        since_ms: to_millis(since),
         limit: RECENT_EVENTS,
         recent_only: true,
         ..EventQuery::default()
@@ -143,6 +189,7 @@ fn recent_operations(access: &mut dyn Access) -> Result<Vec<Event>> {
     Ok(access.events(&query)?)
 }
 
+/// Whether the recent history has an event about the state of a service, which may have to be ended.
 fn has_recorded_states(access: &mut dyn Access) -> Result<bool> {
     let query = EventQuery {
         kinds: vec!["service".into()],

@@ -1,4 +1,10 @@
-//! Follows the states of the services over time, and decides which have lasted long enough to be recorded.
+//! Follows the states of the services over time, and decides which have lasted long enough to be recorded in the event
+//! history.
+//!
+//! A *state* is an outage, a warning from a resource's agent, or a period in which services are not monitored. Each has
+//! a name, such as `down web`, which is the `action` of its events. A state is first a *candidate*. It is *recorded*
+//! with an event once it has qualified for its hold time, and with a second event when it ends.
+//!
 //! Times are seconds of the epoch.
 
 use std::collections::BTreeMap;
@@ -11,17 +17,19 @@ use crm_client::service::{Bulletin, Service, Serving};
 use crm_core::model::status::history::base;
 use serde::{Deserialize, Serialize};
 
-/// A shorter state is part of routine work, as when a replica catches up or waits for its promotion score.
+/// How long a state has to last to be recorded. A shorter one is part of routine work, as when a replica catches up or
+/// waits for its promotion score.
 const HOLD_S: i64 = 15;
-/// The same for a service that no node may run, which waits for nothing.
+/// The hold time for a service that no node may run. It is shorter, because such a service is not waiting for anything.
 const STRANDED_HOLD_S: i64 = 5;
-/// The most services that one event names.
+/// The maximum number of services that one event names.
 const MAX_NAMES: usize = 200;
-/// The most events of one run. Recording them causes the next one.
+/// Limits the events of one run. Recording them triggers the next run, which continues with the rest.
 const MAX_EVENTS: usize = 50;
 /// A state may have begun this long before the run that sees it.
 const LAG_S: i64 = 10;
 
+/// The cluster as one run of the watch sees it.
 pub struct Situation<'a> {
     pub services: &'a [Service],
     pub problems: &'a [Problem],
@@ -30,181 +38,238 @@ pub struct Situation<'a> {
     pub now: i64,
 }
 
+/// The result of an update.
 #[derive(Debug, Default)]
 pub struct Changes {
+    /// The events to record in the history.
     pub events: Vec<Event>,
+    /// In how many seconds the next candidate will have lasted long enough.
     pub again_in: Option<i64>,
 }
 
 impl Changes {
-    /// If the answer is no, the next run is due when it would be yes.
-    fn has_lasted(&mut self, since: i64, length: i64, now: i64) -> bool {
-        let left = since + length - now;
-        self.again_in = self.again_in.into_iter().chain((left > 0).then_some(left)).min();
-        left <= 0
+    /// Requests another run in `seconds` at the latest.
+    fn run_again_in(&mut self, seconds: i64) {
+        self.again_in = Some(self.again_in.map_or(seconds, |earlier| earlier.min(seconds)));
     }
 }
 
+/// The states that are being followed. This is a part of the ledger.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct States {
-    /// Since when each service has been down, or unknown.
+    /// Since when each service with an outage has been down.
     down: BTreeMap<String, i64>,
+    /// Since when each unmonitored service has been in an unknown state.
     unknown: BTreeMap<String, i64>,
     /// Since when each state has qualified for the history, by its name.
     candidates: BTreeMap<String, i64>,
-    /// The text of the event that will end each recorded state.
+    /// The text of the event that will end each recorded state, by its name.
     recorded: BTreeMap<String, String>,
 }
 
-/// A state that belongs into the history if it lasts.
+/// A state that is recorded in the history if it lasts.
 struct Candidate {
+    name: String,
+    /// The event that records its beginning.
     event: Event,
+    /// How long it has to qualify before it is recorded.
     hold_s: i64,
     /// Its beginning, if that precedes the time from which it qualifies.
     since: Option<i64>,
-    /// Otherwise it only continues a state that is recorded already.
+    /// Whether its hold time runs. If not, it only keeps a state that is already recorded from ending.
     qualifies: bool,
-    ending: String,
+    /// The text of the event that records its end.
+    end_text: String,
 }
 
-/// Keeps the times of the names that remain, and adds the new ones.
-fn follow<'a>(times: &mut BTreeMap<String, i64>, current: impl Iterator<Item = (&'a String, i64)>) {
-    *times = current
-        .map(|(name, first)| {
-            (name.clone(), times.get(name).map_or(first, |known| first.min(*known)))
-        })
-        .collect();
-}
-
-fn names<'a>(all: impl IntoIterator<Item = &'a String>) -> String {
-    node_list(all.into_iter().map(String::as_str), ", ")
+/// Replaces the entries of `times` with those of `current`. A name that is in both keeps the earlier time.
+fn update_times<'a>(
+    times: &mut BTreeMap<String, i64>,
+    current: impl Iterator<Item = (&'a String, i64)>,
+) {
+    let mut updated = BTreeMap::new();
+    for (name, since) in current {
+        let earliest = times.get(name).map_or(since, |&known| known.min(since));
+        updated.insert(name.clone(), earliest);
+    }
+    *times = updated;
 }
 
 impl States {
-    /// `open` are the states that the history has without an end.
+    /// Follows the current situation, and returns the events to record. `open` has the first event of each state that
+    /// the history shows without an end.
     pub fn update(&mut self, situation: &Situation<'_>, open: &[Event]) -> Changes {
-        let Situation { services, now, .. } = *situation;
-        let is_wanted = |name: &String| services.iter().any(|own| own.name == *name && own.wanted);
-        let given_up = Vec::from_iter(self.down.keys().filter(|name| !is_wanted(name)).cloned());
+        let given_up = self.given_up_outages(situation.services);
+        self.update_service_times(situation);
 
-        let down = services.iter().filter(|service| service.has_outage());
-        follow(
-            &mut self.down,
-            down.map(|service| (&service.name, service.since.unwrap_or(now).min(now))),
-        );
-
-        // The lack of a monitor is permanent, so it is no state with a beginning and an end.
-        let is_unknown =
-            |service: &&Service| service.serving == Serving::Unknown && !service.lacks_monitor;
-        follow(
-            &mut self.unknown,
-            services.iter().filter(is_unknown).map(|service| (&service.name, now)),
-        );
-
-        // A minority does not know what the other nodes run.
+        // A minority does not know what the other nodes run, so it records nothing.
         let mut changes = Changes::default();
-        if situation.is_quorate {
-            self.record_given_up(given_up, &mut changes);
-            let is_running =
-                |first: &&Event| changes.events.iter().all(|end| end.action != first.action);
-            let open = Vec::from_iter(open.iter().filter(is_running));
-            self.record(situation, &open, &mut changes);
+        if !situation.is_quorate {
+            return changes;
         }
+
+        self.record_given_up(given_up, &mut changes);
+
+        let current = self.current_states(situation);
+        let qualifying = current.values().filter(|candidate| candidate.qualifies);
+        update_times(
+            &mut self.candidates,
+            qualifying.map(|candidate| (&candidate.name, situation.now)),
+        );
+
+        self.adopt_open_states(open, &changes.events);
+        self.record_ends(&current, &mut changes);
+        self.record_beginnings(current, situation.now, &mut changes);
         changes
     }
 
-    /// Dates the outages as the history does, in milliseconds. The ledger may be from the other side of a partition, or
-    /// from before a blackout.
-    pub fn date_outages(&mut self, down_since: &BTreeMap<&str, u64>) {
+    /// Takes the beginning of each outage from the history, where that has one. The ledger is less reliable: it may be
+    /// from the other side of a partition, or from before a blackout.
+    pub fn date_outages(&mut self, down_since_ms: &BTreeMap<&str, u64>) {
         for (name, since) in &mut self.down {
-            let noticed =
-                down_since.get(name.as_str()).and_then(|ms| i64::try_from(ms / 1000).ok());
-            *since = noticed.unwrap_or(*since);
+            if let Some(since_ms) = down_since_ms.get(name.as_str())
+                && let Ok(since_s) = i64::try_from(since_ms / 1000)
+            {
+                *since = since_s;
+            }
         }
     }
 
+    /// Copies the times that clients need into the bulletin.
     pub fn publish(&self, bulletin: &mut Bulletin) {
-        (bulletin.down_since, bulletin.unknown_since) = (self.down.clone(), self.unknown.clone());
+        bulletin.down_since = self.down.clone();
+        bulletin.unknown_since = self.unknown.clone();
     }
 
-    /// Ends the outages of services that were disabled or deleted instead of repaired. Only these ends name their service.
+    /// The services that were down in the last run, and have since been disabled or deleted instead of repaired.
+    fn given_up_outages(&self, services: &[Service]) -> Vec<String> {
+        let is_wanted =
+            |name: &String| services.iter().any(|service| service.name == *name && service.wanted);
+        self.down.keys().filter(|name| !is_wanted(name)).cloned().collect()
+    }
+
+    /// Updates which services are down or unknown, and since when.
+    fn update_service_times(&mut self, situation: &Situation<'_>) {
+        let Situation { services, now, .. } = *situation;
+
+        let down = services
+            .iter()
+            .filter(|service| service.has_outage())
+            .map(|service| (&service.name, service.since.unwrap_or(now).min(now)));
+        update_times(&mut self.down, down);
+
+        // The lack of a monitor is permanent, so it is not a state with a beginning and an end.
+        let unknown = services
+            .iter()
+            .filter(|service| service.serving == Serving::Unknown && !service.lacks_monitor)
+            .map(|service| (&service.name, now));
+        update_times(&mut self.unknown, unknown);
+    }
+
+    /// Ends the outages of services that were given up. Of all ends, only these name their service.
     fn record_given_up(&mut self, services: Vec<String>, changes: &mut Changes) {
         for resource in services.into_iter().take(MAX_EVENTS) {
             let action = outage_name(&resource);
             self.recorded.remove(&action);
 
             let text = format!("{resource} is no longer meant to run");
-            changes.events.push(Event {
-                action,
-                resource,
-                ..Event::new(EventCode::StateEnded, "", text)
-            });
+            let end = Event::new(EventCode::StateEnded, "", text);
+            changes.events.push(Event { action, resource, ..end });
         }
     }
 
-    fn record(&mut self, it: &Situation<'_>, open: &[&Event], changes: &mut Changes) {
-        let outages = it
-            .services
-            .iter()
-            .filter_map(|service| Some(outage(it, service, *self.down.get(&service.name)?)));
-        let conditions = it.problems.iter().filter_map(|problem| condition(it, problem));
-        let all: BTreeMap<String, Candidate> =
-            outages.chain(conditions).chain(self.unmonitored(it)).collect();
-        follow(
-            &mut self.candidates,
-            all.iter().filter(|(_, own)| own.qualifies).map(|(name, _)| (name, it.now)),
-        );
-        for first in open {
-            self.recorded
-                .entry(first.action.clone())
-                .or_insert_with(|| format!("this has ended: {}", first.text));
-        }
-        for (action, text) in
-            self.recorded.extract_if(.., |name, _| !all.contains_key(name)).take(MAX_EVENTS)
-        {
-            changes.events.push(Event { action, ..Event::new(EventCode::StateEnded, "", text) });
-        }
-        for (action, Candidate { event, hold_s, since, ending, .. }) in all {
-            let Some(&qualified) =
-                self.candidates.get(&action).filter(|_| !self.recorded.contains_key(&action))
-            else {
-                continue;
-            };
-            if changes.events.len() < MAX_EVENTS && changes.has_lasted(qualified, hold_s, it.now) {
-                let duration_ms = (it.now - since.unwrap_or(qualified)).unsigned_abs() * 1000;
-                self.recorded.insert(action.clone(), ending);
-                changes.events.push(Event { action, duration_ms, ..event });
+    /// All states that hold at present, by name. Of several with the same name, the last one counts.
+    fn current_states(&self, situation: &Situation<'_>) -> BTreeMap<String, Candidate> {
+        let outages = situation.services.iter().filter_map(|service| {
+            let &since = self.down.get(&service.name)?;
+            Some(outage(situation, service, since))
+        });
+        let degradations =
+            situation.problems.iter().filter_map(|problem| degradation(situation, problem));
+
+        let candidates = outages.chain(degradations).chain(self.unmonitored_states(situation));
+        candidates.map(|candidate| (candidate.name.clone(), candidate)).collect()
+    }
+
+    /// Treats the states that are open in the history as recorded, even if the ledger lacks them, so that they get an
+    /// end. `ends` are the events with which this run has already ended states.
+    fn adopt_open_states(&mut self, open: &[Event], ends: &[Event]) {
+        for beginning in open {
+            let has_ended = ends.iter().any(|end| end.action == beginning.action);
+            if !has_ended {
+                self.recorded
+                    .entry(beginning.action.clone())
+                    .or_insert_with(|| format!("this has ended: {}", beginning.text));
             }
         }
     }
 
-    /// The services that became unknown together are one state. If some of them are monitored again, the rest is a new one.
-    fn unmonitored(&self, it: &Situation<'_>) -> Vec<(String, Candidate)> {
+    /// Ends the recorded states that no longer hold.
+    fn record_ends(&mut self, current: &BTreeMap<String, Candidate>, changes: &mut Changes) {
+        let ended = self.recorded.extract_if(.., |name, _| !current.contains_key(name));
+        for (action, text) in ended.take(MAX_EVENTS) {
+            changes.events.push(Event { action, ..Event::new(EventCode::StateEnded, "", text) });
+        }
+    }
+
+    /// Records the candidates that have qualified for their hold time, and requests another run for the others.
+    fn record_beginnings(
+        &mut self,
+        current: BTreeMap<String, Candidate>,
+        now: i64,
+        changes: &mut Changes,
+    ) {
+        for (name, candidate) in current {
+            let Some(&qualified_since) = self.candidates.get(&name) else { continue };
+            if self.recorded.contains_key(&name) || changes.events.len() >= MAX_EVENTS {
+                continue;
+            }
+
+            let remaining_s = qualified_since + candidate.hold_s - now;
+            if remaining_s > 0 {
+                changes.run_again_in(remaining_s);
+                continue;
+            }
+
+            let began = candidate.since.unwrap_or(qualified_since);
+            let duration_ms = (now - began).unsigned_abs() * 1000;
+            self.recorded.insert(name.clone(), candidate.end_text);
+            changes.events.push(Event { action: name, duration_ms, ..candidate.event });
+        }
+    }
+
+    /// The services that became unknown together are one state. If some of them are monitored again, the rest is a new
+    /// one.
+    fn unmonitored_states(&self, situation: &Situation<'_>) -> Vec<Candidate> {
         let mut by_time: BTreeMap<i64, Vec<String>> = BTreeMap::new();
         for (name, since) in &self.unknown {
             by_time.entry(*since).or_default().push(name.clone());
         }
 
-        let mut all = Vec::new();
-        for (since, services) in &by_time {
-            for services in services.chunks(MAX_NAMES) {
-                let text = format!("not monitored: {}", names(services));
-                let candidate = Candidate {
-                    event: Event {
-                        active: services.to_vec(),
-                        ..Event::new(EventCode::Unmonitored, "", text)
-                    },
-                    hold_s: 0,
-                    since: Some(since - LAG_S),
-                    qualifies: it.is_idle,
-                    ending: format!("the monitoring of {} has changed", names(services)),
-                };
-                let identity = event::id(format_args!("{services:?}"));
-                all.push((format!("unmonitored {identity:x}"), candidate));
+        let mut candidates = Vec::new();
+        for (&since, services) in &by_time {
+            for chunk in services.chunks(MAX_NAMES) {
+                candidates.push(unmonitored(situation, chunk, since));
             }
         }
-        all
+        candidates
+    }
+}
+
+/// The state of `services` that were first seen unmonitored at `since`.
+fn unmonitored(situation: &Situation<'_>, services: &[String], since: i64) -> Candidate {
+    let identity = event::id(format_args!("{services:?}"));
+    let names = node_list(services.iter().map(String::as_str), ", ");
+    let event = Event::new(EventCode::Unmonitored, "", format!("not monitored: {names}"));
+
+    Candidate {
+        name: format!("unmonitored {identity:x}"),
+        event: Event { active: services.to_vec(), ..event },
+        hold_s: 0,
+        since: Some(since - LAG_S),
+        qualifies: situation.is_idle,
+        end_text: format!("the monitoring of {names} has changed"),
     }
 }
 
@@ -212,43 +277,58 @@ fn outage_name(service: &str) -> String {
     format!("down {service}")
 }
 
-fn outage(situation: &Situation<'_>, service: &Service, since: i64) -> (String, Candidate) {
+/// The state of a service that is down. It only qualifies while the cluster is idle, and so is not recovering it.
+fn outage(situation: &Situation<'_>, service: &Service, since: i64) -> Candidate {
     let name = &service.name;
-    let explains = |problem: &&Problem| {
-        (problem.scope, problem.severity) == (Scope::Resource, Severity::Critical)
-            && problem.code != Code::ServiceDown
-            && problem.subject.as_ref().is_some_and(|id| service.has_part(id))
-    };
-    let cause = situation.problems.iter().find(explains);
+    let cause = situation.problems.iter().find(|problem| explains_outage(problem, service));
     let is_stranded = cause.is_some_and(|problem| problem.code == Code::ResourceStopped);
-    let reason =
-        cause.map(|problem| &problem.text).or(service.reason.as_ref()).cloned().unwrap_or_default();
+    let reason = match cause {
+        Some(problem) => problem.text.clone(),
+        None => service.reason.clone().unwrap_or_default(),
+    };
 
     let event = Event::new(EventCode::ServiceDown, "", format!("{name} is down: {reason}"));
-    let candidate = Candidate {
+    Candidate {
+        name: outage_name(name),
         event: Event { resource: name.clone(), reason, active: service.parts.clone(), ..event },
         hold_s: if is_stranded { STRANDED_HOLD_S } else { HOLD_S },
         since: Some(since),
         qualifies: situation.is_idle,
-        ending: format!("the outage of {name} is no longer reported"),
-    };
-    (outage_name(name), candidate)
+        end_text: format!("the outage of {name} is no longer reported"),
+    }
 }
 
-fn condition(it: &Situation<'_>, problem: &Problem) -> Option<(String, Candidate)> {
-    let (condition, resource) = (problem.condition.as_ref()?, base(problem.subject.as_deref()?));
-    let is_outage = it.services.iter().any(|it| it.has_outage() && it.has_part(resource));
+/// Whether a problem is a critical one of a part of the service, other than the report of the outage itself.
+fn explains_outage(problem: &Problem, service: &Service) -> bool {
+    problem.scope == Scope::Resource
+        && problem.severity == Severity::Critical
+        && problem.code != Code::ServiceDown
+        && problem.subject.as_ref().is_some_and(|id| service.has_part(id))
+}
+
+/// The state for a problem, if that is a condition that an agent reports, and is at least a warning.
+fn degradation(situation: &Situation<'_>, problem: &Problem) -> Option<Candidate> {
+    let condition = problem.condition.as_ref()?;
+    let resource = base(problem.subject.as_deref()?);
+    if problem.severity <= Severity::Notice {
+        return None;
+    }
+
+    let is_part_of_outage =
+        situation.services.iter().any(|service| service.has_outage() && service.has_part(resource));
+    // A repair that makes progress is not a new failure.
+    let is_being_repaired = condition.progress.is_some();
+
     let event = Event::new(EventCode::ServiceDegraded, &condition.node, problem.text.clone());
-    let candidate = Candidate {
+    Some(Candidate {
+        // The name leaves out the node, because both ends of a replication report the same fault.
+        name: format!("degraded {resource}"),
         event: Event { resource: resource.into(), reason: condition.text.clone(), ..event },
         hold_s: HOLD_S,
         since: None,
-        // A repair that makes progress is no new failure.
-        qualifies: !is_outage && condition.progress.is_none(),
-        ending: format!("the agent of {resource} no longer reports a warning"),
-    };
-    // Both ends of a replication report the same fault.
-    (problem.severity > Severity::Notice).then(|| (format!("degraded {resource}"), candidate))
+        qualifies: !is_part_of_outage && !is_being_repaired,
+        end_text: format!("the agent of {resource} no longer reports a warning"),
+    })
 }
 
 #[cfg(test)]

@@ -1,55 +1,72 @@
-//! The findings that the members have to be asked for, such as a unit that is also enabled. Asking costs more than a whole
-//! watch, so the daemon hands the answers from one run to the next.
+//! Caches the problems that can only be found by querying the members, such as a unit that is also enabled in systemd.
+//!
+//! The queries cost more than a whole run of the watch, so the daemon passes the answers from one run to the next.
 
 use crm_client::access::Access;
 use crm_client::problems::{self, Assessment, Code, Problem};
 use serde::{Deserialize, Serialize};
 
+/// The interval between surveys.
 const PERIOD_S: i64 = 600;
-/// While there is a finding, so that its repair is noticed soon.
+/// The interval while there is a finding, so that its repair is noticed soon.
 const SHORT_PERIOD_S: i64 = 60;
 
+/// The result of the last survey.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Survey {
+    /// In seconds of the epoch.
     asked_at: Option<i64>,
     /// None until all members have answered.
     findings: Option<Vec<Finding>>,
 }
 
+/// A [`Problem`] in a form that can be stored and read back.
 #[derive(Debug, Serialize, Deserialize)]
 struct Finding {
     code: String,
+    /// Empty for a problem of the whole cluster.
     subject: String,
     text: String,
     help: String,
 }
 
+impl Finding {
+    fn from_problem(problem: Problem) -> Finding {
+        Finding {
+            code: problem.code.as_str().into(),
+            subject: problem.subject.unwrap_or_default(),
+            text: problem.text,
+            help: problem.help,
+        }
+    }
+
+    /// None if this release does not know the code.
+    fn to_problem(&self) -> Option<Problem> {
+        let code = Code::ALL.iter().find(|code| code.as_str() == self.code)?;
+        Some(Problem::new(*code, &self.subject, &self.text, &self.help))
+    }
+}
+
 impl Survey {
+    /// The problems that the last complete survey has found. None if there has not been one.
     pub fn problems(&self) -> Option<Vec<Problem>> {
-        let problem = |Finding { code, subject, text, help }: &Finding| {
-            let code = Code::ALL.iter().find(|known| known.as_str() == code)?;
-            Some(Problem::new(*code, subject, text, help))
-        };
-        Some(self.findings.as_ref()?.iter().filter_map(problem).collect())
+        let findings = self.findings.as_ref()?;
+        Some(findings.iter().filter_map(Finding::to_problem).collect())
     }
 
     /// Asks again if that is due. The old findings remain if a member does not answer.
     pub fn renew(&mut self, assessment: &Assessment, access: &mut dyn Access, now: i64) {
         let is_clean = self.findings.as_ref().is_none_or(Vec::is_empty);
         let period = if is_clean { PERIOD_S } else { SHORT_PERIOD_S };
-        if self.asked_at.is_some_and(|asked| (0..period).contains(&(now - asked))) {
+        let is_fresh =
+            self.asked_at.is_some_and(|asked_at| (0..period).contains(&(now - asked_at)));
+        if is_fresh {
             return;
         }
 
         self.asked_at = Some(now);
         if let Some(problems) = problems::survey_members(assessment, access) {
-            let findings = problems.into_iter().map(|problem| Finding {
-                code: problem.code.as_str().into(),
-                subject: problem.subject.unwrap_or_default(),
-                text: problem.text,
-                help: problem.help,
-            });
-            self.findings = Some(findings.collect());
+            self.findings = Some(problems.into_iter().map(Finding::from_problem).collect());
         }
     }
 }

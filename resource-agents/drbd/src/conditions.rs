@@ -1,4 +1,6 @@
-//! The states of DRBD in which a resource runs with fewer good copies than it should have.
+//! The conditions that report a DRBD resource with fewer up-to-date copies than it should have.
+//!
+//! A *condition* is a problem for the administrator's attention, with a code, a description and advice.
 
 use std::net::SocketAddr;
 
@@ -10,26 +12,40 @@ use crate::status::{Connection, Disk, Peer, Status, Volume};
 /// The code of [`unknown`].
 pub const STATE_UNKNOWN: &str = "state-unknown";
 
-/// Every node reports its own disk and its links. The primary also reports the disks of its peers, which may have no monitor.
+/// Returns all conditions of a resource on one node.
+///
+/// Every node reports its own disks and its connections. The primary also reports the disks of its peers, because a
+/// peer may have no monitor.
 pub fn of(status: &Status) -> Vec<Condition> {
-    let mut all = of_volumes_with_data(&status.without(&new_volumes(status)));
-    all.extend(uninitialized(status));
-    all.extend(status.differing_kib().map(|kib| differences(&status.name, kib)));
-    all
+    let initialized = status.without(&new_volumes(status));
+    let mut conditions = of_volumes_with_data(&initialized);
+
+    if let Some(condition) = uninitialized(status) {
+        conditions.push(condition);
+    }
+    if let Some(kib) = status.differing_kib() {
+        conditions.push(differences(&status.name, kib));
+    }
+    conditions
 }
 
-/// A disconnected peer may have the data of an empty volume, and one without a disk is a failure.
+/// Returns the volumes that have been added and have no data on any node yet.
 fn new_volumes(status: &Status) -> Vec<&Volume> {
+    // A disconnected peer may have the data of a volume that looks empty from here.
     let is_connected = !status.peers.is_empty() && status.peers.iter().all(Peer::is_connected);
+    // If a peer has lost a disk, an empty volume is a failure and not a new one.
     let has_lost_disk =
         status.storage_peers().flat_map(|peer| &peer.volumes).any(|volume| volume.disk.is_lost());
+    if !is_connected || has_lost_disk {
+        return Vec::new();
+    }
 
     let mut volumes = status.empty_volumes();
-    volumes.retain(|volume| is_connected && !has_lost_disk && volume.disk == Disk::Inconsistent);
+    volumes.retain(|volume| volume.disk == Disk::Inconsistent);
     volumes
 }
 
-/// For a resource with a volume that has been added, and is not synchronized yet.
+/// Reports a volume that has been added and is not synchronized yet, if there is one.
 pub fn uninitialized(status: &Status) -> Option<Condition> {
     let resource = &status.name;
     let number = new_volumes(status).first()?.number;
@@ -43,6 +59,7 @@ pub fn uninitialized(status: &Status) -> Option<Condition> {
     Some(warning("volume-uninitialized", text, advice))
 }
 
+/// Reports blocks that `drbdadm verify` has found to differ from the primary.
 fn differences(resource: &str, kib: u64) -> Condition {
     let text = format!(
         "a verification has found that {} of {resource} on this node differ from the primary",
@@ -54,64 +71,76 @@ fn differences(resource: &str, kib: u64) -> Condition {
     warning("copies-differ", text, advice)
 }
 
+/// Returns the conditions of a resource from which the new volumes have been removed.
 fn of_volumes_with_data(status: &Status) -> Vec<Condition> {
     let resource = &status.name;
-    let disks = status.volumes.iter().filter(|volume| !volume.is_client);
-    let disks = Vec::from_iter(disks.map(|volume| (volume.disk, volume.number)));
+    let mut conditions = Vec::new();
 
-    let mut all = Vec::from_iter(copy(resource, "this node", &disks, status.resync_source()));
+    if let Some(condition) = of_local_copy(status) {
+        conditions.push(condition);
+    }
+
     for peer in &status.peers {
         if !peer.is_connected() {
-            all.push(link(resource, peer));
-        } else if status.primary && !peer.is_client() {
-            let disks =
-                Vec::from_iter(peer.volumes.iter().map(|volume| (volume.disk, volume.number)));
-            let resync = peer.progress().is_some().then_some(peer);
-            all.extend(copy(resource, name(peer), &disks, resync));
+            conditions.push(disconnected(resource, peer));
+        } else if status.primary
+            && !peer.is_client()
+            && let Some(condition) = of_peer_copy(resource, peer)
+        {
+            conditions.push(condition);
         }
     }
+
     if status.primary && !(status.has_quorum() && status.has_good_data()) {
-        let lack = if status.has_quorum() { "access to up-to-date data" } else { "quorum in DRBD" };
-        let text = format!("{resource} is primary, but has no {lack}");
-        let advice =
-            format!("bring its peers or its disk back; 'drbdadm status {resource}' shows them");
-        all.push(Condition::new(Severity::Critical, "no-data", text, advice));
+        conditions.push(no_data(status));
     }
     if status.primary && status.awaits_fencing {
-        let text =
-            format!("all writes to {resource} wait until DRBD's fence handler has banned the peer");
-        // Without quotes, because no command is the next step while the peer is being fenced.
-        let advice = format!(
-            "writes continue once the peer is online or fenced. Only if the kernel logs that the handler has failed, run: drbdadm fence-peer {resource}; and once its constraint exists: drbdadm resume-io {resource}"
-        );
-        all.push(Condition::new(Severity::Critical, "io-suspended", text, advice));
+        conditions.push(io_suspended(resource));
     }
-    all
+    conditions
 }
 
-/// For a node on which `drbdsetup` fails.
+/// Reports a primary that lacks DRBD's quorum or up-to-date data.
+fn no_data(status: &Status) -> Condition {
+    let resource = &status.name;
+    let lack = if status.has_quorum() { "access to up-to-date data" } else { "quorum in DRBD" };
+
+    let text = format!("{resource} is primary, but has no {lack}");
+    let advice =
+        format!("bring its peers or its disk back; 'drbdadm status {resource}' shows them");
+    Condition::new(Severity::Critical, "no-data", text, advice)
+}
+
+/// Reports a primary whose writes wait for the fence handler.
+fn io_suspended(resource: &str) -> Condition {
+    let text =
+        format!("all writes to {resource} wait until DRBD's fence handler has banned the peer");
+    // A quoted command in the advice marks the next step. These have no quotes, because there is nothing to do while
+    // the peer is being fenced.
+    let advice = format!(
+        "writes continue once the peer is online or fenced. Only if the kernel logs that the handler has failed, run: drbdadm fence-peer {resource}; and once its constraint exists: drbdadm resume-io {resource}"
+    );
+    Condition::new(Severity::Critical, "io-suspended", text, advice)
+}
+
+/// Reports that `drbdsetup` fails on a node.
 pub fn unknown(resource: &str, reason: &str) -> Condition {
     let text = format!("the state of {resource} cannot be read: {reason}");
-    warning(
-        STATE_UNKNOWN,
-        text,
-        "try 'drbdsetup events2 --now all' on that node, and see 'dmesg'".into(),
-    )
+    let advice = "try 'drbdsetup events2 --now all' on that node, and see 'dmesg'";
+    warning(STATE_UNKNOWN, text, advice.into())
 }
 
-/// For a primary that `drbdadm` does not know.
+/// Reports a primary whose definition `drbdadm` cannot find.
 pub fn undefined(resource: &str) -> Condition {
     let text = format!(
         "the definition of {resource} is missing or invalid, so DRBD cannot run its handlers"
     );
-    warning(
-        "no-definition",
-        text,
-        format!("restore the file from the peer; 'drbdadm dump {resource}' shows what is wrong"),
-    )
+    let advice =
+        format!("restore the file from the peer; 'drbdadm dump {resource}' shows what is wrong");
+    warning("no-definition", text, advice)
 }
 
-/// For a resource that uses an address which its definition no longer has.
+/// Reports a resource that uses an address which its definition no longer has.
 pub fn readdressed(resource: &str, file: &str, address: SocketAddr) -> Condition {
     let text = format!(
         "{resource} replicates over {address}, but {file} has another address or port, so it may not connect after its next start"
@@ -122,14 +151,20 @@ pub fn readdressed(resource: &str, file: &str, address: SocketAddr) -> Condition
     warning("definition-differs", text, advice)
 }
 
-/// What remains of a resynchronization with a peer, as the end of a sentence. It is empty if nothing is known.
+/// Describes what remains of a resynchronization with a peer, as the end of a sentence. The result is empty if
+/// nothing is known.
 pub fn remainder(peer: &Peer) -> String {
-    let left = peer.out_of_sync_kib().map(|kib| format!(", {} left", amount(kib)));
-    let pause = if peer.is_paused() { ", paused" } else { "" };
-    left.unwrap_or_default() + pause
+    let mut text = String::new();
+    if let Some(kib) = peer.out_of_sync_kib() {
+        text += &format!(", {} left", amount(kib));
+    }
+    if peer.is_paused() {
+        text += ", paused";
+    }
+    text
 }
 
-fn name(peer: &Peer) -> &str {
+fn peer_name(peer: &Peer) -> &str {
     peer.name.as_deref().unwrap_or("the peer")
 }
 
@@ -137,64 +172,97 @@ fn warning(code: &str, text: String, advice: String) -> Condition {
     Condition::new(Severity::Warning, code, text, advice)
 }
 
-fn link(resource: &str, peer: &Peer) -> Condition {
-    let text = format!("{resource} is not replicated to or from {}", name(peer));
-    match peer.connection {
-        Connection::StandAlone => warning(
-            "standalone",
-            format!("{text}: DRBD has given up the connection, as it does after a split brain"),
-            format!(
-                "'crm repair split-brain {resource}' reconnects it, and asks before it discards anything"
-            ),
-        ),
-        _ => warning(
-            PEER_UNREACHABLE,
-            format!("{text}: the connection is down"),
-            "check the replication link and its firewall; DRBD reconnects by itself".into(),
-        ),
+/// Reports a peer that is not connected.
+fn disconnected(resource: &str, peer: &Peer) -> Condition {
+    let effect = format!("{resource} is not replicated to or from {}", peer_name(peer));
+
+    if peer.connection == Connection::StandAlone {
+        let text =
+            format!("{effect}: DRBD has given up the connection, as it does after a split brain");
+        let advice = format!(
+            "'crm repair split-brain {resource}' reconnects it, and asks before it discards anything"
+        );
+        return warning("standalone", text, advice);
     }
+
+    let text = format!("{effect}: the connection is down");
+    let advice = "check the replication link and its firewall; DRBD reconnects by itself";
+    warning(PEER_UNREACHABLE, text, advice.into())
 }
 
-/// `disks` has the state and the number of each volume. `resync` is the connection over which they are being resynchronized.
-fn copy(
+/// The disk of one volume. The order is by state, worst first, and then by number.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct VolumeDisk {
+    disk: Disk,
+    number: u32,
+}
+
+fn of_local_copy(status: &Status) -> Option<Condition> {
+    let volumes: Vec<VolumeDisk> = status
+        .volumes
+        .iter()
+        .filter(|volume| !volume.is_client)
+        .map(|volume| VolumeDisk { disk: volume.disk, number: volume.number })
+        .collect();
+    of_copy(&status.name, "this node", &volumes, status.resync_source())
+}
+
+fn of_peer_copy(resource: &str, peer: &Peer) -> Option<Condition> {
+    let volumes: Vec<VolumeDisk> = peer
+        .volumes
+        .iter()
+        .map(|volume| VolumeDisk { disk: volume.disk, number: volume.number })
+        .collect();
+    let resync_peer = if peer.progress().is_some() { Some(peer) } else { None };
+    of_copy(resource, peer_name(peer), &volumes, resync_peer)
+}
+
+/// Reports the worst volume of the copy on `node`, unless all are up to date. `resync_peer` is the connection over
+/// which the copy is being resynchronized.
+fn of_copy(
     resource: &str,
-    place: &str,
-    disks: &[(Disk, u32)],
-    resync: Option<&Peer>,
+    node: &str,
+    volumes: &[VolumeDisk],
+    resync_peer: Option<&Peer>,
 ) -> Option<Condition> {
-    let &(disk, number) = disks.iter().min()?;
-    let is_uniform = disks.iter().all(|&(other, _)| other == disk);
+    let &VolumeDisk { disk, number } = volumes.iter().min()?;
+    if disk == Disk::UpToDate {
+        return None;
+    }
+
+    let is_uniform = volumes.iter().all(|volume| volume.disk == disk);
     let subject =
         if is_uniform { resource.into() } else { format!("volume {number} of {resource}") };
 
-    let text = format!("the copy of {subject} on {place} is {disk}");
-    Some(match (disk, resync) {
-        (Disk::UpToDate, _) => return None,
-        _ if disk.is_lost() => warning(
-            "disk-failed",
-            format!("{subject} has no disk on {place}: it is {disk}"),
-            format!(
-                "see 'dmesg' there. If the disk works again, run 'drbdadm attach {resource}' there; after replacing it, run 'crm repair rebuild {resource}'"
-            ),
-        ),
-        (_, Some(peer)) => {
-            let text = format!("{text}, and is being resynchronized{}", remainder(peer));
-            let advice = if peer.is_paused() {
-                format!(
-                    "unless it waits for another resource, run 'drbdadm resume-sync {resource}' on both nodes"
-                )
-            } else {
-                "keep the node with the up-to-date copy running until that has finished".into()
-            };
-            Condition { progress: peer.progress(), ..warning(RESYNC, text, advice) }
-        }
-        (_, None) => {
-            let advice = format!(
-                "it needs a connection to an up-to-date copy; see 'drbdadm status {resource}'"
-            );
-            warning("copy-outdated", text, advice)
-        }
-    })
+    if disk.is_lost() {
+        let text = format!("{subject} has no disk on {node}: it is {disk}");
+        let advice = format!(
+            "see 'dmesg' there. If the disk works again, run 'drbdadm attach {resource}' there; after replacing it, run 'crm repair rebuild {resource}'"
+        );
+        return Some(warning("disk-failed", text, advice));
+    }
+
+    let text = format!("the copy of {subject} on {node} is {disk}");
+    if let Some(peer) = resync_peer {
+        return Some(resynchronizing(resource, &text, peer));
+    }
+
+    let advice =
+        format!("it needs a connection to an up-to-date copy; see 'drbdadm status {resource}'");
+    Some(warning("copy-outdated", text, advice))
+}
+
+/// Reports a resynchronization with `peer`. `copy_state` begins the sentence.
+fn resynchronizing(resource: &str, copy_state: &str, peer: &Peer) -> Condition {
+    let text = format!("{copy_state}, and is being resynchronized{}", remainder(peer));
+    let advice = if peer.is_paused() {
+        format!(
+            "unless it waits for another resource, run 'drbdadm resume-sync {resource}' on both nodes"
+        )
+    } else {
+        "keep the node with the up-to-date copy running until that has finished".into()
+    };
+    Condition { progress: peer.progress(), ..warning(RESYNC, text, advice) }
 }
 
 #[cfg(test)]

@@ -1,7 +1,9 @@
-//! The rule that says whether a copy is current. Promotion scores, the prediction, planned work and the repairs all apply it.
+//! Decides whether a copy has the newest data. Promotion scores, the prediction, planned work and the repairs all
+//! apply this rule.
 //!
-//! The state of a disk is not enough. A disconnected secondary stays `UpToDate` both when its primary has died and when that
-//! primary continues without it. Only evidence from the other node separates the two, and a node that has died gives none.
+//! The state of a disk is not enough. A disconnected secondary stays `UpToDate` both when its primary has died and when
+//! that primary continues without it. Only evidence from the other node distinguishes the two cases, and a node that
+//! has died provides none.
 
 use crate::status::{Disk, Status};
 
@@ -14,7 +16,7 @@ pub enum Currency {
     Latest,
     /// It receives every write, but `drbdadm verify` has found blocks that differ from the primary's.
     Differs,
-    /// It has restarted without its peer, so nobody knows whether newer data exists.
+    /// It has restarted without its peer, so it is unknown whether newer data exists.
     Unconfirmed,
     /// Another node has continued without it.
     Behind,
@@ -30,8 +32,10 @@ impl Currency {
 }
 
 impl Status {
-    /// `is_superseded` is the evidence from outside this node: another one [accepts writes](Status::accepts_writes), or has
-    /// recorded in a constraint that it continues alone.
+    /// Classifies the copy on this node.
+    ///
+    /// `is_superseded` is the evidence from outside this node: another node [accepts writes](Status::accepts_writes),
+    /// or has recorded in a constraint that it continues alone.
     pub fn currency(&self, is_superseded: bool) -> Currency {
         match self.disk() {
             Disk::UpToDate if self.differing_kib().is_some() => Currency::Differs,
@@ -60,8 +64,10 @@ impl Status {
         self.primary && !self.awaits_fencing && self.has_quorum() && self.has_good_data()
     }
 
-    /// Whether writes complete without the other node of a pair. With more nodes, a primary that is being cut off loses its
-    /// connections one by one, so a missing one proves nothing; DRBD's quorum decides there.
+    /// Whether writes complete without the other node of a pair.
+    ///
+    /// With more than two nodes this is always false. A primary that is being cut off loses its connections one by
+    /// one, so a missing connection proves nothing; DRBD's quorum decides there.
     pub fn writes_alone(&self) -> bool {
         self.accepts_writes()
             && self.peers.len() <= 1
@@ -76,7 +82,11 @@ impl Status {
 
         let primary = self.peers.iter().find(|peer| peer.primary)?;
         let is_synchronized = primary.disk() == Disk::UpToDate && primary.progress().is_none();
-        primary.out_of_sync_kib().filter(|&kib| is_synchronized && kib > 0)
+        if !is_synchronized {
+            return None;
+        }
+
+        primary.out_of_sync_kib().filter(|&kib| kib > 0)
     }
 }
 

@@ -1,10 +1,10 @@
-//! The configuration of DRBD's resources, as `drbdadm dump` prints it: one statement on each line.
+//! Parses the definitions of DRBD resources from the output of `drbdadm dump`, which has one statement on each line.
 
 use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// One resource.
+/// The configuration of one resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Definition {
     /// Its name.
@@ -33,61 +33,106 @@ pub struct Host {
 }
 
 impl Definition {
-    /// The section of a node.
+    /// Returns the `on` section of the node with this name.
     pub fn host(&self, name: &str) -> Option<&Host> {
         self.hosts.iter().find(|host| host.name.eq_ignore_ascii_case(name))
     }
 
-    /// An address in the output of `drbdsetup show` that no host has. Definitions with further addresses, as for a proxy or in
-    /// `connection` sections, are not compared.
+    /// Returns an address that the kernel uses but no host of this definition has. `shown` is the output of
+    /// `drbdsetup show`.
+    ///
+    /// Definitions with further addresses, as for a proxy or in `connection` sections, are not compared.
     pub fn unknown_address(&self, shown: &str) -> Option<SocketAddr> {
-        let defined: Vec<_> = self.hosts.iter().map(|host| host.address).collect::<Option<_>>()?;
-        if defined.len() != self.ports.len() {
+        let mut defined = Vec::new();
+        for host in &self.hosts {
+            defined.push(host.address?);
+        }
+
+        let has_further_addresses = defined.len() != self.ports.len();
+        if has_further_addresses {
             return None;
         }
 
         let words = shown.split_whitespace().map(|word| word.trim_end_matches(';'));
         words.filter_map(|word| word.parse().ok()).find(|address| !defined.contains(address))
     }
+
+    /// Records a statement that concerns the whole resource, in whichever section it appears.
+    fn read_statement(&mut self, words: &[&str]) {
+        match words {
+            ["device", .., "minor", minor] => {
+                if let Ok(minor) = minor.parse() {
+                    self.minors.push(minor);
+                }
+            }
+            ["host", _, "port", port] => {
+                if let Ok(port) = port.parse() {
+                    self.ports.push(port);
+                }
+            }
+            ["meta-disk", "internal"] => self.has_internal_metadata = true,
+            _ => {}
+        }
+
+        for word in words {
+            if let Ok(address) = word.parse::<SocketAddr>() {
+                self.ports.push(address.port());
+            }
+        }
+    }
 }
 
-/// All resources in a dump.
+impl Host {
+    /// Records a statement of this host's `on` section.
+    fn read_statement(&mut self, words: &[&str]) {
+        match words {
+            ["disk", path] if path.starts_with('/') => self.disks.push((*path).into()),
+            ["address", .., address] => self.address = address.parse().ok(),
+            _ => {}
+        }
+    }
+}
+
+/// Parses all resources in the output of `drbdadm dump`.
 pub fn read(dump: &str) -> Vec<Definition> {
-    let (mut all, mut file, mut is_in_host) = (Vec::<Definition>::new(), "", false);
+    let mut definitions: Vec<Definition> = Vec::new();
+    let mut file = "";
+    let mut is_in_host = false;
+
     for line in dump.lines() {
-        let words =
-            Vec::from_iter(line.split_whitespace().map(|word| word.trim_matches(['"', ';'])));
+        let words: Vec<&str> =
+            line.split_whitespace().map(|word| word.trim_matches(['"', ';'])).collect();
+
+        // A comment with `FILE:LINE` precedes each resource.
         match words[..] {
-            ["#", "defined", "at", place] => file = place.rsplit_once(':').map_or(place, |it| it.0),
-            ["resource", name, "{"] => all.push(Definition {
+            ["#", "defined", "at", location] => {
+                file = location.rsplit_once(':').map_or(location, |(path, _line)| path);
+            }
+            ["resource", name, "{"] => definitions.push(Definition {
                 name: name.into(),
                 file: file.into(),
                 ..Definition::default()
             }),
             _ => {}
         }
-        let Some(resource) = all.last_mut() else { continue };
-        let host = resource.hosts.last_mut().filter(|_| is_in_host);
-        match (&words[..], host) {
-            (["on", name, "{"], _) => {
-                resource.hosts.push(Host { name: (*name).into(), ..Host::default() });
+        let Some(definition) = definitions.last_mut() else { continue };
+
+        // Braces are not counted: the section of a host lasts until another one of these sections begins.
+        match words[..] {
+            ["on", name, "{"] => {
+                definition.hosts.push(Host { name: name.into(), ..Host::default() });
                 is_in_host = true;
             }
-            (["on" | "floating" | "stacked-on-top-of" | "connection", ..], _) => is_in_host = false,
-            (["device", .., "minor", minor], _) => resource.minors.extend(minor.parse::<u32>()),
-            (["host", _, "port", port], _) => resource.ports.extend(port.parse::<u16>()),
-            (["meta-disk", "internal"], _) => resource.has_internal_metadata = true,
-            (["disk", path], Some(host)) if path.starts_with('/') => {
-                host.disks.push((*path).into())
-            }
-            (["address", .., address], Some(host)) => host.address = address.parse().ok(),
+            ["on" | "floating" | "stacked-on-top-of" | "connection", ..] => is_in_host = false,
             _ => {}
         }
-        resource
-            .ports
-            .extend(words.iter().filter_map(|word| Some(word.parse::<SocketAddr>().ok()?.port())));
+
+        if is_in_host && let Some(host) = definition.hosts.last_mut() {
+            host.read_statement(&words);
+        }
+        definition.read_statement(&words);
     }
-    all
+    definitions
 }
 
 #[cfg(test)]

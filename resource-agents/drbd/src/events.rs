@@ -1,19 +1,23 @@
-//! Reads the output of `drbdsetup events2 --now`.
+//! Parses the output of `drbdsetup events2 --now`.
+//!
+//! Each line has the form `exists KIND KEY:VALUE ...` and describes one object: a `resource`, a `device` (a local
+//! volume), a `connection` to a peer, or a `peer-device` (a volume of that peer).
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize as _;
 use serde::de::value::{Error, StrDeserializer};
 
-use crate::status::{Connection, Disk, Peer, PeerVolume, Status, Volume};
+use crate::status::{Connection, Disk, FULLY_IN_SYNC, Peer, PeerVolume, Status, Volume};
 
-/// The beginnings of the phases of the replication in which one side catches up.
+/// The prefixes of the replication states in which one side catches up.
 const RESYNC_PHASES: [&str; 7] =
     ["StartingSync", "WFBitMap", "WFSyncUUID", "Sync", "PausedSync", "Ahead", "Behind"];
 
-/// One line.
+/// One line of the output.
 struct Object<'a> {
     kind: &'a str,
+    /// Its `KEY:VALUE` pairs.
     fields: Vec<(&'a str, &'a str)>,
 }
 
@@ -26,75 +30,101 @@ impl<'a> Object<'a> {
         })
     }
 
+    /// Returns the value of a field, or "" if the line lacks the field.
     fn get(&self, key: &str) -> &'a str {
-        self.fields.iter().find(|field| field.0 == key).map_or("", |field| field.1)
+        self.fields.iter().find(|(name, _)| *name == key).map_or("", |(_, value)| *value)
     }
 
+    /// Parses a field as the name of a variant of [`Disk`].
     fn disk(&self, key: &str) -> Disk {
-        Disk::deserialize(StrDeserializer::<Error>::new(self.get(key))).unwrap_or(Disk::DUnknown)
+        let name = StrDeserializer::<Error>::new(self.get(key));
+        Disk::deserialize(name).unwrap_or(Disk::DUnknown)
     }
 
-    fn volume(&self) -> u32 {
+    fn volume_number(&self) -> u32 {
         self.get("volume").parse().unwrap_or(0)
     }
 }
 
-/// The resources that are up, sorted by name.
+/// Returns the resources that are up, sorted by name.
 pub fn read(text: &str) -> Vec<Status> {
     let mut resources: BTreeMap<&str, Vec<Object<'_>>> = BTreeMap::new();
     for object in text.lines().filter_map(Object::read) {
         resources.entry(object.get("name")).or_default().push(object);
     }
-    resources.iter().map(|(name, objects)| status(name, objects)).filter(Status::is_up).collect()
+
+    resources
+        .iter()
+        .map(|(name, objects)| read_status(name, objects))
+        .filter(Status::is_up)
+        .collect()
 }
 
-/// One resource, which may be down.
+/// Returns the resource with this name, which may be down.
 pub fn read_one(text: &str, name: &str) -> Status {
-    let found = read(text).into_iter().find(|it| it.name == name);
-    found.unwrap_or_else(|| Status { name: name.into(), ..Status::default() })
+    let status = read(text).into_iter().find(|status| status.name == name);
+    status.unwrap_or_else(|| Status { name: name.into(), ..Status::default() })
 }
 
-fn status(name: &str, objects: &[Object<'_>]) -> Status {
-    let all = |kind: &'static str| objects.iter().filter(move |it| it.kind == kind);
-    let volumes = Vec::from_iter(all("device").map(|it| Volume {
-        number: it.volume(),
-        disk: it.disk("disk"),
-        is_client: it.get("client") == "yes" && it.disk("disk") == Disk::Diskless,
-        has_quorum: it.get("quorum") != "no",
-        size_kib: it.get("size").parse().ok(),
-    }));
-    let devices = |id| all("peer-device").filter(move |device| device.get("peer-node-id") == id);
-    let peers = all("connection").map(|it| Peer {
-        name: Some(it.get("conn-name")).filter(|name| !["", "peer"].contains(name)).map(Into::into),
-        connection: match it.get("connection") {
-            // The comparison of the data follows, which may still find a split brain.
-            "Connected"
-                if devices(it.get("peer-node-id"))
-                    .map(|it| it.get("replication") == "Off")
-                    .min()
-                    == Some(true) =>
-            {
-                Connection::Pending("WFReportParams".into())
-            }
-            "Connected" => Connection::Connected,
-            "StandAlone" => Connection::StandAlone,
-            phase => Connection::Pending(phase.into()),
-        },
-        primary: it.get("role") == "Primary",
-        volumes: devices(it.get("peer-node-id"))
-            .map(|device| peer_volume(device, &volumes))
-            .collect(),
-    });
-    let primary = all("resource").any(|it| it.get("role") == "Primary");
-    let awaits_fencing =
-        all("resource").any(|it| it.get("suspended").split(',').any(|reason| reason == "fencing"));
-    Status {
-        name: name.into(),
-        primary,
-        awaits_fencing,
-        peers: peers.collect(),
-        volumes,
-        isolated_since: None,
+fn of_kind<'a>(objects: &'a [Object<'a>], kind: &str) -> impl Iterator<Item = &'a Object<'a>> {
+    objects.iter().filter(move |object| object.kind == kind)
+}
+
+/// Builds the status of a resource from all of its objects.
+fn read_status(name: &str, objects: &[Object<'_>]) -> Status {
+    let volumes: Vec<Volume> = of_kind(objects, "device").map(read_volume).collect();
+    let peers = of_kind(objects, "connection")
+        .map(|connection| read_peer(connection, objects, &volumes))
+        .collect();
+
+    let primary = of_kind(objects, "resource").any(|resource| resource.get("role") == "Primary");
+    let awaits_fencing = of_kind(objects, "resource")
+        .flat_map(|resource| resource.get("suspended").split(','))
+        .any(|reason| reason == "fencing");
+
+    Status { name: name.into(), primary, awaits_fencing, peers, volumes, isolated_since: None }
+}
+
+fn read_volume(device: &Object<'_>) -> Volume {
+    let disk = device.disk("disk");
+    Volume {
+        number: device.volume_number(),
+        disk,
+        is_client: device.get("client") == "yes" && disk == Disk::Diskless,
+        has_quorum: device.get("quorum") != "no",
+        size_kib: device.get("size").parse().ok(),
+    }
+}
+
+fn read_peer(connection: &Object<'_>, objects: &[Object<'_>], local_volumes: &[Volume]) -> Peer {
+    let node_id = connection.get("peer-node-id");
+    let devices: Vec<&Object<'_>> = of_kind(objects, "peer-device")
+        .filter(|device| device.get("peer-node-id") == node_id)
+        .collect();
+
+    let name = match connection.get("conn-name") {
+        // DRBD 8.4 does not name its only peer.
+        "" | "peer" => None,
+        name => Some(name.into()),
+    };
+    Peer {
+        name,
+        connection: read_connection_state(connection, &devices),
+        primary: connection.get("role") == "Primary",
+        volumes: devices.iter().map(|device| read_peer_volume(device, local_volumes)).collect(),
+    }
+}
+
+fn read_connection_state(connection: &Object<'_>, peer_devices: &[&Object<'_>]) -> Connection {
+    let is_replication_off = !peer_devices.is_empty()
+        && peer_devices.iter().all(|device| device.get("replication") == "Off");
+
+    match connection.get("connection") {
+        // The handshake has yet to compare the data, and may still find a split brain.
+        "Connected" if is_replication_off => Connection::Pending("WFReportParams".into()),
+        "Connected" => Connection::Connected,
+        "StandAlone" => Connection::StandAlone,
+        phase => Connection::Pending(phase.into()),
     }
 }
 
@@ -102,42 +132,51 @@ fn is_resync(replication: &str) -> bool {
     RESYNC_PHASES.iter().any(|phase| replication.starts_with(phase))
 }
 
-fn peer_volume(object: &Object<'_>, own: &[Volume]) -> PeerVolume {
-    let (number, replication) = (object.volume(), object.get("replication"));
-    let out_of_sync_kib: Option<u64> = object.get("out-of-sync").parse().ok();
-    // It has two decimals. DRBD 8.4 does not print it.
-    let printed = object.get("done").replace('.', "").parse().ok();
-    let computed = || {
-        let size = own.iter().find(|it| it.number == number)?.size_kib?;
-        size.saturating_sub(out_of_sync_kib?)
-            .saturating_mul(10_000)
-            .checked_div(size)?
-            .try_into()
-            .ok()
+fn read_peer_volume(device: &Object<'_>, local_volumes: &[Volume]) -> PeerVolume {
+    let mut volume = PeerVolume {
+        number: device.volume_number(),
+        disk: device.disk("peer-disk"),
+        is_client: device.get("peer-client") == "yes",
+        replication: device.get("replication").into(),
+        in_sync: None,
+        out_of_sync_kib: device.get("out-of-sync").parse().ok(),
     };
-    PeerVolume {
-        number,
-        disk: object.disk("peer-disk"),
-        is_client: object.get("peer-client") == "yes",
-        replication: replication.into(),
-        in_sync: is_resync(replication).then(|| printed.or_else(computed).unwrap_or(0).min(10_000)),
-        out_of_sync_kib,
+
+    if is_resync(&volume.replication) {
+        // `done` is a percentage with two decimals. DRBD 8.4 does not print it.
+        let printed = device.get("done").replace('.', "").parse().ok();
+        let in_sync = printed.or_else(|| compute_in_sync(&volume, local_volumes)).unwrap_or(0);
+        volume.in_sync = Some(in_sync.min(FULLY_IN_SYNC));
     }
+    volume
 }
 
-/// For tests: what DRBD 8.4 prints for `r0` in the state `ROLE CONNECTION PEER-ROLE DISK PEER-DISK`. As in `/proc/drbd`, the
-/// phase of a resynchronization, which is 40 % done, may stand for the connection.
+/// Computes [`PeerVolume::in_sync`] from the size of the volume and the amount that is out of sync.
+fn compute_in_sync(peer_volume: &PeerVolume, local_volumes: &[Volume]) -> Option<u16> {
+    let local = local_volumes.iter().find(|volume| volume.number == peer_volume.number)?;
+    let size_kib = local.size_kib?;
+    let in_sync_kib = size_kib.saturating_sub(peer_volume.out_of_sync_kib?);
+
+    let share = in_sync_kib.saturating_mul(FULLY_IN_SYNC.into()).checked_div(size_kib)?;
+    share.try_into().ok()
+}
+
+/// For tests: what DRBD 8.4 prints for `r0` in the state `ROLE CONNECTION PEER-ROLE DISK PEER-DISK`.
+///
+/// As in `/proc/drbd`, the phase of a resynchronization may stand for the connection. It is then 40 % done.
 #[doc(hidden)]
 pub fn example(state: &str) -> String {
     let mut words = state.split_whitespace();
     let [role, link, peer, disk, peer_disk] =
         std::array::from_fn(|_| words.next().unwrap_or_default());
+
     let (connection, replication) = match link {
         "Connecting" | "StandAlone" => (link, "Off"),
         "Connected" => (link, "Established"),
         phase => ("Connected", phase),
     };
     let out_of_sync = if is_resync(replication) { 600 } else { 0 };
+
     format!(
         "exists resource name:r0 role:{role} suspended:no\n\
          exists connection name:r0 peer-node-id:0 conn-name:peer connection:{connection} role:{peer}\n\

@@ -1,4 +1,6 @@
-//! The one reader of DRBD's state and configuration, for versions 8.4.6 and 9. It only interprets text; its callers run the tools.
+//! Parses the state and the configuration of DRBD, versions 8.4.6 and 9, for all other crates.
+//!
+//! This crate only interprets text; its callers run the tools. A *copy* is the data of a resource on one node.
 
 pub mod conditions;
 mod currency;
@@ -11,32 +13,43 @@ pub use currency::Currency;
 pub use events::{example, read, read_one};
 pub use status::{Connection, Disk, Peer, PeerVolume, Status, Volume};
 
-/// This file exists while the kernel module is loaded. Without it `drbdsetup` must not be run, because it would load the module.
+/// This file exists while the kernel module is loaded. Without it `drbdsetup` must not be run, because it would load
+/// the module.
 pub const MODULE: &str = "/proc/drbd";
 /// The arguments with which `drbdsetup` prints the input of [`read`].
 pub const QUERY: [&str; 4] = ["events2", "--now", "--statistics", "all"];
 /// The type of DRBD's resource agents, whatever their provider.
 pub const AGENT: &str = "drbd";
-/// Their parameter with the name of the DRBD resource.
+/// The parameter of those agents that names the DRBD resource.
 pub const PARAMETER: &str = "drbd_resource";
-/// The meta attribute in which the daemon passes them the nodes that a device has fenced, and that have not returned.
+/// The meta attribute in which the daemon passes the agents the nodes that a fence device has fenced, and that have
+/// not rejoined.
 pub const FENCED_NODES: &str = "fenced_uname";
 /// The file in the daemon's run directory with a line `RESOURCE NODE` for each other member that
 /// [writes alone](Status::writes_alone).
 pub const LONE_WRITERS: &str = "drbd-lone-writers";
 
-/// An amount of data for a message.
+/// Formats an amount of data for a message. A larger unit is used once the amount reaches ten of that unit.
 pub fn amount(kib: u64) -> String {
-    match kib {
-        ..10_240 => format!("{kib} KiB"),
-        10_240..10_485_760 => format!("{} MiB", kib >> 10),
-        _ => format!("{} GiB", kib >> 20),
+    const KIB_PER_MIB: u64 = 1024;
+    const KIB_PER_GIB: u64 = 1024 * KIB_PER_MIB;
+
+    if kib < 10 * KIB_PER_MIB {
+        format!("{kib} KiB")
+    } else if kib < 10 * KIB_PER_GIB {
+        format!("{} MiB", kib / KIB_PER_MIB)
+    } else {
+        format!("{} GiB", kib / KIB_PER_GIB)
     }
 }
 
-/// Reads a version like 8.4.11, as `modinfo` prints it or as [`MODULE`] begins.
+/// Parses a version like 8.4.11, from the output of `modinfo` or from the content of [`MODULE`].
 pub fn version(text: &str) -> Option<[u32; 3]> {
     let number = text.trim_start_matches("version:").split_whitespace().next()?;
-    let mut parts = number.split(['.', '-', '~']).map(|part| part.parse().ok());
-    Some([parts.next()??, parts.next()??, parts.next()??])
+    let mut parts = number.split(['.', '-', '~']);
+
+    let major = parts.next()?.parse().ok()?;
+    let minor = parts.next()?.parse().ok()?;
+    let patch = parts.next()?.parse().ok()?;
+    Some([major, minor, patch])
 }

@@ -1,15 +1,16 @@
-//! How much a node wants to be promoted.
+//! Computes the promotion score of a node from the state of its copy. The cluster prefers to promote the node with the
+//! highest score.
 
 use crate::{Currency, Disk, Peer, Status};
 
 /// What to do with the promotion score.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Score {
-    /// This much.
+    /// Set it to this value.
     Set(u32),
-    /// It must not be promoted.
+    /// Remove it: the node must not be promoted.
     Remove,
-    /// It is between two states: what was said before holds.
+    /// Leave it unchanged: a disk is between two states.
     Keep,
 }
 
@@ -19,21 +20,38 @@ pub const PARAMETER: &str = "adjust_master_score";
 /// The score for each state of a copy.
 #[derive(Clone, Copy, Debug)]
 pub struct Scores {
+    /// The local data is only `Consistent`.
     consistent: u32,
+    /// Only a peer is `UpToDate`.
     remote: u32,
+    /// The local data is `UpToDate`, but the state of a peer's disk is unknown.
     alone: u32,
+    /// The local data is `UpToDate`.
     best: u32,
 }
 
-impl Scores {
-    /// Anything but four non-decreasing numbers gives the defaults.
-    pub fn read(parameter: Option<&str>) -> Scores {
-        let words = parameter.unwrap_or_default().split_whitespace();
-        let numbers: Vec<u32> = words.filter_map(|word| word.parse().ok()).collect();
-        let given = <[u32; 4]>::try_from(numbers).ok().filter(|numbers| numbers.is_sorted());
+impl Score {
+    /// A configured score of 0 forbids the promotion.
+    fn from_points(points: u32) -> Score {
+        if points == 0 { Score::Remove } else { Score::Set(points) }
+    }
+}
 
-        let [consistent, remote, alone, best] = given.unwrap_or([0, 10, 1000, 10_000]);
-        Scores { consistent, remote, alone, best }
+impl Scores {
+    const DEFAULT: Scores = Scores { consistent: 0, remote: 10, alone: 1000, best: 10_000 };
+
+    /// Parses the value of [`PARAMETER`]. Anything but four non-decreasing numbers gives the defaults.
+    pub fn read(parameter: Option<&str>) -> Scores {
+        let Some(parameter) = parameter else { return Scores::DEFAULT };
+        let numbers: Vec<u32> =
+            parameter.split_whitespace().filter_map(|word| word.parse().ok()).collect();
+
+        match numbers[..] {
+            [consistent, remote, alone, best] if numbers.is_sorted() => {
+                Scores { consistent, remote, alone, best }
+            }
+            _ => Scores::DEFAULT,
+        }
     }
 
     /// The highest score that only a copy without all data gets.
@@ -41,42 +59,60 @@ impl Scores {
         i64::from(self.remote).min(i64::from(self.alone) - 1)
     }
 
-    /// The score of a copy. `is_superseded` is as for [`Status::currency`].
+    /// Returns the score of a node. [`Status::currency`] explains `is_superseded`.
     pub fn of(self, status: &Status, is_superseded: bool) -> Score {
-        let Scores { consistent, remote, alone, best } = self;
-        let set = |score| if score == 0 { Score::Remove } else { Score::Set(score) };
         if !status.is_up() || !status.has_quorum() {
             return Score::Remove;
         }
-
         if status.is_client() {
-            return match status.has_good_peer() {
-                true if status.primary || status.has_only_good_peers() => {
-                    set(best.saturating_sub(1))
-                }
-                true => set(alone.saturating_sub(1)),
-                false => Score::Remove,
-            };
+            return self.of_client(status);
         }
 
-        // No other node could serve a volume that none has, so a demotion would only stop the other volumes.
+        // Volumes that are empty on all nodes do not count against the primary. No other node could serve them, so a
+        // demotion would only stop the other volumes.
         let empty = status.empty_volumes();
         if status.primary && !empty.is_empty() && status.peers.iter().all(Peer::is_connected) {
             return self.of(&status.without(&empty), is_superseded);
         }
 
-        let is_attaching = |disk| matches!(disk, Disk::Attaching | Disk::Negotiating);
-        match status.currency(is_superseded) {
-            Currency::Current | Currency::Latest => {
-                set(if !status.primary && status.has_unknown_peer() { alone } else { best })
-            }
-            _ if status.has_good_peer() => set(remote),
-            _ if status.disks().any(is_attaching) => Score::Keep,
-            // It serves its other volumes, unless a disconnected peer has all of them.
-            _ if status.primary && status.disks().any(|disk| disk == Disk::UpToDate) => set(remote),
-            Currency::Unconfirmed => set(consistent),
-            Currency::Differs | Currency::Behind | Currency::Incomplete => Score::Remove,
+        let currency = status.currency(is_superseded);
+        if !currency.has_all_data() {
+            return self.of_copy_without_all_data(status, currency);
         }
+
+        if !status.primary && status.has_unknown_peer() {
+            Score::from_points(self.alone)
+        } else {
+            Score::from_points(self.best)
+        }
+    }
+
+    /// A node that is diskless on purpose needs an up-to-date peer, and scores one point less than a node with a disk.
+    fn of_client(self, status: &Status) -> Score {
+        if !status.has_good_peer() {
+            return Score::Remove;
+        }
+
+        let with_disk =
+            if status.primary || status.has_only_good_peers() { self.best } else { self.alone };
+        Score::from_points(with_disk.saturating_sub(1))
+    }
+
+    fn of_copy_without_all_data(self, status: &Status, currency: Currency) -> Score {
+        if status.has_good_peer() {
+            return Score::from_points(self.remote);
+        }
+        if status.disks().any(|disk| matches!(disk, Disk::Attaching | Disk::Negotiating)) {
+            return Score::Keep;
+        }
+        // A primary keeps serving its up-to-date volumes, unless a disconnected peer has all volumes.
+        if status.primary && status.disks().any(|disk| disk == Disk::UpToDate) {
+            return Score::from_points(self.remote);
+        }
+        if currency == Currency::Unconfirmed {
+            return Score::from_points(self.consistent);
+        }
+        Score::Remove
     }
 }
 

@@ -1,8 +1,15 @@
 //! The state of a DRBD resource on one node. Members share it as JSON.
+//!
+//! A *good* disk or peer is one that is `UpToDate`. A *client* is a node that is diskless on purpose.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+
+/// One percent, in the unit of [`PeerVolume::in_sync`].
+const PERCENT: u16 = 100;
+/// The highest value of [`PeerVolume::in_sync`].
+pub(crate) const FULLY_IN_SYNC: u16 = 100 * PERCENT;
 
 /// The state of a disk, from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,7 +69,7 @@ impl fmt::Display for Connection {
     }
 }
 
-/// See the module's description.
+/// The state of a resource and of its peers, as one node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     /// The name of the resource.
@@ -76,7 +83,7 @@ pub struct Status {
     pub volumes: Vec<Volume>,
     /// The other nodes.
     pub peers: Vec<Peer>,
-    /// When it lost its last connection to an up-to-date copy, in seconds of the epoch, if that was observed.
+    /// When this node lost its last connection to an up-to-date copy, in seconds of the epoch, if that was observed.
     pub isolated_since: Option<i64>,
 }
 
@@ -128,7 +135,7 @@ pub struct PeerVolume {
 impl Peer {
     /// The worst state of its disks.
     pub fn disk(&self) -> Disk {
-        self.volumes.iter().map(|it| it.disk).min().unwrap_or(Disk::DUnknown)
+        self.volumes.iter().map(|volume| volume.disk).min().unwrap_or(Disk::DUnknown)
     }
 
     /// Whether the connection is established.
@@ -136,17 +143,18 @@ impl Peer {
         self.connection == Connection::Connected
     }
 
-    /// It has no disks on purpose.
+    /// Whether the peer is diskless on purpose.
     pub fn is_client(&self) -> bool {
-        !self.volumes.is_empty() && self.volumes.iter().all(|it| it.is_client)
+        !self.volumes.is_empty() && self.volumes.iter().all(|volume| volume.is_client)
     }
 
-    /// The progress of the slowest resynchronization with it, in percent.
+    /// The progress of the slowest resynchronization with this peer, in percent.
     pub fn progress(&self) -> Option<u8> {
-        u8::try_from(self.volumes.iter().filter_map(|it| it.in_sync).min()? / 100).ok()
+        let slowest = self.volumes.iter().filter_map(|volume| volume.in_sync).min()?;
+        u8::try_from(slowest / PERCENT).ok()
     }
 
-    /// Whether no resynchronization with it advances, although one has begun.
+    /// Whether no resynchronization with this peer advances, although one has begun.
     pub fn is_paused(&self) -> bool {
         let mut resyncs = self.volumes.iter().filter(|volume| volume.in_sync.is_some());
         self.progress().is_some()
@@ -167,47 +175,47 @@ impl Status {
 
     /// The states of this node's disks, without those that are diskless on purpose.
     pub fn disks(&self) -> impl Iterator<Item = Disk> {
-        self.volumes.iter().filter(|it| !it.is_client).map(|it| it.disk)
+        self.volumes.iter().filter(|volume| !volume.is_client).map(|volume| volume.disk)
     }
 
-    /// The worst of them.
+    /// The worst state among [`Status::disks`].
     pub fn disk(&self) -> Disk {
         self.disks().min().unwrap_or(Disk::Diskless)
     }
 
-    /// This node has no disks on purpose.
+    /// Whether this node is diskless on purpose.
     pub fn is_client(&self) -> bool {
         self.is_up() && self.disks().next().is_none()
     }
 
-    /// See [`Volume::has_quorum`].
+    /// Whether every volume [has quorum](Volume::has_quorum).
     pub fn has_quorum(&self) -> bool {
-        self.volumes.iter().all(|it| it.has_quorum)
+        self.volumes.iter().all(|volume| volume.has_quorum)
     }
 
-    /// All data can be read somewhere, and is the newest that is known.
+    /// Whether this node can read up-to-date data, from its own disks or from a peer.
     pub fn has_good_data(&self) -> bool {
         self.disk() == Disk::UpToDate || self.has_good_peer()
     }
 
-    /// The peers that store data; a diskless tie-breaker is none.
+    /// The peers that store data, which excludes a diskless tie-breaker.
     pub fn storage_peers(&self) -> impl Iterator<Item = &Peer> {
         self.peers.iter().filter(|peer| !peer.is_client())
     }
 
     /// Whether the state of some peer's disk is unknown.
     pub fn has_unknown_peer(&self) -> bool {
-        self.storage_peers().any(|it| it.disk() == Disk::DUnknown)
+        self.storage_peers().any(|peer| peer.disk() == Disk::DUnknown)
     }
 
     /// Whether some peer is up to date.
     pub fn has_good_peer(&self) -> bool {
-        self.peers.iter().any(|it| it.disk() == Disk::UpToDate)
+        self.peers.iter().any(|peer| peer.disk() == Disk::UpToDate)
     }
 
     /// Whether there are peers with disks, and all of them are up to date.
     pub fn has_only_good_peers(&self) -> bool {
-        self.has_good_peer() && self.storage_peers().all(|it| it.disk() == Disk::UpToDate)
+        self.has_good_peer() && self.storage_peers().all(|peer| peer.disk() == Disk::UpToDate)
     }
 
     /// Whether every disk of every node is up to date.
@@ -215,27 +223,29 @@ impl Status {
         self.has_quorum() && self.disk() == Disk::UpToDate && self.has_only_good_peers()
     }
 
-    /// Another node may write.
+    /// Whether a peer is primary.
     pub fn has_primary_peer(&self) -> bool {
         self.peers.iter().any(|peer| peer.primary)
     }
 
-    /// The volumes that have no data on this node or on any connected one, while another volume is up to date. That is the state
-    /// of a volume that is being added.
+    /// The volumes that have no data on this node or on any connected peer, while another volume is up to date. That is
+    /// the state of a volume that is being added.
     pub fn empty_volumes(&self) -> Vec<&Volume> {
         if !self.disks().any(|disk| disk == Disk::UpToDate) {
             return Vec::new();
         }
 
-        let is_empty = |volume: &&Volume| {
-            let remote = self.peers.iter().flat_map(|peer| &peer.volumes);
-            let remote = remote.filter(|other| other.number == volume.number);
-            remote
-                .map(|other| other.disk)
-                .chain([volume.disk])
-                .all(|disk| disk <= Disk::Inconsistent)
-        };
-        self.volumes.iter().filter(|volume| !volume.is_client).filter(is_empty).collect()
+        self.volumes.iter().filter(|volume| !volume.is_client && !self.has_data(volume)).collect()
+    }
+
+    /// Whether this node or a connected peer has usable data of a volume, even if it is outdated.
+    fn has_data(&self, volume: &Volume) -> bool {
+        let peer_has_data = self
+            .peers
+            .iter()
+            .flat_map(|peer| &peer.volumes)
+            .any(|remote| remote.number == volume.number && remote.disk > Disk::Inconsistent);
+        peer_has_data || volume.disk > Disk::Inconsistent
     }
 
     /// The state as it would be without these volumes.
@@ -257,35 +267,51 @@ impl Status {
 
     /// While this node's copy is being resynchronized: the progress in percent.
     pub fn progress(&self) -> Option<u8> {
-        self.peers.iter().filter_map(Peer::progress).min().filter(|_| self.disk() != Disk::UpToDate)
+        if self.disk() == Disk::UpToDate {
+            return None;
+        }
+        self.peers.iter().filter_map(Peer::progress).min()
     }
 
-    /// The peer from which this node's copy is being resynchronized.
+    /// The peer from which this node's copy is being resynchronized. One that is not paused is preferred.
     pub fn resync_source(&self) -> Option<&Peer> {
+        // Without a progress, this node is not the target of a resynchronization.
         self.progress()?;
+
         self.peers
             .iter()
             .filter(|peer| peer.progress().is_some())
             .min_by_key(|peer| peer.is_paused())
     }
 
-    /// Without the figures that change with every write. The progress is rounded down to multiples of `step`, and amounts by
-    /// less than 2 %.
+    /// Returns the state without the figures that change with every write.
+    ///
+    /// [`PeerVolume::in_sync`] is rounded down to a multiple of `step`. An amount that is out of sync is rounded down
+    /// by less than 2 %, and is kept only during a resynchronization or between two up-to-date disks.
     #[must_use]
     pub fn rounded(mut self, step: u16) -> Status {
         let has_good_disk = self.disk() == Disk::UpToDate;
+
         for volume in self.peers.iter_mut().flat_map(|peer| &mut peer.volumes) {
-            let is_replicated =
-                volume.in_sync.is_some() || has_good_disk && volume.disk == Disk::UpToDate;
-            volume.out_of_sync_kib = volume.out_of_sync_kib.filter(|_| is_replicated).map(coarse);
+            let is_resyncing = volume.in_sync.is_some();
+            let are_both_good = has_good_disk && volume.disk == Disk::UpToDate;
+            volume.out_of_sync_kib = if is_resyncing || are_both_good {
+                volume.out_of_sync_kib.map(keep_significant_bits)
+            } else {
+                None
+            };
+
             volume.in_sync = volume.in_sync.map(|done| done - done % step.max(1));
         }
         self
     }
 }
 
-/// Keeps the seven most significant bits.
-fn coarse(number: u64) -> u64 {
-    let dropped = number.checked_ilog2().unwrap_or(0).saturating_sub(6);
-    number >> dropped << dropped
+/// Clears all but the seven most significant bits.
+fn keep_significant_bits(number: u64) -> u64 {
+    const KEPT_BITS: u32 = 7;
+
+    let used_bits = u64::BITS - number.leading_zeros();
+    let dropped_bits = used_bits.saturating_sub(KEPT_BITS);
+    (number >> dropped_bits) << dropped_bits
 }

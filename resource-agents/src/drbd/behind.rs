@@ -8,27 +8,31 @@ use crm_drbd::{Currency, LONE_WRITERS, Status};
 use super::Device;
 
 impl Device<'_> {
-    /// Whether the daemon has that report from the peer. Other pairs of nodes may have a resource with the same name.
+    /// Whether the peer has reported to the daemon that it accepts writes without this node.
     pub(super) fn peer_writes_alone(&self) -> bool {
-        let Some(run) = self.context.variable("CRM_RUN_DIR") else { return false };
-        let writers =
-            std::fs::read_to_string(Path::new(run).join(LONE_WRITERS)).unwrap_or_default();
+        let Some(run_directory) = self.context.variable("CRM_RUN_DIR") else { return false };
+        let path = Path::new(run_directory).join(LONE_WRITERS);
+        let Ok(writers) = std::fs::read_to_string(path) else { return false };
 
+        // The node must match too, because other pairs of nodes may have a resource with the same name.
         writers.lines().filter_map(|line| line.split_once(' ')).any(|(resource, node)| {
             resource == self.resource
                 && self.only_peer().is_some_and(|peer| peer.eq_ignore_ascii_case(node))
         })
     }
 
-    /// The peer's report ends when that node fails, and the score must not return then. The mark in DRBD's metadata lasts
-    /// until the copy has been resynchronized.
+    /// Marks this copy as `Outdated` if only the peer's report keeps it from having a promotion score.
+    ///
+    /// That report disappears when the peer fails, and the score must not return then. The mark in DRBD's metadata
+    /// lasts until the copy has been resynchronized.
     pub(super) fn outdate_if_behind(&self, status: &Status) {
-        let would_score = matches!(self.scores().of(status, false), Score::Set(_));
-        if would_score
-            && status.currency(true) == Currency::Behind
-            && !status.has_good_peer()
-            && let Err(failure) = self.must(&["outdate"])
-        {
+        let score_without_report = self.scores().of(status, false);
+        let currency_with_report = status.currency(true);
+        let should_outdate = matches!(score_without_report, Score::Set(_))
+            && currency_with_report == Currency::Behind
+            && !status.has_good_peer();
+
+        if should_outdate && let Err(failure) = self.drbdadm_checked(&["outdate"]) {
             crate::warn(&failure.reason);
         }
     }

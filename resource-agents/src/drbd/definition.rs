@@ -1,92 +1,115 @@
-//! Checks the definition of a running resource, and keeps a primary writing that has lost it.
+//! Checks the definition of a running resource, and keeps a primary writing if its definition is lost.
 //!
-//! The kernel runs its handlers through `drbdadm`, which fails without the definition. The writes that wait for the fence handler
-//! would then never complete. The monitor therefore keeps a copy of the configuration, and runs the handler from that.
+//! The kernel runs its handlers through `drbdadm`, which fails without the definition. The writes that wait for the
+//! fence handler would then never complete. The monitor therefore keeps a copy of the configuration, and runs the
+//! handler with that copy.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use crm_drbd::{Status, conditions, definition};
+use crm_drbd::definition::{self, Definition};
+use crm_drbd::{Status, conditions};
 use crm_scalar::condition::Condition;
 
-use super::{Device, run_program};
+use super::Device;
 use crate::declare::Failure;
 
-/// The exit statuses of a fence handler after which the kernel lets an up-to-date primary continue: the peer is inconsistent,
-/// outdated, unreachable or fenced.
+/// The exit statuses of a fence handler after which the kernel lets an up-to-date primary continue: the peer is
+/// inconsistent, outdated, unreachable or fenced.
 const PEER_EXCLUDED: [i32; 4] = [3, 4, 5, 7];
 
 impl Device<'_> {
-    /// A secondary without its definition cannot take over, and fails. Once it is stopped, the primary can return alone after a crash.
+    /// Returns the condition, if any, that results from a changed or missing definition.
+    ///
+    /// A secondary without its definition cannot take over, so this check fails for it. Once that secondary is stopped,
+    /// the primary can return alone after a crash.
     pub(super) fn check_definition(&self, status: &Status) -> Result<Option<Condition>, Failure> {
-        // The dump of one resource lacks the common section, which may have the handlers.
-        let dump = self.adm_on("all", false, &["dump"]).ok().filter(|said| said.code == 0);
-        let dump = dump.map(|said| said.out).unwrap_or_default();
-
-        if let Some(own) = definition::read(&dump).iter().find(|found| found.name == self.resource)
-        {
-            if let Err(error) = self.save_configuration(&dump) {
-                crate::warn(&format!("cannot keep a copy of DRBD's configuration: {error}"));
-            }
-
-            let shown = run_program("drbdsetup", &["show", self.resource], self.context).ok();
-            let address = shown.and_then(|shown| own.unknown_address(&shown.out));
-            return Ok(
-                address.map(|address| conditions::readdressed(self.resource, &own.file, address))
-            );
-        }
-
-        match self.require_definition() {
-            Err(_) if status.primary => {
-                // The handlers of DRBD 9 need input that only the kernel has.
-                if status.awaits_fencing
-                    && status.is_current()
-                    && !self.is_9()
-                    && let Err(reason) = self.fence_and_resume()
-                {
-                    crate::warn(&format!(
-                        "the writes to {} stay suspended: {reason}",
-                        self.resource
-                    ));
+        if let Some(dump) = self.dump_configuration() {
+            let definitions = definition::read(&dump);
+            if let Some(definition) =
+                definitions.iter().find(|definition| definition.name == self.resource)
+            {
+                if let Err(error) = self.save_configuration(&dump) {
+                    crate::warn(&format!("cannot keep a copy of DRBD's configuration: {error}"));
                 }
-                Ok(Some(conditions::undefined(self.resource)))
+                return Ok(self.check_addresses(definition));
             }
-            checked => checked.map(|()| None),
         }
+
+        let Err(failure) = self.require_definition() else { return Ok(None) };
+        if !status.primary {
+            return Err(failure);
+        }
+
+        // The handlers of DRBD 9 need input that only the kernel has.
+        let should_run_handler = status.awaits_fencing && status.is_current() && !self.is_drbd_9();
+        if should_run_handler && let Err(reason) = self.fence_and_resume() {
+            crate::warn(&format!("the writes to {} stay suspended: {reason}", self.resource));
+        }
+        Ok(Some(conditions::undefined(self.resource)))
     }
 
-    fn saved_configuration(&self) -> Option<PathBuf> {
+    /// Dumps all resources, because the dump of one lacks the common section, which may have the handlers.
+    fn dump_configuration(&self) -> Option<String> {
+        let output = self.drbdadm_unstacked("all", &["dump"]).ok()?;
+        output.is_success().then_some(output.stdout)
+    }
+
+    /// Returns a condition if the kernel uses an address that the definition does not have.
+    fn check_addresses(&self, definition: &Definition) -> Option<Condition> {
+        let shown = self.run_program("drbdsetup", &["show", self.resource]).ok()?;
+        let address = definition.unknown_address(&shown.stdout)?;
+        Some(conditions::readdressed(self.resource, &definition.file, address))
+    }
+
+    fn saved_configuration_path(&self) -> Option<PathBuf> {
+        let run_directory = self.context.variable("CRM_RUN_DIR")?;
         let name = format!("drbd-{}.conf", self.resource.replace('/', "_"));
-        Some(Path::new(self.context.variable("CRM_RUN_DIR")?).join(name))
+        Some(Path::new(run_directory).join(name))
     }
 
     fn save_configuration(&self, dump: &str) -> io::Result<()> {
-        let Some(path) = self.saved_configuration() else { return Ok(()) };
+        let Some(path) = self.saved_configuration_path() else { return Ok(()) };
         if fs::read_to_string(&path).is_ok_and(|saved| saved == dump) {
             return Ok(());
         }
 
-        // It may have a shared secret.
+        // Only the owner may read the copy, because it may contain a shared secret.
         let mut file =
             File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
         file.write_all(dump.as_bytes())
     }
 
+    /// Runs the fence handler with the saved configuration, and resumes I/O if the handler has excluded the peer.
     fn fence_and_resume(&self) -> Result<(), String> {
-        let path = self.saved_configuration().filter(|path| path.exists());
-        let path = path.ok_or("no copy of its definition exists")?.display().to_string();
+        let Some(path) = self.saved_configuration_path().filter(|path| path.exists()) else {
+            return Err("no copy of its definition exists".into());
+        };
+        let config_file = path.display().to_string();
 
-        // The handler waits for the fencing, which must not fail the monitor. The next one tries again.
-        let limit = (self.context.timeout().as_secs() / 3).max(1).to_string();
-        for (command, successes) in [("fence-peer", &PEER_EXCLUDED[..]), ("resume-io", &[0])] {
-            let arguments = [&*limit, "drbdadm", "-c", &path, command, self.resource];
-            let said = run_program("timeout", &arguments, self.context)
-                .map_err(|failure| failure.reason)?;
-            if !successes.contains(&said.code) {
-                return Err(format!("drbdadm {command} exited with {}: {}", said.code, said.err));
-            }
+        self.drbdadm_with_timeout(&config_file, "fence-peer", &PEER_EXCLUDED)?;
+        self.drbdadm_with_timeout(&config_file, "resume-io", &[0])
+    }
+
+    /// Runs a command of `drbdadm` for at most a third of the monitor's timeout. The handler waits for the fencing, and
+    /// that wait must not fail the monitor; the next monitor tries again.
+    fn drbdadm_with_timeout(
+        &self,
+        config_file: &str,
+        command: &str,
+        success_codes: &[i32],
+    ) -> Result<(), String> {
+        let seconds = (self.context.timeout().as_secs() / 3).max(1).to_string();
+        let arguments = [seconds.as_str(), "drbdadm", "-c", config_file, command, self.resource];
+
+        let output = self.run_program("timeout", &arguments).map_err(|failure| failure.reason)?;
+        if !success_codes.contains(&output.code) {
+            return Err(format!(
+                "drbdadm {command} exited with {}: {}",
+                output.code, output.stderr
+            ));
         }
         Ok(())
     }

@@ -1,40 +1,65 @@
-//! Ends the connections to nodes that the cluster has fenced.
+//! Drops the connections to nodes that the cluster has fenced.
 //!
-//! DRBD notices a dead peer only after its own timeouts. Until then a primary completes no write, and a secondary cannot be promoted.
+//! DRBD notices a dead peer only after its own timeouts. Until then a primary completes no write, and a secondary
+//! cannot be promoted.
 
-use crm_drbd::{FENCED_NODES, Status, definition};
+use crm_drbd::{FENCED_NODES, Peer, Status, definition};
 
 use super::Device;
 
 impl Device<'_> {
-    /// Returns whether it has tried anything. After a failure, DRBD's timeouts still apply.
+    /// Resets each established connection to a fenced node, and returns whether there was one. If a reset fails,
+    /// DRBD's timeouts still apply.
     pub(super) fn drop_fenced_peers(&self, status: &Status) -> bool {
-        let fenced =
-            Vec::from_iter(self.context.meta(FENCED_NODES).unwrap_or_default().split_whitespace());
-        let is_fenced = |name: &str| fenced.iter().any(|node| node.eq_ignore_ascii_case(name));
+        let Some(fenced_nodes) = self.context.meta(FENCED_NODES) else { return false };
+        let fenced_nodes: Vec<&str> = fenced_nodes.split_whitespace().collect();
+        if fenced_nodes.is_empty() {
+            return false;
+        }
+
         let mut has_tried = false;
-        for peer in status.peers.iter().filter(|peer| peer.is_connected() && !fenced.is_empty()) {
-            let target = match &peer.name {
-                Some(name) if is_fenced(name) => format!("{}:{name}", self.resource),
-                None if self.only_peer().is_some_and(|name| is_fenced(&name)) => {
-                    self.resource.into()
-                }
-                _ => continue,
-            };
-            // The second command lets the node connect when it returns.
-            for command in [&["disconnect", "--force"][..], &["connect"]] {
-                if !self.adm_on(&target, false, command).is_ok_and(|said| said.code == 0) {
-                    crate::warn(&format!("drbdadm {} {target} has failed", command.join(" ")));
-                }
+        for peer in status.peers.iter().filter(|peer| peer.is_connected()) {
+            if let Some(connection) = self.connection_if_fenced(peer, &fenced_nodes) {
+                self.reset_connection(&connection);
+                has_tried = true;
             }
-            has_tried = true;
         }
         has_tried
     }
 
+    /// If `peer` is fenced, returns the name by which `drbdadm` addresses the connection to it.
+    fn connection_if_fenced(&self, peer: &Peer, fenced_nodes: &[&str]) -> Option<String> {
+        let is_fenced =
+            |name: &str| fenced_nodes.iter().any(|node| node.eq_ignore_ascii_case(name));
+
+        match &peer.name {
+            Some(name) if is_fenced(name) => Some(format!("{}:{name}", self.resource)),
+            // DRBD 8.4 has one connection, and does not name the peer.
+            None if is_fenced(&self.only_peer()?) => Some(self.resource.into()),
+            _ => None,
+        }
+    }
+
+    /// Disconnects by force, and then lets the node connect again when it returns. Failures are only logged.
+    fn reset_connection(&self, connection: &str) {
+        let commands: [&[&str]; 2] = [&["disconnect", "--force"], &["connect"]];
+        for command in commands {
+            let result = self.drbdadm_unstacked(connection, command);
+            if !result.is_ok_and(|output| output.is_success()) {
+                crate::warn(&format!("drbdadm {} {connection} has failed", command.join(" ")));
+            }
+        }
+    }
+
+    /// The name of the other node, if the definition has exactly one other node.
     pub(super) fn only_peer(&self) -> Option<String> {
-        let mut hosts = definition::read(&self.adm_as(false, &["dump"]).ok()?.out).pop()?.hosts;
-        hosts.retain(|host| !host.name.eq_ignore_ascii_case(&self.context.node()));
-        <[_; 1]>::try_from(hosts).ok().map(|[host]| host.name)
+        let dump = self.drbdadm_unstacked(self.resource, &["dump"]).ok()?;
+        let mut peers = definition::read(&dump.stdout).pop()?.hosts;
+        peers.retain(|host| !host.name.eq_ignore_ascii_case(&self.context.node()));
+
+        match peers.as_slice() {
+            [peer] => Some(peer.name.clone()),
+            _ => None,
+        }
     }
 }

@@ -1,0 +1,82 @@
+//! Keeps the promotion score of this node in line with the state of its copy.
+
+use crm_drbd::Status;
+use crm_drbd::score::{self, Score, Scores};
+
+use super::Device;
+use crate::attribute;
+
+impl Device<'_> {
+    /// The scores that the parameters configure.
+    pub(super) fn scores(&self) -> Scores {
+        Scores::read(self.context.text(score::PARAMETER))
+    }
+
+    /// Sets or removes the promotion score. Also lifts fencing constraints that are no longer needed, and marks a copy
+    /// as outdated if the primary has continued without it.
+    pub(super) fn update_score(&self, status: &Status) {
+        if self.yields_to_primary_peer(status) {
+            self.remove_score();
+            return;
+        }
+
+        self.unfence_if_replicated(status);
+
+        let is_superseded = !status.primary && self.peer_writes_alone();
+        if is_superseded {
+            self.outdate_if_behind(status);
+        }
+
+        match self.scores().of(status, is_superseded) {
+            Score::Set(score) => self.set_score(score),
+            Score::Remove => self.remove_score(),
+            Score::Keep => {}
+        }
+    }
+
+    fn set_score(&self, score: u32) {
+        // A move waits for its notifications, so they skip the update if the score is unchanged, as it mostly is.
+        let is_notification = self.context.meta("notify_type").is_some();
+        if is_notification && attribute::has_promotion_score(self.context, score) {
+            return;
+        }
+        attribute::promotion(self.context, Some(score));
+    }
+
+    pub(super) fn remove_score(&self) {
+        attribute::promotion(self.context, None);
+    }
+
+    /// Whether `remove_master_score_if_peer_primary` applies.
+    fn yields_to_primary_peer(&self, status: &Status) -> bool {
+        if status.primary || !status.has_primary_peer() || !status.has_good_peer() {
+            return false;
+        }
+
+        match self.context.text("remove_master_score_if_peer_primary") {
+            Some("unexpected") => self.has_unexpected_primary(status),
+            _ => self.context.is_true("remove_master_score_if_peer_primary"),
+        }
+    }
+
+    /// Whether a peer is primary although the cluster has not promoted it, in a clone that allows only one primary.
+    pub(super) fn has_unexpected_primary(&self, status: &Status) -> bool {
+        let promoted_max = self.context.meta("promoted_max").or(self.context.meta("master_max"));
+        let allows_one_primary = promoted_max.is_none_or(|maximum| maximum == "1");
+
+        allows_one_primary
+            && status.has_primary_peer()
+            && !attribute::is_promoted_elsewhere(self.context)
+    }
+
+    /// Applies `unfence_if_all_uptodate`. A failure is only logged.
+    fn unfence_if_replicated(&self, status: &Status) {
+        let should_unfence = status.primary
+            && status.is_fully_replicated()
+            && self.context.is_true("unfence_if_all_uptodate");
+
+        if should_unfence && let Err(failure) = self.drbdadm_checked(&["unfence-peer"]) {
+            crate::warn(&failure.reason);
+        }
+    }
+}

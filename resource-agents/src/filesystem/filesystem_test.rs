@@ -2,7 +2,10 @@ use std::collections::BTreeMap;
 
 use nix::sys::signal::Signal;
 
+use super::fstype::{kernel_may_mount, repairs_itself};
+use super::target::normalize_tag;
 use super::*;
+use crate::declare::{Code, Failure};
 
 fn context(pairs: &[(&str, &str)]) -> Result<Context, Failure> {
     let environment: BTreeMap<String, String> =
@@ -66,7 +69,7 @@ fn devices_may_be_named_as_for_mount() {
         ("--uuid 12-34", "UUID=12-34"),
         ("/dev/sda1", "/dev/sda1"),
     ] {
-        assert_eq!(tagged(device), wanted);
+        assert_eq!(normalize_tag(device), wanted);
     }
 }
 
@@ -78,9 +81,9 @@ fn processes_get_half_of_the_time() {
         stop::Deadlines::new(&context(&[&base[..], more].concat()).unwrap())
     };
     let normal = deadlines(&[]);
-    assert_eq!((normal.kind.as_secs(), normal.limit.as_secs()), (30, 54));
+    assert_eq!((normal.grace.as_secs(), normal.limit.as_secs()), (30, 54));
     assert_eq!(normal.signal(), Signal::SIGTERM);
-    assert_eq!(deadlines(&[("fast_stop", "yes")]).kind.as_secs(), 3);
+    assert_eq!(deadlines(&[("fast_stop", "yes")]).grace.as_secs(), 3);
 }
 
 #[test]

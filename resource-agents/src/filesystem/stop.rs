@@ -1,113 +1,91 @@
 //! Unmounts a file system, together with what is mounted below it and its bind mounts.
 
-use std::fs::OpenOptions;
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
-use nix::libc;
 use nix::mount::{MntFlags, umount2};
 use nix::sys::signal::Signal;
 
-use super::mounts::{self, Mount};
+use super::mounts::Mount;
 use super::origin::Origin;
-use super::{Target, by_tag, failure, users};
+use super::target::{Target, list_mounts};
+use super::tree::Tree;
+use super::users::{self, Depth, User};
 use crate::declare::{Code, Context, Failure, Outcome};
 use crate::process;
 
 /// The pause between two attempts to unmount.
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// How long processes get to exit with `fast_stop`.
+const FAST_STOP_GRACE: Duration = Duration::from_secs(3);
+/// The share of the operation's timeout after which a stop gives up. The rest is left for reporting the reason.
+const LIMIT_SHARE_OF_TIMEOUT: f64 = 0.9;
+/// How many processes a failure names at most.
+const MAX_NAMED_USERS: usize = 5;
 
-/// A directory tree on a block device: the whole file system, or a subvolume.
-struct Tree {
-    device: PathBuf,
-    root: PathBuf,
-}
-
-impl Tree {
-    /// The tree that a resource has mounted, if it is on a block device.
-    fn mounted(context: &Context, target: &Target<'_>) -> Result<Option<Self>, Failure> {
-        let Some(mount) = target.mounted()?.filter(|_| !target.is_bind()) else { return Ok(None) };
-        // Without udev, only the table of mounts knows the device of a label.
-        let name = if target.is_local() { &*target.device } else { &mount.source };
-        let device = by_tag(&target.device).unwrap_or_else(|| PathBuf::from(name));
-        let recorded = Origin::read(context)?.map(|origin| origin.device);
-        let device = [device].into_iter().chain(recorded).find(|d| mounts::same_device(d, &mount));
-        Ok(device.map(|device| Self { device, root: mount.root }))
-    }
-
-    /// The tree that the last start mounted. Somebody may have unmounted it since, but not its bind mounts.
-    fn recorded(context: &Context, target: &Target<'_>) -> Result<Option<Self>, Failure> {
-        let root = target.note(context).read()?;
-        let device = by_tag(&target.device).unwrap_or_else(|| PathBuf::from(&*target.device));
-        Ok(root.map(|root| Self { device, root: root.into() }))
-    }
-
-    fn is_shown_by(&self, mount: &Mount) -> bool {
-        mount.root.starts_with(&self.root) && mounts::same_device(&self.device, mount)
-    }
-
-    /// Whether the kernel still holds the device for a mount that this namespace does not show.
-    fn is_held_elsewhere(&self) -> Result<bool, Failure> {
-        if list()?.iter().any(|mount| mounts::same_device(&self.device, mount)) {
-            return Ok(false);
-        }
-        let opened = OpenOptions::new().read(true).custom_flags(libc::O_EXCL).open(&self.device);
-        Ok(opened.is_err_and(|error| error.raw_os_error() == Some(libc::EBUSY)))
-    }
-}
-
-fn list() -> Result<Vec<Mount>, Failure> {
-    mounts::list().map_err(|error| failure("reading the table of mounts", &error))
-}
-
-/// Records what a start has mounted.
-pub fn record(context: &Context, target: &Target<'_>) -> Result<(), Failure> {
-    let Some(tree) = Tree::mounted(context, target)? else { return Ok(()) };
-    target.note(context).write(&tree.root.to_string_lossy())
-}
-
-/// The action.
+/// The action `stop`.
 pub fn stop(context: &Context, target: &Target<'_>) -> Outcome {
     let deadlines = Deadlines::new(context);
-    match target.former(context)? {
-        Some(former) => {
-            let was_mounted = former.mounted()?.is_some();
-            release(context, &former, &deadlines)?;
-            // What the link leads to now may belong to somebody else.
-            if !was_mounted && target.mounted()?.is_some_and(|mount| target.is_ours(&mount)) {
-                release(context, target, &deadlines)?;
-            }
+
+    if let Some(former) = target.at_former_mount_point(context)? {
+        let was_mounted = former.mounted()?.is_some();
+        release(context, &former, &deadlines)?;
+
+        // A symbolic link has changed, and the mount at its new destination may not belong to this resource.
+        if !was_mounted && target.mounted()?.is_some_and(|mount| target.is_ours(&mount)) {
+            release(context, target, &deadlines)?;
         }
-        None => release(context, target, &deadlines)?,
+    } else {
+        release(context, target, &deadlines)?;
     }
+
     Origin::forget(context)?;
     Ok(Code::Ok)
 }
 
 /// Removes the mounts at one directory, and the bind mounts of its device.
 fn release(context: &Context, target: &Target<'_>, deadlines: &Deadlines) -> Result<(), Failure> {
-    let force = match context.text("force_unmount").unwrap_or("true") {
-        "false" | "no" | "0" => None,
-        "safe" => Some(users::Depth::OpenFiles),
-        _ => Some(users::Depth::Everything),
-    };
     // The helper of a start that was killed could still mount the file system.
     let launch = target.launch(context);
-    process::terminate("mount or fsck", || launch.processes(), deadlines.kind, deadlines.limit)?;
+    process::terminate("mount or fsck", || launch.processes(), deadlines.grace, deadlines.limit)?;
     launch.forget()?;
-    let tree = Tree::mounted(context, target)?.or(Tree::recorded(context, target)?);
-    while let Some(mount) = next(target, tree.as_ref())? {
-        if deadlines.started.elapsed() >= deadlines.limit {
+
+    let mounted_tree = Tree::mounted(context, target)?;
+    let recorded_tree = Tree::recorded(context, target)?;
+    let tree = mounted_tree.or(recorded_tree);
+
+    let kill_depth = kill_depth(context);
+    while let Some(mount) = next_to_unmount(target, tree.as_ref())? {
+        if deadlines.has_expired() {
             let reason = format!("{} is still mounted", mount.point.display());
             return Err(Failure::new(Code::Error, reason));
         }
-        unmount(&mount, force, deadlines)?;
+        unmount(&mount, kill_depth, deadlines)?;
     }
-    while tree.as_ref().map_or(Ok(false), Tree::is_held_elsewhere)? {
-        if deadlines.started.elapsed() >= deadlines.limit {
+
+    if let Some(tree) = &tree {
+        wait_until_device_is_free(target, tree, deadlines)?;
+    }
+    target.root_record(context).remove()
+}
+
+/// Reads `force_unmount`: how to search for the processes to terminate, or `None` if none may be terminated.
+fn kill_depth(context: &Context) -> Option<Depth> {
+    match context.text("force_unmount") {
+        Some("false" | "no" | "0") => None,
+        Some("safe") => Some(Depth::OpenFiles),
+        _ => Some(Depth::Everything),
+    }
+}
+
+fn wait_until_device_is_free(
+    target: &Target<'_>,
+    tree: &Tree,
+    deadlines: &Deadlines,
+) -> Result<(), Failure> {
+    while tree.is_held_elsewhere()? {
+        if deadlines.has_expired() {
             let reason = format!(
                 "{} is still in use after unmounting: it is mounted in a container or another mount \
                  namespace, or was unmounted lazily",
@@ -115,62 +93,82 @@ fn release(context: &Context, target: &Target<'_>, deadlines: &Deadlines) -> Res
             );
             return Err(Failure::new(Code::Error, reason));
         }
-        sleep(RETRY);
+        sleep(RETRY_INTERVAL);
     }
-    target.note(context).remove()
+    Ok(())
 }
 
-/// The next mount to remove: the newest one at or below the directory or a bind mount of the tree.
-fn next(target: &Target<'_>, tree: Option<&Tree>) -> Result<Option<Mount>, Failure> {
-    let all = list()?;
-    let is_top = |mount: &&Mount| {
-        // A mount that contains the directory, such as the root, is not the resource's.
-        let is_bind = !target.directory.starts_with(&mount.point)
-            && tree.is_some_and(|tree| tree.is_shown_by(mount));
-        is_bind || mount.point == target.directory
+/// Returns the newest mount at or below one of the resource's own mounts.
+fn next_to_unmount(target: &Target<'_>, tree: Option<&Tree>) -> Result<Option<Mount>, Failure> {
+    let mounts = list_mounts()?;
+    let own_mounts: Vec<&Mount> =
+        mounts.iter().filter(|mount| is_own_mount(target, tree, mount)).collect();
+
+    // A mount that is older than all of those is only hidden by them, and does not belong to the resource.
+    let Some(oldest_own) = mounts.iter().position(|mount| is_own_mount(target, tree, mount)) else {
+        return Ok(None);
     };
-    let tops: Vec<&Mount> = all.iter().filter(is_top).collect();
-    let is_below = |mount: &&Mount| tops.iter().any(|top| mount.point.starts_with(&top.point));
-    // A mount that a newer one hides is older than all tops, and is not the resource's either.
-    let first = all.iter().position(|mount| is_top(&mount)).unwrap_or(all.len());
-    Ok(all[first..].iter().rfind(is_below).cloned())
+
+    let newest = mounts[oldest_own..]
+        .iter()
+        .rfind(|mount| own_mounts.iter().any(|own| mount.point.starts_with(&own.point)));
+    Ok(newest.cloned())
 }
 
-/// How long processes may take to end, from the beginning of the stop.
+/// Whether `mount` is at the resource's mount point, or is a bind mount of its tree.
+fn is_own_mount(target: &Target<'_>, tree: Option<&Tree>, mount: &Mount) -> bool {
+    if mount.point == target.directory {
+        return true;
+    }
+
+    // A mount that contains the directory, such as the root, does not belong to the resource.
+    let contains_directory = target.directory.starts_with(&mount.point);
+    !contains_directory && tree.is_some_and(|tree| tree.is_shown_by(mount))
+}
+
+/// The schedule of a stop. `grace` and `limit` count from its beginning.
 pub struct Deadlines {
     started: Instant,
-    /// Between two signals.
-    pub pause: Duration,
-    /// From here on by force.
-    pub kind: Duration,
-    /// The rest of the operation's time is for saying why.
+    /// The time between two signals.
+    signal_interval: Duration,
+    /// Processes get SIGTERM until then, and SIGKILL afterwards.
+    pub grace: Duration,
+    /// The stop fails then.
     pub limit: Duration,
 }
 
 impl Deadlines {
     pub fn new(context: &Context) -> Self {
-        let time = context.timeout();
-        let fast = Duration::from_secs(3);
-        let kind = if context.is_true("fast_stop") { fast.min(time / 2) } else { time / 2 };
-        let pause = context.time("signal_delay").max(RETRY);
-        Self { started: Instant::now(), pause, kind, limit: time.mul_f64(0.9) }
+        let timeout = context.timeout();
+        let mut grace = timeout / 2;
+        if context.is_true("fast_stop") {
+            grace = grace.min(FAST_STOP_GRACE);
+        }
+
+        Self {
+            started: Instant::now(),
+            signal_interval: context.time("signal_delay").max(RETRY_INTERVAL),
+            grace,
+            limit: timeout.mul_f64(LIMIT_SHARE_OF_TIMEOUT),
+        }
     }
 
+    /// The signal to send at this point of the stop.
     pub fn signal(&self) -> Signal {
-        if self.started.elapsed() < self.kind { Signal::SIGTERM } else { Signal::SIGKILL }
+        if self.started.elapsed() < self.grace { Signal::SIGTERM } else { Signal::SIGKILL }
+    }
+
+    fn has_expired(&self) -> bool {
+        self.started.elapsed() >= self.limit
     }
 }
 
-/// Takes one mount off: asks the kernel, then the processes in the way, then the kernel again.
-fn unmount(
-    mount: &Mount,
-    force: Option<users::Depth>,
-    deadlines: &Deadlines,
-) -> Result<(), Failure> {
-    let mut signalled: Option<(Signal, Instant)> = None;
+/// Removes one mount. While it is busy, signals the processes that use it and retries; without a `kill_depth`, fails.
+fn unmount(mount: &Mount, kill_depth: Option<Depth>, deadlines: &Deadlines) -> Result<(), Failure> {
+    let mut last_sent: Option<(Signal, Instant)> = None;
     loop {
         match umount2(&mount.point, MntFlags::UMOUNT_NOFOLLOW) {
-            // EINVAL: it is no mount any longer.
+            // EINVAL: the directory is no longer a mount point.
             Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => return Ok(()),
             Err(Errno::EBUSY) => {}
             Err(errno) => {
@@ -178,30 +176,40 @@ fn unmount(
                 return Err(Failure::new(Code::Error, reason));
             }
         }
-        let Some(depth) = force else {
-            return Err(busy(mount, &users::of(mount, users::Depth::OpenFiles)));
+
+        let Some(depth) = kill_depth else {
+            return Err(busy_failure(mount, &users::of(mount, Depth::OpenFiles)));
         };
-        if deadlines.started.elapsed() >= deadlines.limit {
-            return Err(busy(mount, &users::of(mount, depth)));
+        if deadlines.has_expired() {
+            return Err(busy_failure(mount, &users::of(mount, depth)));
         }
+
         let signal = deadlines.signal();
-        if signalled.is_none_or(|(last, when)| last != signal || when.elapsed() >= deadlines.pause)
-        {
+        let is_due = last_sent.is_none_or(|(last_signal, sent_at)| {
+            last_signal != signal || sent_at.elapsed() >= deadlines.signal_interval
+        });
+        if is_due {
             users::signal(&users::of(mount, depth), signal);
-            signalled = Some((signal, Instant::now()));
+            last_sent = Some((signal, Instant::now()));
         }
-        sleep(RETRY);
+        sleep(RETRY_INTERVAL);
     }
 }
 
-fn busy(mount: &Mount, using: &[users::User]) -> Failure {
-    let names: Vec<String> =
-        using.iter().take(5).map(|user| format!("{} ({})", user.name, user.pid)).collect();
-    let by = match names.as_slice() {
-        [] => "something that is no process of this host: perhaps an NFS export, a loop device or \
-               another namespace"
-            .to_owned(),
-        names => names.join(", "),
+/// The failure for a mount that stays busy, with the names of the processes that use it.
+fn busy_failure(mount: &Mount, users: &[User]) -> Failure {
+    let names: Vec<String> = users
+        .iter()
+        .take(MAX_NAMED_USERS)
+        .map(|user| format!("{} ({})", user.name, user.pid))
+        .collect();
+
+    let culprits = if names.is_empty() {
+        "something that is no process of this host: perhaps an NFS export, a loop device or \
+         another namespace"
+            .to_owned()
+    } else {
+        names.join(", ")
     };
-    Failure::new(Code::Error, format!("{} is in use by {by}", mount.point.display()))
+    Failure::new(Code::Error, format!("{} is in use by {culprits}", mount.point.display()))
 }

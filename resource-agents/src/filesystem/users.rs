@@ -1,9 +1,9 @@
-//! Which processes use a mount.
+//! Finds the processes that keep a mount busy.
 //!
-//! Open files are told apart by the number of the mount, so that a bind mount never drags down
-//! processes that use the same files by another way. Programs, working and root directories and
-//! memory maps have no such number; for them the path decides, and only in our mount namespace.
-//! The same holds for bound Unix sockets, which keep a mount busy without being open files of it.
+//! Open files are matched by the ID of their mount, so that stopping a bind mount never kills processes that use the
+//! same files through another mount. Executables, working and root directories and memory maps have no such ID. They
+//! are matched by path, and only for processes in this mount namespace. The same applies to bound Unix sockets, which
+//! keep a mount busy without being open files on it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,38 +13,41 @@ use nix::unistd::Pid;
 
 use super::mounts::Mount;
 
-/// How closely processes are looked at.
+/// How thoroughly processes are examined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
-    /// Open files, programs and directories.
+    /// Open files, executables, directories and sockets.
     OpenFiles,
-    /// Memory maps as well.
+    /// Also memory maps, and sockets that were bound through a symbolic link.
     Everything,
 }
 
-/// A process.
+/// A process that uses a mount.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
-    /// Its number.
+    /// Its process ID.
     pub pid: i32,
     /// Its short name.
     pub name: String,
 }
 
-/// Every process that uses a mount, but this one and the first.
+/// Returns every process that uses a mount, except for this process and init.
 pub fn of(mount: &Mount, depth: Depth) -> Vec<User> {
     let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
-    let own = std::process::id();
-    let table = fs::read("/proc/net/unix").unwrap_or_default();
-    let sockets = bound_sockets(&String::from_utf8_lossy(&table), &mount.point, depth);
+    let own_pid = std::process::id();
+    let socket_table = fs::read("/proc/net/unix").unwrap_or_default();
+    let sockets = bound_sockets(&String::from_utf8_lossy(&socket_table), &mount.point, depth);
+
     let mut users = Vec::new();
     for entry in entries.filter_map(Result::ok) {
-        let pid = entry.file_name().to_str().and_then(|name| name.parse::<i32>().ok());
-        let Some(pid) = pid.filter(|pid| *pid > 1 && u32::try_from(*pid) != Ok(own)) else {
+        let Ok(pid) = entry.file_name().to_string_lossy().parse::<i32>() else { continue };
+        if pid <= 1 || u32::try_from(pid) == Ok(own_pid) {
             continue;
-        };
+        }
+
         let process = entry.path();
         if uses(&process, mount, depth, &sockets) {
+            // The name is only for messages, and the process may have exited.
             let name = fs::read_to_string(process.join("comm")).unwrap_or_default();
             users.push(User { pid, name: name.trim().to_owned() });
         }
@@ -52,65 +55,89 @@ pub fn of(mount: &Mount, depth: Depth) -> Vec<User> {
     users
 }
 
+/// Whether a process uses a mount. Here and below, `process` is its directory in `/proc`.
 fn uses(process: &Path, mount: &Mount, depth: Depth, sockets: &[PathBuf]) -> bool {
     if has_open_file(process, mount) {
         return true;
     }
-    let namespace = |path: &Path| fs::read_link(path.join("ns/mnt")).ok();
-    if namespace(process) != namespace(Path::new("/proc/self")) {
+
+    // The remaining checks compare paths, which mean something else in another namespace.
+    if mount_namespace(process) != mount_namespace(Path::new("/proc/self")) {
         return false;
     }
+
     let links = ["cwd", "root", "exe"].map(|name| fs::read_link(process.join(name)));
     links.into_iter().flatten().any(|path| path.starts_with(&mount.point))
         || has_socket(process, sockets)
         || (depth == Depth::Everything && has_mapped_file(process, &mount.point))
 }
 
-fn has_open_file(process: &Path, mount: &Mount) -> bool {
-    let Ok(entries) = fs::read_dir(process.join("fdinfo")) else { return false };
-    entries.filter_map(Result::ok).any(|entry| {
-        let info = fs::read_to_string(entry.path()).unwrap_or_default();
-        let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:"));
-        id.and_then(|id| id.trim().parse().ok()) == Some(mount.id)
-    })
+fn mount_namespace(process: &Path) -> Option<PathBuf> {
+    fs::read_link(process.join("ns/mnt")).ok()
 }
 
-/// The sockets in a `/proc/net/unix` table that are bound below a directory, as descriptors link to them.
-fn bound_sockets(table: &str, point: &Path, depth: Depth) -> Vec<PathBuf> {
-    // Resolving symbolic links can block on an unreachable file server.
-    let is_below = |path: &Path| {
-        path.starts_with(point)
-            || (depth == Depth::Everything
-                && fs::canonicalize(path).is_ok_and(|real| real.starts_with(point)))
-    };
-    let socket = |line: &str| {
-        let (head, path) = line.split_at(line.find('/')?);
-        // Seven columns, of which the last is the inode; then the path.
-        let columns: Vec<&str> = head.split_whitespace().collect();
-        let is_match = columns.len() == 7 && is_below(Path::new(path));
-        is_match.then(|| PathBuf::from(format!("socket:[{}]", columns[6])))
-    };
-    table.lines().filter_map(socket).collect()
+fn has_open_file(process: &Path, mount: &Mount) -> bool {
+    let Ok(entries) = fs::read_dir(process.join("fdinfo")) else { return false };
+    entries.filter_map(Result::ok).any(|entry| mount_id(&entry.path()) == Some(mount.id))
+}
+
+/// The ID of the mount of an open file, from its entry in `/proc/PID/fdinfo`.
+fn mount_id(fdinfo: &Path) -> Option<u32> {
+    let info = fs::read_to_string(fdinfo).ok()?;
+    let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:"))?;
+    id.trim().parse().ok()
+}
+
+/// Returns the sockets in the table `/proc/net/unix` that are bound below a mount point. They have the form
+/// `socket:[INODE]`, like the links in `/proc/PID/fd`.
+fn bound_sockets(table: &str, mount_point: &Path, depth: Depth) -> Vec<PathBuf> {
+    let mut sockets = Vec::new();
+    for line in table.lines() {
+        // Seven columns, of which the last is the inode, precede the path.
+        let Some(path_start) = line.find('/') else { continue };
+        let (columns, path) = line.split_at(path_start);
+        let columns: Vec<&str> = columns.split_whitespace().collect();
+        let [_, _, _, _, _, _, inode] = columns[..] else { continue };
+
+        if is_below(Path::new(path), mount_point, depth) {
+            sockets.push(PathBuf::from(format!("socket:[{inode}]")));
+        }
+    }
+    sockets
+}
+
+fn is_below(path: &Path, mount_point: &Path, depth: Depth) -> bool {
+    if path.starts_with(mount_point) {
+        return true;
+    }
+
+    // Resolving symbolic links can block on an unreachable file server, so only the thorough search does it.
+    depth == Depth::Everything
+        && fs::canonicalize(path).is_ok_and(|real_path| real_path.starts_with(mount_point))
 }
 
 fn has_socket(process: &Path, sockets: &[PathBuf]) -> bool {
     if sockets.is_empty() {
         return false;
     }
+
     let Ok(entries) = fs::read_dir(process.join("fd")) else { return false };
     entries
         .filter_map(Result::ok)
         .any(|entry| fs::read_link(entry.path()).is_ok_and(|link| sockets.contains(&link)))
 }
 
-fn has_mapped_file(process: &Path, point: &Path) -> bool {
-    let maps = fs::read_to_string(process.join("maps")).unwrap_or_default();
-    // Addresses, rights, offset, device, inode; then the path.
-    maps.lines()
-        .any(|line| line.find('/').is_some_and(|at| PathBuf::from(&line[at..]).starts_with(point)))
+fn has_mapped_file(process: &Path, mount_point: &Path) -> bool {
+    let Ok(maps) = fs::read_to_string(process.join("maps")) else { return false };
+
+    // The path is the last column, after the addresses, permissions, offset, device and inode.
+    maps.lines().any(|line| {
+        let Some(path_start) = line.find('/') else { return false };
+        Path::new(&line[path_start..]).starts_with(mount_point)
+    })
 }
 
-/// Sends a signal to all of them; those that are gone need none.
+/// Sends a signal to each process. Errors are ignored, because a process may have exited already.
 pub fn signal(users: &[User], signal: Signal) {
     for user in users {
         let _ = kill(Pid::from_raw(user.pid), signal);

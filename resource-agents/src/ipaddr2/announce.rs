@@ -1,7 +1,9 @@
-//! Telling the neighbours where an address is now.
+//! Announces an address to the neighbours, with gratuitous ARP for IPv4 and neighbour advertisements for IPv6, and
+//! probes whether another host has an IPv4 address.
 
 use std::io::{self, Read as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use socket2::{Domain, Protocol, Socket, Type};
@@ -9,12 +11,24 @@ use socket2::{Domain, Protocol, Socket, Type};
 use super::netlink::Plan;
 use crate::sys;
 
-const ETHERNET_ADDRESS: usize = 6;
+/// The hardware address of an Ethernet interface.
+type MacAddress = [u8; 6];
 
-/// What an IPv4 address is announced with.
+/// The beginning of an ARP packet: hardware type Ethernet, protocol type IPv4, and the lengths of their addresses.
+const ARP_HEADER: [u8; 6] = [0, 1, 8, 0, 6, 4];
+const ARP_REQUEST: u16 = 1;
+const ARP_REPLY: u16 = 2;
+
+// The layout of an ARP packet, in bytes.
+const ARP_SENDER_MAC: Range<usize> = 8..14;
+const ARP_SENDER_IP: Range<usize> = 14..18;
+const ARP_TARGET_IP: Range<usize> = 24..28;
+const ARP_LENGTH: usize = 28;
+
+/// The ARP packets with which an IPv4 address is announced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Packets {
-    /// Requests and replies: some neighbours learn from the ones only, some from the others.
+    /// Requests and replies, because some neighbours learn only from the former and some only from the latter.
     Both,
     /// As `arping -U`.
     Requests,
@@ -23,124 +37,181 @@ pub enum Packets {
 }
 
 impl Packets {
-    fn operations(self) -> &'static [u8] {
+    fn operations(self) -> &'static [u16] {
         match self {
-            Self::Both => &[1, 2],
-            Self::Requests => &[1],
-            Self::Replies => &[2],
+            Self::Both => &[ARP_REQUEST, ARP_REPLY],
+            Self::Requests => &[ARP_REQUEST],
+            Self::Replies => &[ARP_REPLY],
         }
     }
 }
 
 /// Sends announcements through one packet socket.
 #[derive(Default)]
-pub struct Announcer(Option<Socket>);
+pub struct Announcer {
+    /// Opened for the first IPv4 address.
+    socket: Option<Socket>,
+}
 
 impl Announcer {
-    /// Announces many addresses, each with a request before any gets its reply. A failure is like a lost packet.
+    /// Announces many addresses: first all requests, then all replies. A failure is ignored like a lost packet.
     pub fn all(&mut self, plans: &[Plan]) {
-        plans.iter().for_each(|plan| _ = self.one(plan, Packets::Requests));
-        let ipv4 = plans.iter().filter(|plan| plan.ip.is_ipv4());
-        ipv4.for_each(|plan| _ = self.one(plan, Packets::Replies));
-    }
-
-    fn one(&mut self, plan: &Plan, packets: Packets) -> io::Result<()> {
-        let Some(hardware) = plan.hardware.first_chunk::<ETHERNET_ADDRESS>() else { return Ok(()) };
-        match plan.ip {
-            IpAddr::V4(ip) => {
-                let socket = self.0.take().map_or_else(sys::packet_socket, Ok)?;
-                let socket = &*self.0.insert(socket);
-                packets.operations().iter().try_for_each(|operation| {
-                    sys::broadcast_arp(socket, plan.index, &arp(*operation, *hardware, ip))
-                })
-            }
-            IpAddr::V6(ip) => advertise(plan.index, *hardware, ip),
+        for plan in plans {
+            let _ = self.announce(plan, Packets::Requests);
+        }
+        for plan in plans.iter().filter(|plan| plan.ip.is_ipv4()) {
+            let _ = self.announce(plan, Packets::Replies);
         }
     }
+
+    fn announce(&mut self, plan: &Plan, packets: Packets) -> io::Result<()> {
+        let Some(mac) = mac_address(plan) else { return Ok(()) };
+
+        match plan.ip {
+            IpAddr::V4(ip) => {
+                let socket = self.socket()?;
+                for &operation in packets.operations() {
+                    sys::broadcast_arp(socket, plan.index, &gratuitous_arp(operation, mac, ip))?;
+                }
+                Ok(())
+            }
+            IpAddr::V6(ip) => advertise(plan.index, mac, ip),
+        }
+    }
+
+    fn socket(&mut self) -> io::Result<&Socket> {
+        let socket = match self.socket.take() {
+            Some(socket) => socket,
+            None => sys::packet_socket()?,
+        };
+        Ok(self.socket.insert(socket))
+    }
 }
 
-/// One announcement of an address; nothing on an interface without hardware addresses.
+/// Announces an address once. Does nothing on an interface without a hardware address.
 pub fn once(plan: &Plan, packets: Packets) -> io::Result<()> {
-    Announcer::default().one(plan, packets)
+    Announcer::default().announce(plan, packets)
 }
 
-/// Asks for an IPv4 address before it is ours (RFC 5227): whether another host answers, or asks
-/// for it as well, within `limit`.
-pub fn collision(plan: &Plan, limit: Duration) -> io::Result<bool> {
-    let (IpAddr::V4(ip), Some(hardware)) =
-        (plan.ip, plan.hardware.first_chunk::<ETHERNET_ADDRESS>())
-    else {
-        return Ok(false);
-    };
+fn mac_address(plan: &Plan) -> Option<MacAddress> {
+    plan.hardware.first_chunk().copied()
+}
+
+/// Probes for an IPv4 address before it is added (RFC 5227). Returns whether another host answers, or probes for the
+/// same address, within `timeout`.
+pub fn is_claimed_by_another_host(plan: &Plan, timeout: Duration) -> io::Result<bool> {
+    // The first probe may be lost.
+    const PROBES: u32 = 2;
+
+    let IpAddr::V4(ip) = plan.ip else { return Ok(false) };
+    let Some(mac) = mac_address(plan) else { return Ok(false) };
+
     let mut socket = sys::listen_arp(plan.index)?;
-    let start = Instant::now();
-    let mut packet = [0; 128];
-    // Twice, because the first may be lost.
-    for round in 1..=2 {
-        sys::broadcast_arp(&socket, plan.index, &probe(*hardware, ip))?;
-        let end = start + limit * round / 2;
-        loop {
-            let left = end.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                break;
-            }
-            socket.set_read_timeout(Some(left))?;
-            match socket.read(&mut packet) {
-                Ok(length) if names(&packet[..length], ip, *hardware) => return Ok(true),
-                Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                Err(error) => return Err(error),
-            }
+    let started = Instant::now();
+    for round in 1..=PROBES {
+        sys::broadcast_arp(&socket, plan.index, &arp_probe(mac, ip))?;
+
+        let deadline = started + timeout * round / PROBES;
+        if receives_claim(&mut socket, ip, mac, deadline)? {
+            return Ok(true);
         }
     }
     Ok(false)
 }
 
-/// A question for an address by somebody who has none.
-fn probe(hardware: [u8; ETHERNET_ADDRESS], ip: Ipv4Addr) -> Vec<u8> {
-    let mut packet = vec![0, 1, 8, 0, 6, 4, 0, 1];
-    packet.extend(hardware);
-    packet.extend([0; 10]);
-    packet.extend(ip.octets());
-    packet
+/// Reads ARP packets until one [claims](is_claim) the address, or until the deadline.
+fn receives_claim(
+    socket: &mut Socket,
+    ip: Ipv4Addr,
+    own_mac: MacAddress,
+    deadline: Instant,
+) -> io::Result<bool> {
+    let mut buffer = [0; 128];
+    loop {
+        let time_left = deadline.saturating_duration_since(Instant::now());
+        if time_left.is_zero() {
+            return Ok(false);
+        }
+
+        socket.set_read_timeout(Some(time_left))?;
+        match socket.read(&mut buffer) {
+            Ok(length) if is_claim(&buffer[..length], ip, own_mac) => return Ok(true),
+            Ok(_) => {}
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+    }
 }
 
-/// Whether a packet comes from another host that has the address, or wants it at this moment.
-fn names(packet: &[u8], ip: Ipv4Addr, own: [u8; ETHERNET_ADDRESS]) -> bool {
-    let part = |from: usize, length: usize| packet.get(from..from + length).unwrap_or_default();
-    let probes = part(14, 4) == [0; 4] && part(24, 4) == ip.octets();
-    part(8, 6) != own && packet.len() >= 28 && (part(14, 4) == ip.octets() || probes)
+/// Whether an ARP packet comes from another host that has the address, or is probing for it.
+fn is_claim(packet: &[u8], ip: Ipv4Addr, own_mac: MacAddress) -> bool {
+    if packet.len() < ARP_LENGTH || packet[ARP_SENDER_MAC] == own_mac {
+        return false;
+    }
+
+    let has_address = packet[ARP_SENDER_IP] == ip.octets();
+    let is_probing = packet[ARP_SENDER_IP] == Ipv4Addr::UNSPECIFIED.octets()
+        && packet[ARP_TARGET_IP] == ip.octets();
+    has_address || is_probing
+}
+
+/// An ARP probe: a request for an address from a sender that has no address yet.
+fn arp_probe(mac: MacAddress, ip: Ipv4Addr) -> Vec<u8> {
+    let unknown_mac = [0; 6];
+    arp_packet(ARP_REQUEST, mac, Ipv4Addr::UNSPECIFIED, unknown_mac, ip)
 }
 
 /// A gratuitous ARP packet (RFC 826, RFC 5944): sender and target are the address itself.
-fn arp(operation: u8, hardware: [u8; ETHERNET_ADDRESS], ip: Ipv4Addr) -> Vec<u8> {
-    let mut packet = vec![0, 1, 8, 0, 6, 4, 0, operation];
-    packet.extend(hardware);
-    packet.extend(ip.octets());
-    packet.extend([0xff; ETHERNET_ADDRESS]);
-    packet.extend(ip.octets());
+fn gratuitous_arp(operation: u16, mac: MacAddress, ip: Ipv4Addr) -> Vec<u8> {
+    let broadcast_mac = [0xff; 6];
+    arp_packet(operation, mac, ip, broadcast_mac, ip)
+}
+
+fn arp_packet(
+    operation: u16,
+    sender_mac: MacAddress,
+    sender_ip: Ipv4Addr,
+    target_mac: MacAddress,
+    target_ip: Ipv4Addr,
+) -> Vec<u8> {
+    let mut packet = ARP_HEADER.to_vec();
+    packet.extend(operation.to_be_bytes());
+    packet.extend(sender_mac);
+    packet.extend(sender_ip.octets());
+    packet.extend(target_mac);
+    packet.extend(target_ip.octets());
     packet
 }
 
-/// An unsolicited neighbour advertisement (RFC 4861, 7.2.6) to all nodes, overriding caches.
-fn advertise(index: u32, hardware: [u8; ETHERNET_ADDRESS], ip: Ipv6Addr) -> io::Result<()> {
+/// Sends an unsolicited neighbour advertisement (RFC 4861, 7.2.6) to all nodes on the interface with this index.
+fn advertise(index: u32, mac: MacAddress, ip: Ipv6Addr) -> io::Result<()> {
     let socket = Socket::new(Domain::IPV6, Type::RAW, Some(Protocol::ICMPV6))?;
     socket.set_multicast_if_v6(index)?;
     // Receivers drop advertisements that could have passed a router.
     socket.set_multicast_hops_v6(255)?;
     socket.bind(&SocketAddrV6::new(ip, 0, 0, index).into())?;
+
     let all_nodes = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
-    let packet = advertisement(hardware, ip);
+    let packet = advertisement(mac, ip);
     socket.send_to(&packet, &SocketAddrV6::new(all_nodes, 0, 0, index).into())?;
     Ok(())
 }
 
-/// Type 136, code 0, checksum by the kernel, flag "override", the address, its hardware address.
-fn advertisement(hardware: [u8; ETHERNET_ADDRESS], ip: Ipv6Addr) -> Vec<u8> {
-    let mut packet = vec![136, 0, 0, 0, 0x20, 0, 0, 0];
+/// A neighbour advertisement (RFC 4861, 4.4) that overrides the entries in the neighbours' caches.
+fn advertisement(mac: MacAddress, ip: Ipv6Addr) -> Vec<u8> {
+    const TYPE_NEIGHBOUR_ADVERTISEMENT: u8 = 136;
+    const FLAG_OVERRIDE: u8 = 0x20;
+    const OPTION_TARGET_MAC: u8 = 2;
+    /// In units of 8 bytes.
+    const OPTION_LENGTH: u8 = 1;
+
+    // The code is 0, and the kernel fills in the checksum.
+    let mut packet = vec![TYPE_NEIGHBOUR_ADVERTISEMENT, 0, 0, 0];
+    packet.extend([FLAG_OVERRIDE, 0, 0, 0]);
     packet.extend(ip.octets());
-    packet.extend([2, 1]);
-    packet.extend(hardware);
+
+    packet.extend([OPTION_TARGET_MAC, OPTION_LENGTH]);
+    packet.extend(mac);
     packet
 }
 
@@ -151,7 +222,7 @@ mod tests {
     #[test]
     fn packets_have_their_shape() {
         let hardware = [2, 0, 0, 0, 0, 9];
-        let packet = arp(1, hardware, Ipv4Addr::new(10, 0, 0, 7));
+        let packet = gratuitous_arp(ARP_REQUEST, hardware, Ipv4Addr::new(10, 0, 0, 7));
         assert_eq!(packet.len(), 28);
         assert_eq!(packet[..8], [0, 1, 8, 0, 6, 4, 0, 1]);
         assert_eq!(packet[8..18], [2, 0, 0, 0, 0, 9, 10, 0, 0, 7]);

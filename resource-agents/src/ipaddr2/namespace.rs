@@ -1,4 +1,7 @@
-//! Named network namespaces. One that loses its name lives on, with its addresses, while a process uses it.
+//! Runs an action in the network namespace that the parameter `network_namespace` names.
+//!
+//! A namespace whose name is deleted lives on, with its addresses, while a process uses it. The agent therefore records
+//! the *identity* of the namespace to which it has added the address, so that a stop can find it without the name.
 
 use std::fs::{self, File};
 use std::io;
@@ -7,36 +10,18 @@ use std::path::{Path, PathBuf};
 
 use nix::sched::{CloneFlags, setns};
 
-use super::network::Wanted;
-use super::{doing, open, present, restore, stop};
+use super::kernel::{self, doing};
+use super::wanted::Wanted;
+use super::{restore, stop};
 use crate::declare::{Code, Context, Failure, Outcome};
 use crate::state::StateFile;
 use crate::{process, sys};
 
-const NAMES: &str = "/run/netns";
+/// The directory in which `ip netns` keeps a file for each named namespace.
+const NAMES_DIRECTORY: &str = "/run/netns";
 
-/// Holds the [`identity`] of the namespace to which the address was added.
-fn note(context: &Context, wanted: &Wanted) -> StateFile {
-    let namespace = context.text("network_namespace").unwrap_or_default();
-    let name = |owner: &str| format!("IPaddr2-{owner}-{}.namespace", wanted.ip);
-    StateFile::succeeding(context, &name(&format!("@{namespace}")), &name(context.resource()))
-}
-
-fn inode(path: &Path) -> Option<String> {
-    Some(fs::metadata(path).ok()?.ino().to_string())
-}
-
-/// `INODE COOKIE` of this thread's namespace. Inode numbers are reused; cookies (Linux 5.14) are not.
-fn identity() -> String {
-    let inode = inode(Path::new("/proc/thread-self/ns/net")).unwrap_or_default();
-    format!("{inode} {}", sys::network_cookie().unwrap_or(0))
-}
-
-fn join(path: &Path) -> io::Result<()> {
-    Ok(setns(File::open(path)?, CloneFlags::CLONE_NEWNET)?)
-}
-
-/// Runs `work` in the namespace with this name, after dealing with an address in one that has lost the name.
+/// Runs `work`, which performs `action`, in the namespace with this name. An address in a namespace that has lost the
+/// name is dealt with first.
 pub fn run(
     context: &Context,
     wanted: &Wanted,
@@ -44,46 +29,80 @@ pub fn run(
     action: &str,
     work: impl FnOnce() -> Outcome,
 ) -> Outcome {
-    let (note, path) = (note(context, wanted), Path::new(NAMES).join(name));
-    let recorded = note.read()?;
-    let is_named = |recorded: &&str| recorded.split(' ').next() == inode(&path).as_deref();
-    if let Some(recorded) = recorded.as_deref().filter(|recorded| !is_named(recorded)) {
-        within(recorded, || unnamed(context, wanted, name, action))?;
+    let record = identity_record(context, wanted, name);
+    let recorded_identity = record.read()?;
+    let path = Path::new(NAMES_DIRECTORY).join(name);
+
+    if let Some(identity) = &recorded_identity
+        && !has_inode_of(&path, identity)
+    {
+        run_in_namespace(identity, || handle_lost_name(context, wanted, name, action))?;
     }
-    let entered = match name.contains('/') {
-        true => Err(io::Error::new(io::ErrorKind::InvalidInput, "this is not a valid name")),
-        false => join(&path),
-    };
-    let is_missing = |error: &io::Error| error.kind() != io::ErrorKind::PermissionDenied;
-    // A monitor also records an address that was added by hand. Without the record, a stop goes by the name.
-    let is_current = || recorded.as_ref() == Some(&identity());
-    if entered.is_ok() && matches!(action, "start" | "monitor") && !is_current() {
-        let _ = note.write(&identity());
-    }
-    let code = match (entered, action) {
-        (Ok(()), _) => work()?,
-        (Err(error), "stop") if is_missing(&error) => {
-            restore::release(context, wanted).map(|()| Code::Ok)?
+
+    let code = match enter(name, &path) {
+        Ok(()) => {
+            // A monitor also records an address that was added by hand. Without the record, a stop goes by the name.
+            if matches!(action, "start" | "monitor")
+                && recorded_identity != Some(current_identity())
+            {
+                let _ = record.write(&current_identity());
+            }
+            work()?
         }
-        (Err(error), "monitor") if is_missing(&error) => Code::NotRunning,
-        (Err(error), _) => {
-            let reason = format!("the network namespace \"{name}\": {error}");
-            return Err(Failure::new(Code::Args, reason));
-        }
+        Err(error) => handle_entry_error(context, wanted, name, action, &error)?,
     };
+
     if action == "stop" {
-        note.remove()?;
+        record.remove()?;
     }
     Ok(code)
 }
 
-/// The part of an action that concerns a namespace that has lost its name.
-fn unnamed(context: &Context, wanted: &Wanted, name: &str, action: &str) -> Result<(), Failure> {
+/// Moves this thread into the namespace with this name, whose file is `path`.
+fn enter(name: &str, path: &Path) -> io::Result<()> {
+    if name.contains('/') {
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, "this is not a valid name"));
+    }
+    Ok(setns(File::open(path)?, CloneFlags::CLONE_NEWNET)?)
+}
+
+/// The result of an action whose namespace cannot be entered. If the namespace is missing, the resource is stopped.
+fn handle_entry_error(
+    context: &Context,
+    wanted: &Wanted,
+    name: &str,
+    action: &str,
+    error: &io::Error,
+) -> Outcome {
+    let is_missing = error.kind() != io::ErrorKind::PermissionDenied;
+
+    match action {
+        "stop" if is_missing => {
+            restore::release(context, wanted)?;
+            Ok(Code::Ok)
+        }
+        "monitor" if is_missing => Ok(Code::NotRunning),
+        _ => Err(Failure::new(Code::Args, format!("the network namespace \"{name}\": {error}"))),
+    }
+}
+
+/// Runs in a namespace that has lost its name. A stop removes the address; a start or monitor fails while it is there.
+fn handle_lost_name(
+    context: &Context,
+    wanted: &Wanted,
+    name: &str,
+    action: &str,
+) -> Result<(), Failure> {
     if action == "stop" {
         restore::release(context, wanted)?;
-        return stop(context, wanted).map(drop);
+        stop::stop(context, wanted)?;
+        return Ok(());
     }
-    if !matches!(action, "start" | "monitor") || present(&mut open()?, wanted)?.is_empty() {
+    if !matches!(action, "start" | "monitor") {
+        return Ok(());
+    }
+
+    if wanted.present(&mut kernel::open()?)?.is_empty() {
         return Ok(());
     }
     let reason = format!(
@@ -93,20 +112,61 @@ fn unnamed(context: &Context, wanted: &Wanted, name: &str, action: &str) -> Resu
     Err(Failure::new(Code::Error, reason))
 }
 
-/// Runs `work` in the namespace with this identity, if a process or another name still refers to it.
-fn within(wanted: &str, work: impl FnOnce() -> Result<(), Failure> + Send) -> Result<(), Failure> {
-    let names = fs::read_dir(NAMES).into_iter().flatten().flatten().map(|entry| entry.path());
-    let processes = process::all().map(|pid| PathBuf::from(format!("/proc/{pid}/ns/net")));
-    let is_wanted = |path: &PathBuf| inode(path).as_deref() == wanted.split(' ').next();
-    // An open file keeps the namespace, whereas a process may exit at any moment.
-    let found = names.chain(processes).filter(is_wanted).find_map(|path| File::open(path).ok());
-    let Some(file) = found else { return Ok(()) };
-    let visit = || {
-        let entered = setns(file, CloneFlags::CLONE_NEWNET).map_err(io::Error::from);
-        doing(entered, || "entering the network namespace that has lost its name".to_owned())?;
-        if identity() == wanted { work() } else { Ok(()) }
-    };
-    // Only that thread changes its namespace.
-    std::thread::scope(|scope| scope.spawn(visit).join())
-        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+/// Runs `work` in the namespace with this identity, if a process or another name still refers to that namespace.
+fn run_in_namespace(
+    identity: &str,
+    work: impl FnOnce() -> Result<(), Failure> + Send,
+) -> Result<(), Failure> {
+    let Some(namespace) = open_by_inode(identity) else { return Ok(()) };
+
+    // The work gets a thread of its own, so that the calling thread stays in its namespace.
+    let result = std::thread::scope(|scope| {
+        let thread = scope.spawn(|| {
+            let entered = setns(namespace, CloneFlags::CLONE_NEWNET).map_err(io::Error::from);
+            doing(entered, || "entering the network namespace that has lost its name".to_owned())?;
+
+            // The inode number may have been reused for another namespace.
+            if current_identity() == identity { work() } else { Ok(()) }
+        });
+        thread.join()
+    });
+    result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+/// Finds the namespace with the inode number of `identity` among those that have a name or a process, and opens it. The
+/// open file keeps the namespace alive, whereas a process may exit at any moment.
+fn open_by_inode(identity: &str) -> Option<File> {
+    let entries = fs::read_dir(NAMES_DIRECTORY).into_iter().flatten();
+    let named = entries.filter_map(Result::ok).map(|entry| entry.path());
+    let of_processes = process::all().map(|pid| PathBuf::from(format!("/proc/{pid}/ns/net")));
+
+    named
+        .chain(of_processes)
+        .filter(|path| has_inode_of(path, identity))
+        .find_map(|path| File::open(path).ok())
+}
+
+/// The file that holds the identity of the namespace to which the address was added.
+fn identity_record(context: &Context, wanted: &Wanted, namespace: &str) -> StateFile {
+    let name = format!("IPaddr2-@{namespace}-{}.namespace", wanted.ip);
+    let legacy_name = format!("IPaddr2-{}-{}.namespace", context.resource(), wanted.ip);
+    StateFile::succeeding(context, &name, &legacy_name)
+}
+
+/// The identity of this thread's namespace: `INODE COOKIE`. Inode numbers are reused; cookies (Linux 5.14) are not.
+/// An unknown inode is left empty, and an unknown cookie is 0.
+fn current_identity() -> String {
+    let inode = inode(Path::new("/proc/thread-self/ns/net")).unwrap_or_default();
+    let cookie = sys::network_cookie().unwrap_or(0);
+    format!("{inode} {cookie}")
+}
+
+/// Whether the namespace file at `path` has the inode number in `identity`.
+fn has_inode_of(path: &Path, identity: &str) -> bool {
+    let recorded_inode = identity.split(' ').next();
+    inode(path).as_deref() == recorded_inode
+}
+
+fn inode(path: &Path) -> Option<String> {
+    Some(fs::metadata(path).ok()?.ino().to_string())
 }

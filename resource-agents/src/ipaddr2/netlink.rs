@@ -1,4 +1,4 @@
-//! The few questions and changes that the agent needs, over rtnetlink.
+//! Queries and changes interfaces, addresses and routes over rtnetlink, for `IPaddr2` and the other network agents.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -18,25 +18,25 @@ const IFAL_LABEL: u16 = 2;
 /// A gateway of the other IP version (`linux/rtnetlink.h`).
 const RTA_VIA: u16 = 18;
 
-/// A conversation with the kernel.
+/// An rtnetlink connection to the kernel.
 pub struct Netlink {
     connection: Connection,
 }
 
-/// An address that is there.
+/// An address that is configured on an interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
     /// The address.
     pub ip: IpAddr,
     /// Its prefix length.
     pub prefix: u8,
-    /// Number of its interface.
+    /// The index of its interface.
     pub index: u32,
-    /// Goes with the first address of its network.
+    /// It is not the first address of its network on the interface, and by default is removed with the first one.
     pub secondary: bool,
-    /// Duplicate detection has not ended.
+    /// Duplicate address detection has not finished.
     pub tentative: bool,
-    /// Somebody else has it.
+    /// Duplicate address detection has found it on another host.
     pub dad_failed: bool,
 }
 
@@ -50,7 +50,7 @@ impl Address {
 /// An interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// Its number.
+    /// Its index.
     pub index: u32,
     /// Its name.
     pub name: String,
@@ -58,37 +58,37 @@ pub struct Link {
     pub hardware: Vec<u8>,
     /// The size of its largest packet.
     pub mtu: u32,
-    /// For a macvlan or ipvlan, the number of the interface whose link it is on.
+    /// For a macvlan or ipvlan, the index of its parent interface.
     pub lower: Option<u32>,
 }
 
-/// An address as it is to be.
+/// An address with everything that is needed to add or announce it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
     /// The address.
     pub ip: IpAddr,
     /// Its prefix length.
     pub prefix: u8,
-    /// The interface.
+    /// The name of the interface.
     pub nic: String,
-    /// Its number.
+    /// The index of the interface.
     pub index: u32,
-    /// Its hardware address; empty if it has none.
+    /// The hardware address of the interface; empty if it has none.
     pub hardware: Vec<u8>,
     /// IPv4: the broadcast address.
     pub broadcast: Option<Ipv4Addr>,
     /// IPv4: the label.
     pub label: Option<String>,
-    /// Preferred lifetime in seconds; `None` is for ever.
+    /// The preferred lifetime in seconds; `None` is forever.
     pub preferred: Option<u32>,
 }
 
 impl Plan {
-    /// An address that waits on the loopback interface.
+    /// The plan for a host address on the loopback interface, as a real server of LVS has it.
     pub fn on_loopback(ip: IpAddr, link: Link) -> Self {
         Self {
             ip,
-            prefix: if ip.is_ipv4() { 32 } else { 128 },
+            prefix: host_prefix(ip),
             nic: link.name,
             index: link.index,
             hardware: Vec::new(),
@@ -98,7 +98,7 @@ impl Plan {
         }
     }
 
-    /// An address that is there, for announcing it.
+    /// The plan for announcing an address that is already configured.
     pub fn of(address: &Address, link: &Link) -> Self {
         Self {
             ip: address.ip,
@@ -113,71 +113,78 @@ impl Plan {
     }
 }
 
-/// A network that is reached directly.
+/// A directly connected network: one that is reached without a gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Connected {
-    /// Number of the interface.
+    /// The index of the interface.
     pub index: u32,
     /// Prefix length of the network.
     pub prefix: u8,
 }
 
+/// What [`Netlink::change_address_label`] does.
+#[derive(Clone, Copy)]
+pub enum LabelChange {
+    Add,
+    Remove,
+}
+
 impl Netlink {
-    /// Opens one.
+    /// Opens a connection.
     pub fn open() -> io::Result<Self> {
         Ok(Self { connection: Connection::open(NETLINK_ROUTE)? })
     }
 
-    /// All addresses of the family of `like`.
-    pub fn addresses(&mut self, like: IpAddr) -> io::Result<Vec<Address>> {
-        self.list(&route::addresses(like), read_address)
+    /// Lists all addresses that have the same IP version as `ip`.
+    pub fn addresses(&mut self, ip: IpAddr) -> io::Result<Vec<Address>> {
+        self.list(&route::addresses(ip), read_address)
     }
 
-    /// The interface of this name.
+    /// Returns the interface with this name, if it exists.
     pub fn link(&mut self, name: &str) -> io::Result<Option<Link>> {
-        self.one_link(0, route::named(name))
+        self.query_link(0, route::named(name))
     }
 
-    /// Whether the interface of this name exists, is up and has a carrier.
+    /// Whether the interface with this name exists, is up and has a carrier.
     pub fn is_up(&mut self, name: &str) -> io::Result<bool> {
         self.has_flags(name, libc::IFF_UP | libc::IFF_RUNNING)
     }
 
-    /// Whether the interface of this name exists and has all of these flags.
+    /// Whether the interface with this name exists and has all of these flags.
     pub fn has_flags(&mut self, name: &str, flags: i32) -> io::Result<bool> {
-        let needed = flags.cast_unsigned();
-        let flags = |header: &[u8], _: &Reader<'_>| {
-            Some(u32::from_ne_bytes(*header.get(8..)?.first_chunk()?))
-        };
-        match self.list(&route::link(libc::RTM_GETLINK, 0, route::named(name)), flags) {
+        let required = flags.cast_unsigned();
+        let request = route::link(libc::RTM_GETLINK, 0, route::named(name));
+
+        match self.list(&request, |header, _attributes| read_link_flags(header)) {
+            Ok(replies) => Ok(replies.iter().any(|actual| actual & required == required)),
             Err(error) if error.raw_os_error() == Some(libc::ENODEV) => Ok(false),
-            found => Ok(found?.iter().any(|flags| flags & needed == needed)),
+            Err(error) => Err(error),
         }
     }
 
-    /// The interface of this number.
+    /// Returns the interface with this index, if it exists.
     pub fn link_by_index(&mut self, index: u32) -> io::Result<Option<Link>> {
-        self.one_link(index, Writer::default())
+        self.query_link(index, Writer::default())
     }
 
-    fn one_link(&mut self, index: u32, attributes: Writer) -> io::Result<Option<Link>> {
+    fn query_link(&mut self, index: u32, attributes: Writer) -> io::Result<Option<Link>> {
         match self.list(&route::link(libc::RTM_GETLINK, index, attributes), read_link) {
             Err(error) if error.raw_os_error() == Some(libc::ENODEV) => Ok(None),
-            found => Ok(found?.pop()),
+            links => Ok(links?.pop()),
         }
     }
 
-    /// The networks that hold this address and are reached directly.
+    /// Lists the directly connected networks that contain this address.
     pub fn connected(&mut self, ip: IpAddr) -> io::Result<Vec<Connected>> {
         self.list(&route::routes(ip), |header, attributes| read_connected(header, attributes, ip))
     }
 
-    /// Switches an interface on.
+    /// Brings an interface up.
     pub fn set_up(&mut self, index: u32) -> io::Result<()> {
         self.connection.change(&route::switch(index, Writer::default(), true))
     }
 
-    /// Adds an address, or renews the one that is there.
+    /// Adds an address, or renews it if it exists. `flags` is `(nodad, noprefixroute)`, as for [`addition`].
     pub fn add_address(&mut self, plan: &Plan, flags: (bool, bool)) -> io::Result<()> {
         self.connection.change(&addition(plan, flags))
     }
@@ -187,43 +194,62 @@ impl Netlink {
         self.connection.change_all(requests)
     }
 
-    /// Takes an address away.
+    /// Removes an address.
     pub fn delete_address(&mut self, address: &Address) -> io::Result<()> {
         let Address { ip, prefix, index, .. } = *address;
         self.connection.change(&route::address(libc::RTM_DELADDR, ip, prefix, index))
     }
 
-    /// Adds or removes the label of one IPv6 address in the kernel's table for choosing sources.
-    pub fn address_label(&mut self, ip: Ipv6Addr, label: u32, add: bool) -> io::Result<()> {
-        let (kind, flags) = match add {
-            true => (libc::RTM_NEWADDRLABEL, NLM_F_ACK | NLM_F_CREATE),
-            false => (libc::RTM_DELADDRLABEL, NLM_F_ACK),
+    /// Adds or removes the label of one IPv6 address in the kernel's table for source address selection.
+    pub fn change_address_label(
+        &mut self,
+        ip: Ipv6Addr,
+        label: u32,
+        change: LabelChange,
+    ) -> io::Result<()> {
+        let (kind, flags) = match change {
+            LabelChange::Add => (libc::RTM_NEWADDRLABEL, NLM_F_ACK | NLM_F_CREATE),
+            LabelChange::Remove => (libc::RTM_DELADDRLABEL, NLM_F_ACK),
         };
-        // `struct ifaddrlblmsg`: IPv6, a whole address, any interface.
+
+        // `struct ifaddrlblmsg`: IPv6 with the prefix length 128, any interface, and no sequence number.
         let header = [[libc::AF_INET6 as u8, 0, 128, 0], [0; 4], [0; 4]].concat();
         let attributes =
             Writer::default().put(IFAL_ADDRESS, ip.octets()).put(IFAL_LABEL, label.to_ne_bytes());
         self.connection.change(&Request { kind, flags, header, attributes })
     }
 
-    /// What `read` makes of the answers to a request.
+    /// Sends a request, and collects the replies for which `read` returns a value.
     fn list<T>(
         &mut self,
         request: &Request,
         read: impl Fn(&[u8], &Reader<'_>) -> Option<T>,
     ) -> io::Result<Vec<T>> {
-        let mut found = Vec::new();
+        let mut items = Vec::new();
         self.connection.ask(request, &mut |header, attributes| {
-            found.extend(read(header, &attributes));
+            if let Some(item) = read(header, &attributes) {
+                items.push(item);
+            }
             Ok(())
         })?;
-        Ok(found)
+        Ok(items)
     }
 }
 
-/// The request that adds or renews an address, with the flags `nodad` and `noprefixroute`.
+/// Builds the request that adds or renews an address.
+///
+/// `flags` is `(nodad, noprefixroute)`: whether to skip duplicate address detection, and whether to omit the route to
+/// the address's network.
 pub fn addition(plan: &Plan, flags: (bool, bool)) -> Request {
     let (nodad, noprefixroute) = flags;
+    let mut address_flags = 0;
+    if nodad {
+        address_flags |= libc::IFA_F_NODAD;
+    }
+    if noprefixroute {
+        address_flags |= libc::IFA_F_NOPREFIXROUTE;
+    }
+
     let request = route::address(libc::RTM_NEWADDR, plan.ip, plan.prefix, plan.index);
     let mut attributes = request.attributes;
     if let Some(broadcast) = plan.broadcast {
@@ -232,26 +258,27 @@ pub fn addition(plan: &Plan, flags: (bool, bool)) -> Request {
     if let Some(label) = &plan.label {
         attributes = attributes.text(libc::IFA_LABEL, label);
     }
-    let wanted = (u32::from(nodad) * libc::IFA_F_NODAD)
-        | (u32::from(noprefixroute) * libc::IFA_F_NOPREFIXROUTE);
-    if wanted != 0 {
-        attributes = attributes.put(libc::IFA_FLAGS, wanted.to_ne_bytes());
+    if address_flags != 0 {
+        attributes = attributes.put(libc::IFA_FLAGS, address_flags.to_ne_bytes());
     }
     if let Some(preferred) = plan.preferred {
-        // `struct ifa_cacheinfo`: preferred for so long, valid for ever, and two stamps of the kernel.
-        let life = [preferred, u32::MAX, 0, 0].map(u32::to_ne_bytes).concat();
-        attributes = attributes.put(libc::IFA_CACHEINFO, life);
+        // `struct ifa_cacheinfo`: the preferred lifetime, an infinite valid lifetime, and two timestamps of the kernel.
+        let lifetimes = [preferred, u32::MAX, 0, 0].map(u32::to_ne_bytes).concat();
+        attributes = attributes.put(libc::IFA_CACHEINFO, lifetimes);
     }
-    let flags = NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE;
-    Request { flags, attributes, ..request }
+
+    Request { flags: NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE, attributes, ..request }
 }
 
+/// Parses a reply whose header is a `struct ifaddrmsg`.
 fn read_address(header: &[u8], attributes: &Reader<'_>) -> Option<Address> {
-    let &[_family, prefix, first_flags, ..] = header else { return None };
-    let flags = u32::from(first_flags) | attributes.u32(libc::IFA_FLAGS);
-    let ip = |kind| route::ip(attributes, kind);
+    let &[_family, prefix, header_flags, ..] = header else { return None };
+    let flags = u32::from(header_flags) | attributes.u32(libc::IFA_FLAGS);
+    let ip = route::ip(attributes, libc::IFA_LOCAL)
+        .or_else(|| route::ip(attributes, libc::IFA_ADDRESS))?;
+
     Some(Address {
-        ip: ip(libc::IFA_LOCAL).or_else(|| ip(libc::IFA_ADDRESS))?,
+        ip,
         prefix,
         index: route::index(header)?,
         secondary: flags & libc::IFA_F_SECONDARY != 0,
@@ -260,53 +287,81 @@ fn read_address(header: &[u8], attributes: &Reader<'_>) -> Option<Address> {
     })
 }
 
+/// Parses a reply whose header is a `struct ifinfomsg`.
 fn read_link(header: &[u8], attributes: &Reader<'_>) -> Option<Link> {
-    let kind =
-        attributes.nested(libc::IFLA_LINKINFO).unwrap_or_default().text(libc::IFLA_INFO_KIND);
+    let kind = attributes.nested(libc::IFLA_LINKINFO).map(|info| info.text(libc::IFLA_INFO_KIND));
+    let has_parent = matches!(kind.as_deref(), Ok("macvlan" | "ipvlan"));
+
     Some(Link {
         index: route::index(header)?,
         name: attributes.text(libc::IFLA_IFNAME),
-        hardware: attributes.get(libc::IFLA_ADDRESS).unwrap_or_default().to_vec(),
+        hardware: attributes.get(libc::IFLA_ADDRESS).unwrap_or(&[]).to_vec(),
         mtu: attributes.u32(libc::IFLA_MTU),
-        lower: matches!(&*kind, "macvlan" | "ipvlan").then(|| attributes.u32(libc::IFLA_LINK)),
+        lower: has_parent.then(|| attributes.u32(libc::IFLA_LINK)),
     })
 }
 
-/// A route of the main table to a network without a gateway, if it holds the address.
+/// Reads the field `ifi_flags` of a `struct ifinfomsg`.
+fn read_link_flags(header: &[u8]) -> Option<u32> {
+    const OFFSET: usize = 8;
+
+    let bytes = header.get(OFFSET..)?.first_chunk()?;
+    Some(u32::from_ne_bytes(*bytes))
+}
+
+/// Parses a reply whose header is a `struct rtmsg`. Accepts only a route of the main table, without a gateway, to a
+/// network that contains `ip`.
 fn read_connected(header: &[u8], attributes: &Reader<'_>, ip: IpAddr) -> Option<Connected> {
     let &[_family, prefix, _source_prefix, _tos, table, _protocol, scope, kind, ..] = header else {
         return None;
     };
-    let has = |attribute| attributes.get(attribute).is_some();
-    let direct = kind == libc::RTN_UNICAST
+
+    // A table whose number is above 255 has RT_TABLE_COMPAT here.
+    let is_in_main_table = table == libc::RT_TABLE_MAIN;
+    let has_interface = attributes.get(libc::RTA_OIF).is_some();
+    let has_gateway =
+        attributes.get(libc::RTA_GATEWAY).is_some() || attributes.get(RTA_VIA).is_some();
+    let is_direct = kind == libc::RTN_UNICAST
         && (ip.is_ipv6() || scope == libc::RT_SCOPE_LINK)
-        // A table whose number is above 255 has RT_TABLE_COMPAT here.
-        && table == libc::RT_TABLE_MAIN
-        && has(libc::RTA_OIF)
-        && !has(libc::RTA_GATEWAY)
-        && !has(RTA_VIA);
+        && has_interface
+        && !has_gateway;
+
     let network = route::ip(attributes, libc::RTA_DST)?;
-    let index = attributes.u32(libc::RTA_OIF);
-    (direct && holds(network, prefix, ip)).then_some(Connected { index, prefix })
+    if !is_in_main_table || !is_direct || !network_contains(network, prefix, ip) {
+        return None;
+    }
+    Some(Connected { index: attributes.u32(libc::RTA_OIF), prefix })
 }
 
-/// Whether a network holds an address.
-fn holds(network: IpAddr, prefix: u8, ip: IpAddr) -> bool {
-    let bits = |ip: IpAddr| match ip {
-        IpAddr::V4(v4) => u128::from(u32::from(v4)) << 96,
+fn network_contains(network: IpAddr, prefix: u8, ip: IpAddr) -> bool {
+    if network.is_ipv4() != ip.is_ipv4() {
+        return false;
+    }
+
+    let differing_bits = left_aligned_bits(network) ^ left_aligned_bits(ip);
+    let common_prefix = differing_bits.leading_zeros();
+    common_prefix >= u32::from(prefix).min(u128::BITS)
+}
+
+/// The bits of an address of either version, beginning at the most significant bit.
+fn left_aligned_bits(ip: IpAddr) -> u128 {
+    match ip {
+        IpAddr::V4(v4) => u128::from(u32::from(v4)) << (u128::BITS - u32::BITS),
         IpAddr::V6(v6) => u128::from(v6),
-    };
-    let shift = 128_u32.saturating_sub(u32::from(prefix));
-    let same = (bits(network) ^ bits(ip)).checked_shr(shift).unwrap_or(0) == 0;
-    network.is_ipv4() == ip.is_ipv4() && same
+    }
 }
 
-/// Whether an address means something only together with its interface.
+/// The prefix length of a network that consists of this address alone.
+pub fn host_prefix(ip: IpAddr) -> u8 {
+    if ip.is_ipv4() { 32 } else { 128 }
+}
+
+/// Whether this is an IPv6 link-local address, which is unique only on its interface.
 pub fn is_link_local(ip: IpAddr) -> bool {
     matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }
 
-/// Whether an address is one that no host can have.
+/// Whether a host can have this address: it is not unspecified, multicast or broadcast.
 pub fn is_usable(ip: IpAddr) -> bool {
     !ip.is_unspecified() && !ip.is_multicast() && ip != IpAddr::V4(Ipv4Addr::BROADCAST)
 }
@@ -318,7 +373,7 @@ mod tests {
     #[test]
     fn networks_hold_their_addresses() {
         let check = |network: &str, prefix, ip: &str| {
-            holds(network.parse().unwrap(), prefix, ip.parse().unwrap())
+            network_contains(network.parse().unwrap(), prefix, ip.parse().unwrap())
         };
         assert!(check("10.91.0.0", 24, "10.91.0.100"));
         assert!(!check("10.91.0.0", 24, "10.91.1.100"));

@@ -1,48 +1,26 @@
-//! `ipvs`: distributes connections with the kernel's ipvs and checks the real servers. The work is done by
-//! a process of its own (`crm-lvs`); these are its start, its end and the questions to it.
+//! `ipvs` and `ldirectord`: distribute connections with the kernel's IPVS, and check the real servers.
+//!
+//! A long-running process, the *director* (crate `crm-lvs`), does that work. These agents start it, stop it and send it
+//! requests. This file has their declarations, and [`service`] has their actions.
 
-use std::collections::BTreeMap;
-use std::io::Read as _;
-use std::path::PathBuf;
-use std::process::{Child, Stdio};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
-
-use crm_lvs::config::PARAMETERS;
-use crm_lvs::director::Selector;
-use crm_lvs::kernel::{Kernel, sync_interface_fits};
-use crm_lvs::run::control::{self, Answer, PLACE, Report, Request};
-use crm_lvs::run::{self, Role, Settings, Source};
-use crm_scalar::condition::Condition;
-
-use crate::attribute;
-use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
-use crate::launch::Launch;
-use crate::process;
-use crate::state::StateFile;
-use crate::web::daemon;
+use crate::declare::{Action, Agent, Kind, Parameter};
 
 mod conditions;
+mod service;
 
-/// The configuration, where the parameters have none.
-const FILE: &str = "/etc/ha.d/ldirectord.cf";
-const LOG: &str = "/var/log/crm-lvs.log";
-const LOOK: Duration = Duration::from_millis(20);
-/// How long a start waits for the first checks. Servers that are well answer sooner, and a dead one must
-/// not hold up the others.
-const FIRST_CHECKS: Duration = Duration::from_secs(1);
-/// How much a backup that knows its servers wants to be promoted.
-const READY: u32 = 100;
-const BLIND: u32 = 5;
+use service::{DEFAULT_CONFIG_FILE, DEFAULT_LOG_FILE, Service};
 
+/// Declares an optional text parameter that can change without a restart.
 const fn text(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
     Parameter { name, short, long, reloadable: true, ..Parameter::OPTIONAL }
 }
 
+/// Declares an optional duration that can change without a restart.
 const fn time(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
     Parameter { kind: Kind::Time, ..text(name, short, long) }
 }
 
+/// The parameter `out`, which both agents have.
 const OUT: Parameter = text(
     "out",
     "Servers that are taken out",
@@ -188,16 +166,16 @@ pub const AGENT: Agent = Agent {
             ..text("sync_id", "Synchronization ID", "Directors ignore messages with another ID.")
         },
         Parameter {
-            default: Some(LOG),
+            default: Some(DEFAULT_LOG_FILE),
             reloadable: false,
             ..text("logfile", "Log", "State changes of real servers are logged here.")
         },
     ],
     actions: ACTIONS,
-    run: |context, action| Service::of(context, "ipvs").run(action),
+    run: |context, action| Service::new(context, "ipvs").run(action),
 };
 
-/// The same by the name and with the parameters of the agent of ldirectord.
+/// The same director, with the name and the parameters of ldirectord's agent.
 pub const LDIRECTORD: Agent = Agent {
     name: "ldirectord",
     stands_in_for: &["heartbeat"],
@@ -206,7 +184,7 @@ pub const LDIRECTORD: Agent = Agent {
            kernel's table. See ipvs for more.",
     parameters: &[
         Parameter {
-            default: Some(FILE),
+            default: Some(DEFAULT_CONFIG_FILE),
             unique: true,
             ..text("configfile", "Configuration", "The file of ldirectord.")
         },
@@ -219,297 +197,15 @@ pub const LDIRECTORD: Agent = Agent {
         Action::monitor(10, 20),
         Action::once("reload-agent", 15),
     ],
-    run: |context, action| Service::of(context, "ldirectord").run(action),
+    run: |context, action| Service::new(context, "ldirectord").run(action),
 };
-
-/// A director and where its files are.
-struct Service<'a> {
-    context: &'a Context,
-    agent: &'static str,
-    name: String,
-    place: PathBuf,
-}
-
-impl<'a> Service<'a> {
-    fn of(context: &'a Context, agent: &'static str) -> Self {
-        let instance = context.instance().split(':').next().unwrap_or_default();
-        Self { context, agent, name: instance.replace('/', "_"), place: PathBuf::from(PLACE) }
-    }
-
-    fn run(&self, action: &str) -> Outcome {
-        match action {
-            "start" => self.start(),
-            "stop" => self.stop(),
-            "monitor" => self.monitor(),
-            "promote" => self.promote(),
-            "demote" => self.take_role(Role::Backup),
-            "reload-agent" => self.reload(),
-            "serve" => self.serve(),
-            _ => self.settings().map(|_| Code::Ok),
-        }
-    }
-
-    fn source(&self) -> Source {
-        if self.context.text("virtual").is_none() {
-            return Source::File(self.context.text("configfile").unwrap_or(FILE).into());
-        }
-        // ldirectord removes a server at its first failure, which is too hasty for a default.
-        let defaults = [("failurecount", "3"), ("checkinterval", "5"), ("retryinterval", "1")];
-        let mut all: BTreeMap<String, String> =
-            defaults.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let names = PARAMETERS.iter().chain(&["virtual", "real", "forward"]);
-        let given = names.filter_map(|name| Some((name, self.context.text(name)?)));
-        all.extend(given.map(|(name, value)| ((*name).to_owned(), value.to_owned())));
-        Source::Parameters(all)
-    }
-
-    fn out(&self) -> Result<Vec<Selector>, Failure> {
-        let words = self.context.text("out").unwrap_or_default().split_whitespace();
-        let all = words.map(str::parse).collect::<Result<_, String>>();
-        all.map_err(|why| Failure::new(Code::NotConfigured, format!("parameter \"out\": {why}")))
-    }
-
-    fn sync(&self) -> Result<Option<(String, u8)>, Failure> {
-        let Some(name) = self.context.text("sync_interface") else { return Ok(None) };
-        if !sync_interface_fits(name) {
-            let why = format!("\"sync_interface\" is \"{name}\", which is not an interface");
-            return Err(Failure::new(Code::NotConfigured, why));
-        }
-
-        let id = u8::try_from(self.context.integer("sync_id")).unwrap_or_default();
-        Ok(Some((name.to_owned(), id)))
-    }
-
-    /// Everything that a director needs to know, if it makes sense.
-    fn settings(&self) -> Result<Settings, Failure> {
-        let source = self.source();
-        let wrong = |why: String| {
-            // Another node may have another file.
-            let code = match source {
-                Source::File(_) => Code::Args,
-                Source::Parameters(_) => Code::NotConfigured,
-            };
-            Failure::new(code, why)
-        };
-        source.read().map_err(wrong)?;
-        let promotable = self.context.is_promotable();
-        Ok(Settings {
-            name: self.name.clone(),
-            place: self.place.clone(),
-            role: if promotable { Role::Backup } else { Role::Director },
-            out: self.out()?,
-            sync: self.sync()?,
-            log: self.context.text("logfile").unwrap_or(LOG).into(),
-            source,
-        })
-    }
-
-    fn launch(&self) -> Launch {
-        Launch::new(self.context, &format!("ipvs-{}", self.name))
-    }
-
-    fn pid_file(&self) -> PathBuf {
-        self.place.join(format!("{}.pid", self.name))
-    }
-
-    /// The process that does the work. Its number may belong to another program by now.
-    fn process(&self) -> Option<i32> {
-        let program = std::env::current_exe().ok()?;
-        daemon::main_process(&self.pid_file(), &program)
-    }
-
-    fn ask(&self, request: &Request) -> Result<Option<Answer>, Failure> {
-        let answer = control::ask(&self.place, &self.name, request).transpose();
-        answer.map_err(|why| Failure::new(Code::Error, why))
-    }
-
-    fn report(&self) -> Result<Option<Report>, Failure> {
-        match self.ask(&Request::Report)? {
-            Some(Answer::Report(report)) => Ok(Some(report)),
-            _ => Ok(None),
-        }
-    }
-
-    /// The work itself, in a process of its own. It ends when it is told to.
-    fn serve(&self) -> Outcome {
-        let failed = |why: String| Failure::new(Code::Error, why);
-        let settings = self.settings()?;
-        let kernel = Kernel::open().map_err(|error| {
-            let missing = error.kind() == std::io::ErrorKind::Unsupported;
-            Failure::new(if missing { Code::NotInstalled } else { Code::Error }, error)
-        })?;
-        std::fs::create_dir_all(&self.place)
-            .and_then(|()| std::fs::write(self.pid_file(), std::process::id().to_string()))
-            .map_err(|error| failed(format!("{}: {error}", self.place.display())))?;
-        run::run(settings, kernel).map(|()| Code::Ok).map_err(failed)
-    }
-
-    fn start(&self) -> Outcome {
-        if self.report()?.is_some() {
-            return Ok(Code::Ok);
-        }
-        self.settings()?;
-        self.end()?;
-        let mut command = Launch::command(format!("/proc/{}/exe", std::process::id()));
-        command.args(["agent", crate::PROVIDER, self.agent, "serve"]);
-        command.env_clear().envs(self.context.environment()).current_dir("/");
-        let mut child =
-            self.launch().spawn(command.stdout(Stdio::null()).stderr(Stdio::piped()))?;
-        let mut answered = None;
-        loop {
-            if let Some(failure) = ended(&mut child) {
-                return Err(failure);
-            }
-            if let Ok(Some(report)) = self.report() {
-                let since = *answered.get_or_insert_with(Instant::now);
-                if report.ready || since.elapsed() >= FIRST_CHECKS {
-                    self.score(&report);
-                    return Ok(Code::Ok);
-                }
-            }
-            sleep(LOOK);
-        }
-    }
-
-    fn score(&self, report: &Report) {
-        if self.context.is_promotable() {
-            attribute::promotion(self.context, Some(if report.ready { READY } else { BLIND }));
-        }
-    }
-
-    fn stop(&self) -> Outcome {
-        self.end()?;
-        if self.context.is_promotable() {
-            attribute::promotion(self.context, None);
-        }
-        Ok(Code::Ok)
-    }
-
-    /// Ends the process, and removes what one that was killed has left in the kernel.
-    fn end(&self) -> Result<(), Failure> {
-        let half = self.context.timeout() / 2;
-        // A director that is still starting has no pid file yet.
-        let find = || Ok(self.launch().processes()?.into_iter().chain(self.process()).collect());
-        process::terminate("the director", find, half, half + half / 2)?;
-        self.launch().forget()?;
-        let _ = std::fs::remove_file(self.pid_file());
-        if !run::has_leftovers(&self.place, &self.name) {
-            return Ok(());
-        }
-        let failed = |why: String| Failure::new(Code::Error, why);
-        match Kernel::find().map_err(|error| failed(error.to_string()))? {
-            Some(kernel) => run::clean(&self.place, &self.name, kernel).map_err(failed),
-            None => Ok(()),
-        }
-    }
-
-    fn monitor(&self) -> Outcome {
-        let Some(report) = self.report()? else {
-            if self.process().is_some() {
-                return Err(Failure::new(Code::Error, "the director does not answer"));
-            }
-            if run::note_of(&self.place, &self.name).exists() {
-                let why = "the director was killed; its services are still in the kernel";
-                return Err(Failure::new(Code::Error, why));
-            }
-            return Ok(Code::NotRunning);
-        };
-        self.score(&report);
-        if !self.context.is_probe() {
-            if report.role == Role::Backup {
-                self.update_backup();
-            }
-            let mut found = conditions::of(&report);
-            found.extend(self.lasting_lack_of_address(&report));
-            crate::condition::report(&found);
-        }
-        let promoted = self.context.is_promotable() && report.role == Role::Director;
-        if let Some(problem) = report.problem {
-            let code = if promoted { Code::DegradedPromoted } else { Code::Degraded };
-            return Err(Failure::new(
-                code,
-                format!("an older configuration is in force: {problem}"),
-            ));
-        }
-        Ok(if promoted { Code::RunningPromoted } else { Code::Ok })
-    }
-
-    /// The address starts after the promotion, so the first monitor may be too early. A director that is not promotable
-    /// may also run beside the node with the address.
-    fn lasting_lack_of_address(&self, report: &Report) -> Option<Condition> {
-        let note = self.address_note();
-        let lack = conditions::of_addresses(report, conditions::is_foreign)
-            .filter(|_| self.context.is_promotable());
-        let was_lacking = matches!(note.read(), Ok(Some(_)));
-
-        let noted = if lack.is_some() { note.write("") } else { note.remove() };
-        if let Err(failure) = noted {
-            crate::warn(&failure.reason);
-        }
-        lack.filter(|_| was_lacking)
-    }
-
-    /// Exists if the last monitor since the promotion has missed the address.
-    fn address_note(&self) -> StateFile {
-        StateFile::in_place(self.context, &format!("ipvs-{}.no-address", self.name))
-    }
-
-    fn must(&self, request: &Request) -> Outcome {
-        match self.ask(request)? {
-            Some(Answer::Refused(why)) => Err(Failure::new(Code::Error, why)),
-            Some(_) => Ok(Code::Ok),
-            None => Err(Failure::new(Code::NotRunning, "the director is not running")),
-        }
-    }
-
-    /// Passes the current parameters on. Like Pacemaker's, the scheduler neither reloads nor restarts an instance
-    /// whose last operation was a demotion; only its monitor and its next promotion get changed parameters.
-    fn update_backup(&self) {
-        // An invalid value is reported by the promoted instance.
-        let Ok(out) = self.out() else { return };
-        let Ok(sync) = self.sync() else { return };
-
-        let out = out.iter().map(ToString::to_string).collect();
-        // A director of release 0.4 refuses this request, which must not prevent its promotion.
-        let _ = self.ask(&Request::Update { source: self.source(), out, sync });
-    }
-
-    fn promote(&self) -> Outcome {
-        if let Err(failure) = self.address_note().remove() {
-            crate::warn(&failure.reason);
-        }
-
-        self.update_backup();
-        self.take_role(Role::Director)
-    }
-
-    fn take_role(&self, role: Role) -> Outcome {
-        self.must(&Request::Role(role))
-    }
-
-    fn reload(&self) -> Outcome {
-        let settings = self.settings()?;
-        self.must(&Request::Out(settings.out.iter().map(ToString::to_string).collect()))?;
-        self.must(&Request::Source(settings.source))
-    }
-}
-
-/// Why the director has ended, if it has: the reason that it gave, in its words.
-fn ended(child: &mut Child) -> Option<Failure> {
-    let status = child.try_wait().ok().flatten()?;
-    let mut said = String::new();
-    if let Some(stderr) = child.stderr.take() {
-        let _ = stderr.take(64 << 10).read_to_string(&mut said);
-    }
-    let reason = said.lines().find_map(|line| line.strip_prefix("ocf-exit-reason:"));
-    let reason = reason.map_or_else(|| format!("the director exited: {status}"), str::to_owned);
-    let missing = status.code() == Some(Code::NotInstalled as i32);
-    Some(Failure::new(if missing { Code::NotInstalled } else { Code::Error }, reason))
-}
 
 #[cfg(test)]
 mod tests {
+    use crm_lvs::config::PARAMETERS;
+
     use super::*;
+    use crate::declare::{Code, Context};
 
     fn context(agent: &Agent, pairs: &[(&str, &str)]) -> Context {
         let pairs = pairs.iter().map(|(k, v)| (format!("OCF_RESKEY_{k}"), (*v).to_owned()));

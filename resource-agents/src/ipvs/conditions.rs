@@ -1,54 +1,80 @@
-//! The conditions that follow from a director's report.
+//! Derives conditions from a director's report.
+//!
+//! A *condition* is a problem for the administrator's attention, with a code, a description and advice. The *active*
+//! director has the role `Director`, and a *standby* has the role `Backup`.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
 use crm_lvs::config::Coverage;
-use crm_lvs::director::report::{ServerReport, ServiceReport, State};
+use crm_lvs::director::report::{ServiceReport, State};
 use crm_lvs::run::control::Report;
 use crm_lvs::run::{Refusal, Role, SyncProblem};
 use crm_scalar::condition::{Condition, Severity, TABLE_REFUSED};
 
+// Advice for the administrator.
 const DETAILS: &str = "'crm lvs' on that node shows the result of each check";
 const CHOOSE_A_CHECK: &str = "choose a check with the parameter checktype or service, and with checkport if the \
     servers have no port; checktype=on confirms that none is wanted";
 const ADD_A_CHECK: &str =
     "'crm lvs' on that node lists them; configure a check to have failed servers taken out";
 
+/// Returns all conditions of a director, except for the one of [`of_addresses`].
 pub fn of(report: &Report) -> Vec<Condition> {
-    let services = report.services.iter();
-    let mut all: Vec<_> = services.flat_map(|service| of_service(service, report.role)).collect();
-    all.extend(report.sync_problem.as_ref().map(of_sync));
-    all.extend(report.refusals.iter().map(|refusal| of_refusal(refusal, report.role)));
+    let mut conditions = Vec::new();
+    for service in &report.services {
+        conditions.extend(of_service(service, report.role));
+    }
+    if let Some(problem) = &report.sync_problem {
+        conditions.push(of_sync(problem));
+    }
+    for refusal in &report.refusals {
+        conditions.push(of_refusal(refusal, report.role));
+    }
 
     // The standby has the same configuration, and would only repeat these.
     if report.role == Role::Director {
-        all.extend(of_configuration(report));
+        conditions.extend(of_configuration(report));
     }
-    all
+    conditions
 }
 
-/// Whether the kernel says that this host does not have an address.
+/// Whether this host does not have an address: the kernel refuses to bind a socket to it.
 pub fn is_foreign(address: IpAddr) -> bool {
     UdpSocket::bind((address, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
 }
 
-/// For an active director that no client can reach. A service with a firewall mark needs no address.
+/// Reports an active director that no client can reach, because its node has none of the services' addresses.
 pub fn of_addresses(report: &Report, is_foreign: impl Fn(IpAddr) -> bool) -> Option<Condition> {
-    let address = |service: &ServiceReport| {
-        let (_protocol, endpoint) = service.service.split_once(' ')?;
-        endpoint.parse().ok().map(|endpoint: SocketAddr| endpoint.ip())
-    };
-    let addresses: Vec<IpAddr> = report.services.iter().map(address).collect::<Option<_>>()?;
-    let first = addresses.first().filter(|_| report.role == Role::Director)?;
+    if report.role != Role::Director {
+        return None;
+    }
 
-    addresses.iter().copied().all(is_foreign).then(|| {
-        let text = format!("clients cannot reach this director, because its node does not have {first}");
-        let advice = "start the resource of that address, or give it and the parameter virtual of the director the same one";
-        Condition::new(Severity::Critical, "address-missing", text, advice)
-    })
+    // A service with a firewall mark needs no address, so a director with one is never reported.
+    let mut addresses = Vec::new();
+    for service in &report.services {
+        addresses.push(service_address(service)?);
+    }
+
+    let first = addresses.first()?;
+    if !addresses.iter().copied().all(is_foreign) {
+        return None;
+    }
+
+    let text =
+        format!("clients cannot reach this director, because its node does not have {first}");
+    let advice = "start the resource of that address, or give it and the parameter virtual of the director the same one";
+    Some(Condition::new(Severity::Critical, "address-missing", text, advice))
 }
 
+/// The address of a service that is named like `tcp 192.0.2.100:80`.
+fn service_address(service: &ServiceReport) -> Option<IpAddr> {
+    let (_protocol, endpoint) = service.service.split_once(' ')?;
+    let endpoint: SocketAddr = endpoint.parse().ok()?;
+    Some(endpoint.ip())
+}
+
+/// Reports an entry of the IPVS table that the kernel has refused.
 fn of_refusal(refusal: &Refusal, role: Role) -> Condition {
     let is_down = refusal.is_absent && role == Role::Director;
     let severity = if is_down { Severity::Critical } else { Severity::Warning };
@@ -61,6 +87,7 @@ fn of_refusal(refusal: &Refusal, role: Role) -> Condition {
     Condition::new(severity, TABLE_REFUSED, text, advice)
 }
 
+/// Reports that connections are not synchronized between the directors.
 fn of_sync(problem: &SyncProblem) -> Condition {
     let advice = match problem {
         SyncProblem::Conflict(_) => "give all directors the same sync_interface and sync_id",
@@ -72,23 +99,21 @@ fn of_sync(problem: &SyncProblem) -> Condition {
     Condition::new(Severity::Warning, "connection-sync-failed", text, advice)
 }
 
+/// Reports real servers without a health check, and parameters that no check uses.
 fn of_configuration(report: &Report) -> Vec<Condition> {
-    let mut all = Vec::new();
+    let mut conditions = Vec::new();
+
     for (coverage, severity, advice) in [
         (Coverage::Missing, Severity::Warning, CHOOSE_A_CHECK),
         (Coverage::Disabled, Severity::Notice, ADD_A_CHECK),
     ] {
-        let is_affected = |service: &&ServiceReport| {
-            service.servers.iter().any(|server| server.coverage == Some(coverage))
-        };
-        let affected = report.services.iter().filter(is_affected);
-        let names: Vec<&str> = affected.map(|service| service.service.as_str()).collect();
-        if !names.is_empty() {
+        let services = services_with_coverage(report, coverage);
+        if !services.is_empty() {
             let text = format!(
                 "unchecked real servers get connections even if they fail: {}",
-                names.join(", ")
+                services.join(", ")
             );
-            all.push(Condition::new(severity, "real-server-unchecked", text, advice));
+            conditions.push(Condition::new(severity, "real-server-unchecked", text, advice));
         }
     }
 
@@ -98,51 +123,77 @@ fn of_configuration(report: &Report) -> Vec<Condition> {
             report.unused_parameters.join(", ")
         );
         let advice = "set checktype and service to a check that uses them, or delete them";
-        all.push(Condition::new(Severity::Notice, "parameter-unused", text, advice));
+        conditions.push(Condition::new(Severity::Notice, "parameter-unused", text, advice));
     }
-    all
+    conditions
 }
 
-/// A standby that reaches no server causes no outage, but could not take over.
+/// The names of the services that have a real server with this coverage by health checks.
+fn services_with_coverage(report: &Report, coverage: Coverage) -> Vec<&str> {
+    report
+        .services
+        .iter()
+        .filter(|service| service.servers.iter().any(|server| server.coverage == Some(coverage)))
+        .map(|service| service.service.as_str())
+        .collect()
+}
+
+/// Reports the real servers of one service that are down or drained.
 fn of_service(report: &ServiceReport, role: Role) -> Vec<Condition> {
-    let ServiceReport { service, servers, fallback } = report;
-    let in_state = |state| servers.iter().filter(move |server| server.state == state);
-    let names = |state| Vec::from_iter(in_state(state).map(|it| it.server.to_string())).join(", ");
-    let (down, out, is_director) = (names(State::Down), names(State::Out), role == Role::Director);
-    let serves = |it: &ServerReport| it.state == State::Up && it.weight > 0;
-    let has_server = servers.iter().any(serves);
-    let is_unserved =
-        in_state(State::Checking).next().is_none() && (!has_server || fallback.is_some());
-    let mut all = Vec::new();
-    if is_unserved && (is_director || !down.is_empty()) {
-        let lack = if has_server { "too few real servers" } else { "no real server" };
-        let instead =
-            fallback.map_or(String::new(), |at| format!(", so clients get the fallback {at}"));
-        let severity = if is_director { Severity::Critical } else { Severity::Warning };
-        all.push(Condition::new(
-            severity,
-            "no-real-server",
-            format!("{service} has {lack}{instead}"),
-            DETAILS,
-        ));
+    let service = &report.service;
+    let is_active = role == Role::Director;
+    let down = list_servers(report, State::Down);
+    let drained = list_servers(report, State::Out);
+    let mut conditions = Vec::new();
+
+    if is_unserved(report) && (is_active || !down.is_empty()) {
+        // A standby that reaches no server causes no outage, but could not take over.
+        let severity = if is_active { Severity::Critical } else { Severity::Warning };
+        conditions.push(no_real_server(report, severity));
     } else if !down.is_empty() {
         let text = format!("{service} has real servers that fail their checks: {down}");
-        all.push(Condition::new(Severity::Warning, "real-server-down", text, DETAILS));
+        conditions.push(Condition::new(Severity::Warning, "real-server-down", text, DETAILS));
     }
-    if is_director && !out.is_empty() {
-        let text = format!("{service} has drained real servers: {out}");
-        all.push(Condition::new(
-            Severity::Notice,
-            "real-server-drained",
-            text,
-            "'crm lvs in ADDRESS' ends that",
-        ));
+
+    if is_active && !drained.is_empty() {
+        let text = format!("{service} has drained real servers: {drained}");
+        let advice = "'crm lvs in ADDRESS' ends that";
+        conditions.push(Condition::new(Severity::Notice, "real-server-drained", text, advice));
     }
-    all
+    conditions
+}
+
+/// The real servers in this state, separated by commas.
+fn list_servers(report: &ServiceReport, state: State) -> String {
+    let servers = report.servers.iter().filter(|server| server.state == state);
+    let addresses: Vec<String> = servers.map(|server| server.server.to_string()).collect();
+    addresses.join(", ")
+}
+
+/// Whether the first checks have finished, and the service has no usable real server or uses its fallback.
+fn is_unserved(report: &ServiceReport) -> bool {
+    let is_checking = report.servers.iter().any(|server| server.state == State::Checking);
+    !is_checking && (!has_usable_server(report) || report.fallback.is_some())
+}
+
+fn has_usable_server(report: &ServiceReport) -> bool {
+    report.servers.iter().any(|server| server.state == State::Up && server.weight > 0)
+}
+
+fn no_real_server(report: &ServiceReport, severity: Severity) -> Condition {
+    let lack = if has_usable_server(report) { "too few real servers" } else { "no real server" };
+
+    let mut text = format!("{} has {lack}", report.service);
+    if let Some(fallback) = report.fallback {
+        text += &format!(", so clients get the fallback {fallback}");
+    }
+    Condition::new(severity, "no-real-server", text, DETAILS)
 }
 
 #[cfg(test)]
 mod tests {
+    use crm_lvs::director::report::ServerReport;
+
     use super::*;
 
     fn codes(report: &Report) -> String {

@@ -1,7 +1,8 @@
 //! Whether a primary still writes to the binary log that it had at its previous check.
 //!
-//! After `RESET MASTER` it repeats GTIDs, which a replica skips. Positions cannot show that, because the new log soon has as
-//! many transactions as the old one. The primary therefore remembers its current log file, and looks for it again.
+//! After `RESET MASTER` it repeats GTIDs, which a replica skips. Positions cannot show that, because the new log soon
+//! has as many transactions as the old one. The primary therefore remembers its current log file, and looks for it
+//! again.
 
 use std::fmt;
 use std::fs::File;
@@ -14,17 +15,19 @@ use super::hex;
 use crate::declare::{Code, Failure};
 use crm_scalar::gtid::Position;
 
-/// The length of what never changes at the beginning of a log file: the magic number and the first event's header, up to
-/// its flags. It has the time at which the server began the file.
+/// The length of what never changes at the beginning of a log file: the magic number and the first event's header, up
+/// to its flags. It has the time at which the server began the file.
 const HEADER: usize = 21;
-/// The magic number of a file that MySQL has encrypted, and the length of its header, which has a random key instead.
-const ENCRYPTED: (&[u8], usize) = (b"\xfdbin", 512);
+/// The magic number of a file that MySQL has encrypted.
+const ENCRYPTED_MAGIC: &[u8] = b"\xfdbin";
+/// The length of such a file's header, which has a random key instead of the time.
+const ENCRYPTED_HEADER: usize = 512;
 
 /// A log file, and what the server had logged when that was its current one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
     file: PathBuf,
-    /// In hexadecimal digits.
+    /// The file's [`header`].
     header: String,
     logged: Position,
 }
@@ -50,7 +53,8 @@ impl Mark {
     /// Whether a log that no longer has the marked file has purged it, rather than begun anew.
     fn is_continued_by(&self, beginning: &Beginning) -> bool {
         if self.logged == Position::default() {
-            // The numbers of the files are all that can tell. They have at least six digits.
+            // Without transactions, only the numbers of the files can be compared. They have at least six digits, so a
+            // longer name has a higher number.
             let order = |file: &Path| (file.as_os_str().len(), file.to_owned());
             return order(&beginning.file) > order(&self.file);
         }
@@ -69,7 +73,7 @@ pub struct BinaryLog<'a> {
     database: &'a Database<'a>,
     /// The file that lists the log files.
     index: PathBuf,
-    /// Relative names in the index begin there.
+    /// The data directory, to which the names in the index may be relative.
     data: &'a Path,
 }
 
@@ -97,7 +101,7 @@ impl<'a> BinaryLog<'a> {
     /// Whether the log has begun anew since a mark.
     pub fn was_reset_since(&self, mark: &Mark) -> Result<bool, Failure> {
         match header(&mark.file) {
-            Ok(found) if found == mark.header => return Ok(false),
+            Ok(current) if current == mark.header => return Ok(false),
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(unreadable(&mark.file, &error)),
@@ -108,9 +112,11 @@ impl<'a> BinaryLog<'a> {
     fn beginning(&self) -> Result<Beginning, Failure> {
         let file = self.files()?.into_iter().next().ok_or_else(|| self.unlisted())?;
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        let expression = match self.database.is_mariadb() {
-            true => format!("BINLOG_GTID_POS({}, 4)", quoted(&name)),
-            false => "@@global.gtid_purged".to_owned(),
+        let expression = if self.database.is_mariadb() {
+            // The first event is at offset 4, after the magic number.
+            format!("BINLOG_GTID_POS({}, 4)", quoted(&name))
+        } else {
+            "@@global.gtid_purged".to_owned()
         };
 
         Ok(Beginning { preceding: self.database.position(&expression)?, file })
@@ -128,14 +134,14 @@ impl<'a> BinaryLog<'a> {
     }
 }
 
+/// The beginning of a log file in hexadecimal digits, which distinguishes it from a later file with the same name.
 fn header(path: &Path) -> io::Result<String> {
     let mut file = File::open(path)?;
     let mut bytes = vec![0; HEADER];
     file.read_exact(&mut bytes)?;
 
-    let (magic, length) = ENCRYPTED;
-    if bytes.starts_with(magic) {
-        bytes.resize(length, 0);
+    if bytes.starts_with(ENCRYPTED_MAGIC) {
+        bytes.resize(ENCRYPTED_HEADER, 0);
         file.read_exact(&mut bytes[HEADER..])?;
     }
     Ok(hex::encode(&bytes))

@@ -1,4 +1,13 @@
-//! Runs statements through the client program, which supports every authentication method.
+//! Runs SQL statements through the client program (`mysql`), which supports every authentication method.
+//!
+//! Two errors show that the server works although the agent cannot use it. A *refusal* is a rejected login.
+//! *Exhaustion* means that the server or the account has no free connection.
+//!
+//! A statement passes through three layers:
+//!
+//! 1. [`Client::run`] switches to the substitute account after a refusal.
+//! 2. [`Client::run_when_vacant`] retries during exhaustion.
+//! 3. [`Client::run_once`] uses a session that is kept open, or starts the program anew.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,10 +27,24 @@ use crate::declare::{Code, Failure};
 const SYNTAX_ERROR: u32 = 1064;
 /// `ER_ACCESS_DENIED_ERROR`: the password is wrong.
 pub const ACCESS_DENIED: u32 = 1045;
-/// With these a working server refuses an account: it is unknown or has another password (3), its password has expired
-/// (2), it is locked (2 each for MySQL and MariaDB), or its authentication plugin is not loaded, which MySQL 8.4 also
-/// claims of some unknown accounts.
-const REFUSALS: [u32; 10] = [ACCESS_DENIED, 1130, 1698, 1820, 1862, 3118, 3955, 4150, 4151, 1524];
+/// The errors with which a working server refuses an account.
+const REFUSALS: [u32; 10] = [
+    // The account is unknown, or has another password.
+    ACCESS_DENIED,
+    1130,
+    1698,
+    // Its password has expired.
+    1820,
+    1862,
+    // It is locked, in MySQL.
+    3118,
+    3955,
+    // It is locked, in MariaDB.
+    4150,
+    4151,
+    // Its authentication plugin is not loaded. MySQL 8.4 also reports this for some unknown accounts.
+    1524,
+];
 /// `ER_CON_COUNT_ERROR`: the server has reached `max_connections`.
 pub const TOO_MANY_CONNECTIONS: u32 = 1040;
 /// The account has reached `max_user_connections`, or a limit of its own.
@@ -32,7 +55,7 @@ const CANNOT_CONNECT: u32 = 2002;
 const DISCONNECTIONS: [u32; 4] = [2006, 2013, 1927, 4031];
 /// `ER_LOCK_WAIT_TIMEOUT`.
 const LOCK_TIMEOUT: u32 = 1205;
-/// The most statements in one call of the client that continues after errors, which must fit into a pipe.
+/// The most statements that [`Client::run_each`] passes to one run of the program. Their errors must fit into a pipe.
 const BATCH: usize = 50;
 /// Parameters that child processes must not inherit.
 pub const SECRETS: [&str; 2] = ["OCF_RESKEY_replication_passwd", "OCF_RESKEY_test_passwd"];
@@ -51,26 +74,27 @@ pub struct Client<'a> {
     pub substitute: Option<Box<Substitute<'a>>>,
     /// How long it waits for the server.
     pub timeouts: Timeouts,
-    /// Set once no connection has become free in time. All later statements fail with it.
+    /// The error of the first statement for which no connection became free in time. All later ones fail with it.
     exhaustion: OnceLock<Error>,
     login: Login,
 }
 
 /// When a [`Client`] logs in.
 enum Login {
-    /// For each call.
+    /// For each call, which runs the program anew.
     EveryCall,
-    /// Once, and never again.
+    /// Once. If the connection breaks, it is not opened again.
     Once(Mutex<Connection>),
-    /// Whenever no session is idle. A call takes the session, so that one from another thread need not wait for it.
+    /// Whenever no session is idle. A call takes the idle session out of the mutex, so that a call from another thread
+    /// need not wait for it.
     OnDemand(Mutex<Option<Connection>>),
 }
 
-/// See [`Client::substitute`].
+/// The account that takes over when the server refuses that of a [`Client`].
 pub struct Substitute<'a> {
     /// The other account.
     pub client: Client<'a>,
-    /// Why it has taken over, once it has.
+    /// The refusal of the first account. Once this is set, the substitute runs all statements.
     pub refusal: OnceLock<Error>,
 }
 
@@ -107,7 +131,7 @@ impl Error {
         self.number == Some(TOO_MANY_CONNECTIONS) || self.is_account_limit()
     }
 
-    /// Whether that concerns only this account.
+    /// Whether the account has reached its own limit of connections.
     pub fn is_account_limit(&self) -> bool {
         self.number.is_some_and(|number| ACCOUNT_LIMITS.contains(&number))
     }
@@ -121,7 +145,7 @@ impl Error {
         self.number.is_some_and(|number| DISCONNECTIONS.contains(&number))
     }
 
-    /// The error of a statement that has read an application's data, which the server's message may quote.
+    /// Describes the error without the application's data, which the server's message may quote.
     pub fn without_values(&self) -> String {
         self.number.map_or_else(|| disclosure::excerpt(&self.message), disclosure::describe)
     }
@@ -130,20 +154,31 @@ impl Error {
     fn from_output(stderr: &str, statements: &str) -> Self {
         let has_password =
             statements.contains("_PASSWORD=") || statements.contains("IDENTIFIED BY");
-        let line = stderr.lines().rev().find(|line| line.starts_with("ERROR"));
-        let line = line.or_else(|| stderr.lines().last().filter(|_| !has_password));
+
+        let mut line = stderr.lines().rev().find(|line| line.starts_with("ERROR"));
+        if line.is_none() && !has_password {
+            // With a password, the last line could be the echoed statement.
+            line = stderr.lines().last();
+        }
         let line = line.unwrap_or("the client failed without a message");
+
+        // The line has the form `ERROR 1045 (28000): text`.
         let number = line.split(' ').nth(1).and_then(|word| word.parse().ok());
-        // Servers quote parts of the statement, truncated anywhere.
-        let message = match line.split_once('\'').filter(|_| has_password) {
-            Some((before, rest)) => {
-                let after = rest.rsplit_once("' is ").map(|(_, after)| format!(" is {after}"));
-                let after = after.filter(|after| after.starts_with(" is too long for "));
-                format!("{before}'...'{}", after.unwrap_or_default())
-            }
-            None => line.to_owned(),
-        };
+        let message = if has_password { without_quotation(line) } else { line.to_owned() };
         Self { number, message }
+    }
+}
+
+/// Cuts an error message at its first quote. Servers quote parts of the statement, truncated anywhere, so the end of
+/// the quotation cannot be found reliably. Only the known ending "is too long for ..." is kept.
+fn without_quotation(line: &str) -> String {
+    let Some((before, rest)) = line.split_once('\'') else { return line.to_owned() };
+
+    match rest.rsplit_once("' is ") {
+        Some((_, ending)) if ending.starts_with("too long for ") => {
+            format!("{before}'...' is {ending}")
+        }
+        _ => format!("{before}'...'"),
     }
 }
 
@@ -168,21 +203,21 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// Keeps one connection for all calls of [`Self::rows`]. After one has failed, all others do.
+    /// Keeps one connection for all calls of [`Self::rows`]. After one call has failed, all later ones fail.
     pub fn connected(mut self) -> Result<Self, Error> {
+        // A first statement shows which of the two accounts the server accepts.
         self.rows("DO 1")?;
-        if let Some(substitute) =
-            self.substitute.take().filter(|other| other.refusal.get().is_some())
+        if let Some(substitute) = self.substitute.take()
+            && substitute.refusal.get().is_some()
         {
             self = substitute.client;
         }
 
-        let connection = Connection::open(self.command()).map_err(|error| self.broken(&error))?;
-        self.login = Login::Once(Mutex::new(connection));
+        self.login = Login::Once(Mutex::new(self.open_session()?));
         Ok(self)
     }
 
-    /// Reuses its session where it can. Clients wait during a change of the role, which takes dozens of statements.
+    /// Reuses sessions where possible. A change of the role takes dozens of statements, and applications wait for it.
     #[must_use]
     pub fn reusing_sessions(self) -> Self {
         Self { login: Login::OnDemand(Mutex::default()), ..self }
@@ -196,152 +231,10 @@ impl<'a> Client<'a> {
     /// Runs statements, of which at most one returns rows.
     pub fn rows(&self, statements: &str) -> Result<Vec<Row>, Error> {
         let Login::Once(connection) = &self.login else { return self.run(statements, &[]) };
+
         let answer = connection.lock().unwrap_or_else(PoisonError::into_inner).ask(statements);
-        answer.map(|text| rows(&text)).map_err(|error| self.broken(&error))
-    }
-
-    /// Runs statements in sessions that begin with `setup`, and continues after one that fails.
-    pub fn run_each(&self, setup: &str, statements: &[String]) -> Result<(), Error> {
-        // Unlike a statement, an initial command ends the session if it fails.
-        let options = ["--force", &format!("--init-command={setup}")];
-        let run = |batch: &[String]| self.run(&batch.join(";\n"), &options).map(drop);
-        statements.chunks(BATCH).try_for_each(run)
-    }
-
-    /// Ends sessions, some of which may have ended by themselves.
-    pub fn kill(&self, sessions: &[u64]) -> Result<(), Error> {
-        let all: Vec<_> = sessions.iter().map(|id| format!("KILL CONNECTION {id}")).collect();
-        self.run_each("DO 0", &all)
-    }
-
-    fn run(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
-        let Some(substitute) = &self.substitute else { return self.call(statements, options) };
-        if substitute.refusal.get().is_none() {
-            match self.call(statements, options) {
-                Err(error) if error.is_refusal() && substitute.client.rows("DO 1").is_ok() => {
-                    substitute.refusal.get_or_init(|| error);
-                }
-                result => return result,
-            }
-        }
-        substitute.client.call(statements, options)
-    }
-
-    /// Runs the client until it gets a connection.
-    fn call(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
-        if let Some(error) = self.exhaustion.get() {
-            return Err(error.clone());
-        }
-
-        let begin = Instant::now();
-        let mut exhaustion = None;
-        loop {
-            let error = match self.call_once(statements, options) {
-                Ok(rows) => return Ok(rows),
-                Err(error) => error,
-            };
-            if error.is_exhaustion() {
-                exhaustion = Some(error.clone());
-            } else if error.number == Some(CANNOT_CONNECT)
-                && let Ok(greeted) = Greeted::connect(
-                    self.socket,
-                    self.timeouts.greeting.saturating_sub(begin.elapsed()),
-                )
-            {
-                // After a normal greeting, a connection has become free meanwhile.
-                if greeted.refusal == Some(TOO_MANY_CONNECTIONS) {
-                    let message = disclosure::describe(TOO_MANY_CONNECTIONS);
-                    exhaustion = Some(Error { number: greeted.refusal, message });
-                }
-            } else {
-                return Err(error);
-            }
-
-            if begin.elapsed() >= self.timeouts.vacancy {
-                return Err(
-                    exhaustion.map_or(error, |found| self.exhaustion.get_or_init(|| found).clone())
-                );
-            }
-            pause(begin);
-        }
-    }
-
-    fn command(&self) -> Command {
-        let mut command = Command::new(&self.program);
-        for name in SECRETS {
-            command.env_remove(name);
-        }
-        if let Some(password) = self.password {
-            // Option files override MYSQL_PWD, and MySQL reads its login file despite --no-defaults.
-            command.arg("--no-defaults").env("MYSQL_TEST_LOGIN_FILE", "/nonexistent");
-            command.env("MYSQL_PWD", password);
-        }
-        command.args(["--batch", "--column-names", "--binary-mode"]);
-        command.arg(format!("--connect-timeout={}", self.timeouts.greeting.as_secs()));
-        // The default follows the locale, and in the C locale the server would take UTF-8 for Latin-1.
-        command.arg("--default-character-set=utf8mb4");
-        command.args(["--protocol=socket", "--user", self.user, "--socket"]).arg(self.socket);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        command
-    }
-
-    fn broken(&self, error: &std::io::Error) -> Error {
-        Error { number: None, message: format!("cannot run {}: {error}", self.program.display()) }
-    }
-
-    fn call_once(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
-        let Login::OnDemand(slot) = &self.login else {
-            return self.run_program(statements, options);
-        };
-        let idle = slot.lock().unwrap_or_else(PoisonError::into_inner).take();
-        if !options.is_empty() {
-            // The idle session may have the last free connection.
-            drop(idle);
-            return self.run_program(statements, options);
-        }
-
-        let (session, found) = match idle.map(|session| self.ask(session, statements)) {
-            Some(Err(error)) if !error.is_disconnection() => return Err(error),
-            Some(Ok(answer)) => answer,
-            _ => {
-                let session =
-                    Connection::open(self.command()).map_err(|error| self.broken(&error))?;
-                self.ask(session, statements)?
-            }
-        };
-
-        // Later statements must not inherit its settings.
-        if !statements.contains("SET SESSION") {
-            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
-        }
-        Ok(found)
-    }
-
-    /// Returns the session too, unless the statements have failed, which ends it.
-    fn ask(
-        &self,
-        mut session: Connection,
-        statements: &str,
-    ) -> Result<(Connection, Vec<Row>), Error> {
-        if let Ok(text) = session.ask(statements) {
-            return Ok((session, rows(&text)));
-        }
-        let output = session.error_output().map_err(|error| self.broken(&error))?;
-        Err(Error::from_output(&output, statements))
-    }
-
-    fn run_program(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
-        let failed = |error| self.broken(&error);
-        let mut child = self.command().args(options).spawn().map_err(failed)?;
-        if let Some(mut input) = child.stdin.take() {
-            // Arguments are visible to every user. A client that exits early reports why below.
-            let _ = writeln!(input, "{statements};");
-        }
-        let output = child.wait_with_output().map_err(failed)?;
-        if !output.status.success() {
-            return Err(Error::from_output(&String::from_utf8_lossy(&output.stderr), statements));
-        }
-        Ok(rows(&String::from_utf8_lossy(&output.stdout)))
+        let text = answer.map_err(|error| self.program_error(&error))?;
+        Ok(parse_rows(&text))
     }
 
     /// Runs the first of several equivalent wordings that the server can parse.
@@ -356,24 +249,207 @@ impl<'a> Client<'a> {
         result
     }
 
-    /// The result of `SHOW VARIABLES` or `SHOW STATUS`, by lower-case name.
+    /// Runs `SHOW VARIABLES` or `SHOW STATUS`, and returns the values by their lower-case names.
     pub fn pairs(&self, statement: &str) -> Result<Row, Error> {
-        let pair = |mut row: Row| {
-            Some((row.remove("Variable_name")?.to_ascii_lowercase(), row.remove("Value")?))
+        let mut values = Row::new();
+        for mut row in self.rows(statement)? {
+            if let Some(name) = row.remove("Variable_name")
+                && let Some(value) = row.remove("Value")
+            {
+                values.insert(name.to_ascii_lowercase(), value);
+            }
+        }
+        Ok(values)
+    }
+
+    /// Runs statements in sessions that begin with `setup`, and continues after one that fails.
+    pub fn run_each(&self, setup: &str, statements: &[String]) -> Result<(), Error> {
+        // Unlike a statement, an initial command ends the session if it fails.
+        let options = ["--force", &format!("--init-command={setup}")];
+
+        for batch in statements.chunks(BATCH) {
+            self.run(&batch.join(";\n"), &options)?;
+        }
+        Ok(())
+    }
+
+    /// Ends sessions, some of which may have ended by themselves.
+    pub fn kill(&self, sessions: &[u64]) -> Result<(), Error> {
+        let kills: Vec<_> = sessions.iter().map(|id| format!("KILL CONNECTION {id}")).collect();
+        self.run_each("DO 0", &kills)
+    }
+
+    /// Runs statements with this account, or with the substitute once the server has refused this account and accepted
+    /// the substitute. `options` are added to the program's command line.
+    fn run(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
+        let Some(substitute) = &self.substitute else {
+            return self.run_when_vacant(statements, options);
         };
-        Ok(self.rows(statement)?.into_iter().filter_map(pair).collect())
+
+        if substitute.refusal.get().is_none() {
+            match self.run_when_vacant(statements, options) {
+                Err(error) if error.is_refusal() && substitute.client.rows("DO 1").is_ok() => {
+                    substitute.refusal.get_or_init(|| error);
+                }
+                result => return result,
+            }
+        }
+        substitute.client.run_when_vacant(statements, options)
+    }
+
+    /// Runs statements, and retries for up to [`Timeouts::vacancy`] while no connection is free.
+    fn run_when_vacant(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
+        if let Some(error) = self.exhaustion.get() {
+            return Err(error.clone());
+        }
+
+        let begin = Instant::now();
+        let mut last_exhaustion = None;
+        loop {
+            let error = match self.run_once(statements, options) {
+                Ok(rows) => return Ok(rows),
+                Err(error) => error,
+            };
+
+            if error.is_exhaustion() {
+                last_exhaustion = Some(error.clone());
+            } else if error.number == Some(CANNOT_CONNECT) {
+                // The number may hide an error in the server's greeting, so read the greeting directly.
+                let limit = self.timeouts.greeting.saturating_sub(begin.elapsed());
+                let Ok(greeted) = Greeted::connect(self.socket, limit) else { return Err(error) };
+
+                // After a normal greeting, a connection has become free meanwhile.
+                if greeted.refusal == Some(TOO_MANY_CONNECTIONS) {
+                    let message = disclosure::describe(TOO_MANY_CONNECTIONS);
+                    last_exhaustion = Some(Error { number: greeted.refusal, message });
+                }
+            } else {
+                return Err(error);
+            }
+
+            if begin.elapsed() >= self.timeouts.vacancy {
+                let Some(exhaustion) = last_exhaustion else { return Err(error) };
+                return Err(self.exhaustion.get_or_init(|| exhaustion).clone());
+            }
+            pause(begin);
+        }
+    }
+
+    /// The command line of the client program for this account.
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.program);
+        for name in SECRETS {
+            command.env_remove(name);
+        }
+
+        if let Some(password) = self.password {
+            // Option files override MYSQL_PWD, and MySQL reads its login file despite --no-defaults.
+            command.arg("--no-defaults").env("MYSQL_TEST_LOGIN_FILE", "/nonexistent");
+            command.env("MYSQL_PWD", password);
+        }
+
+        command.args(["--batch", "--column-names", "--binary-mode"]);
+        command.arg(format!("--connect-timeout={}", self.timeouts.greeting.as_secs()));
+        // The default follows the locale, and in the C locale the server would take UTF-8 for Latin-1.
+        command.arg("--default-character-set=utf8mb4");
+        command.args(["--protocol=socket", "--user", self.user, "--socket"]).arg(self.socket);
+
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+
+    /// The error for a failure to start the client program or to communicate with it.
+    fn program_error(&self, error: &std::io::Error) -> Error {
+        Error { number: None, message: format!("cannot run {}: {error}", self.program.display()) }
+    }
+
+    fn open_session(&self) -> Result<Connection, Error> {
+        Connection::open(self.command()).map_err(|error| self.program_error(&error))
+    }
+
+    /// Runs statements without waiting for a free connection.
+    fn run_once(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
+        let Login::OnDemand(slot) = &self.login else {
+            return self.run_program(statements, options);
+        };
+        let idle = slot.lock().unwrap_or_else(PoisonError::into_inner).take();
+
+        if !options.is_empty() {
+            // Options need a new run of the program, and the idle session may hold the last free connection.
+            drop(idle);
+            return self.run_program(statements, options);
+        }
+
+        let (session, rows) = self.run_in_idle_or_new_session(idle, statements)?;
+
+        // Later statements must not inherit a session's settings.
+        if !statements.contains("SET SESSION") {
+            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
+        }
+        Ok(rows)
+    }
+
+    /// Runs statements in the idle session, or in a new one if there is none or it has been disconnected.
+    fn run_in_idle_or_new_session(
+        &self,
+        idle: Option<Connection>,
+        statements: &str,
+    ) -> Result<(Connection, Vec<Row>), Error> {
+        if let Some(session) = idle {
+            match self.run_in_session(session, statements) {
+                Err(error) if error.is_disconnection() => {}
+                result => return result,
+            }
+        }
+        self.run_in_session(self.open_session()?, statements)
+    }
+
+    /// Runs statements, and returns the session with their rows. A failed statement ends the session.
+    fn run_in_session(
+        &self,
+        mut session: Connection,
+        statements: &str,
+    ) -> Result<(Connection, Vec<Row>), Error> {
+        if let Ok(text) = session.ask(statements) {
+            return Ok((session, parse_rows(&text)));
+        }
+
+        let stderr = session.error_output().map_err(|error| self.program_error(&error))?;
+        Err(Error::from_output(&stderr, statements))
+    }
+
+    /// Runs the program for these statements only.
+    fn run_program(&self, statements: &str, options: &[&str]) -> Result<Vec<Row>, Error> {
+        let failed = |error| self.program_error(&error);
+        let mut child = self.command().args(options).spawn().map_err(failed)?;
+
+        // The statements go to the standard input, because arguments are visible to every user.
+        if let Some(mut input) = child.stdin.take() {
+            // The write fails if the program has exited early. Its error output then has the reason.
+            let _ = writeln!(input, "{statements};");
+        }
+
+        let output = child.wait_with_output().map_err(failed)?;
+        if !output.status.success() {
+            return Err(Error::from_output(&String::from_utf8_lossy(&output.stderr), statements));
+        }
+        Ok(parse_rows(&String::from_utf8_lossy(&output.stdout)))
     }
 }
 
-/// Parses a line of column names and lines of values, separated by tabs.
-fn rows(text: &str) -> Vec<Row> {
+/// Parses the program's output: a line of column names, then a line of values for each row, all separated by tabs.
+fn parse_rows(text: &str) -> Vec<Row> {
     let mut lines = text.lines();
-    let names: Vec<&str> = lines.next().unwrap_or_default().split('\t').collect();
-    let row = |line: &str| {
-        let values = line.split('\t').map(|value| value.replace("\\n", "").replace("\\t", "\t"));
-        names.iter().map(|name| (*name).to_owned()).zip(values).collect()
-    };
-    lines.map(row).collect()
+    let Some(header) = lines.next() else { return Vec::new() };
+
+    lines.map(|line| parse_row(header, line)).collect()
+}
+
+/// Parses one line of values. Escaped tabs are restored, and escaped line breaks are dropped.
+fn parse_row(header: &str, line: &str) -> Row {
+    let names = header.split('\t').map(str::to_owned);
+    let values = line.split('\t').map(|value| value.replace("\\n", "").replace("\\t", "\t"));
+    names.zip(values).collect()
 }
 
 /// A string literal, for a session without `NO_BACKSLASH_ESCAPES`.
@@ -387,7 +463,7 @@ pub fn identifier(name: &str) -> Option<String> {
     is_plain.then(|| format!("`{}`", name.replace('`', "``")))
 }
 
-/// The text that `HEX()` has encoded, so that it passes the client unchanged.
+/// Decodes the result of `HEX()`, which a query uses for text that must pass through the client program unchanged.
 pub fn unhex(digits: &str) -> Option<String> {
     String::from_utf8(super::hex::decode(digits)?).ok()
 }
@@ -398,7 +474,7 @@ mod tests {
 
     #[test]
     fn rows_have_names() {
-        let all = rows("a\tb\n1\tx\\ny\n2\t\n");
+        let all = parse_rows("a\tb\n1\tx\\ny\n2\t\n");
         assert_eq!(all.len(), 2);
         assert_eq!((&*all[0]["a"], &*all[0]["b"], &*all[1]["b"]), ("1", "xy", ""));
         assert_eq!((unhex("C3A90A"), unhex("C")), (Some("é\n".to_owned()), None));

@@ -1,5 +1,5 @@
-//! Whether a server has any tables of an application. GTID positions say nothing about data that is older than the
-//! binary log, so they cannot tell an existing database from a new installation.
+//! Whether a server has any tables of an application. GTID positions reveal nothing about data that is older than the
+//! binary log, so they cannot distinguish an existing database from a new installation.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,14 +10,16 @@ use crate::attribute;
 use crate::declare::{Context, Failure};
 
 const ATTRIBUTE: &str = "has-tables";
+/// The directories that hold no application's tables.
 const NO_APPLICATION: [&str; 4] = ["mysql", "performance_schema", "sys", "lost+found"];
-/// MariaDB has the first for every table. MySQL has one of the others, except in a shared tablespace.
+/// The extensions of table files. MariaDB has the first for every table. MySQL has one of the others, except in a
+/// shared tablespace.
 const TABLE_FILES: [&str; 3] = ["frm", "ibd", "sdi"];
 
 #[derive(Debug, PartialEq, Eq)]
 enum Content {
     Nothing,
-    /// They may be databases whose tables are elsewhere.
+    /// Only directories without table files. They may be databases whose tables are elsewhere.
     Directories,
     Tables,
 }
@@ -43,7 +45,7 @@ fn read(data: &Path) -> io::Result<Content> {
             }
             has_options |= path.ends_with("db.opt");
         }
-        // That file marks a database of MariaDB, which is then known to be empty.
+        // `db.opt` marks a database of MariaDB, which is then known to be empty.
         if !has_options {
             content = Content::Directories;
         }
@@ -51,7 +53,7 @@ fn read(data: &Path) -> io::Result<Content> {
     Ok(content)
 }
 
-/// Tells the other nodes whether this server is known to have tables.
+/// Publishes whether this server is known to have tables.
 pub fn publish(context: &Context, data: &Path) {
     let has_tables = matches!(read(data), Ok(Content::Tables));
     attribute::set(context, &record::name(context, ATTRIBUTE), &has_tables.to_string());

@@ -1,4 +1,8 @@
-//! The SQL of replication. The dialect follows from the variables and the syntax that the server supports.
+//! The SQL statements that inspect and control replication, for MariaDB and MySQL.
+//!
+//! The dialect follows from the variables that the server has. Where releases differ in syntax, a statement has several
+//! *wordings*, which are tried in turn until the server can parse one. A *channel* is one replication connection of a
+//! replica; the agent manages the unnamed default channel, and the administrator may configure others.
 
 use std::time::Duration;
 
@@ -10,15 +14,16 @@ use crm_scalar::gtid::Position;
 
 /// Seconds between two connection attempts of a replica.
 const CONNECT_RETRY: u32 = 2;
-/// For a statement that a concurrent commit can fail.
+/// How often a statement is tried that fails if a commit happens at the same time.
 const ATTEMPTS: u32 = 10;
 /// The channel, or in MariaDB's terms the connection, that the agent manages.
 const DEFAULT_CHANNEL: &str = "";
 
-/// A session with the local server.
+/// The local server, as the replication account sees it.
 pub struct Database<'a> {
     /// The replication account.
     pub client: Client<'a>,
+    /// The global variables at the time of [`Self::open`].
     variables: Row,
 }
 
@@ -63,36 +68,43 @@ impl Replica {
         self.receiver_started || self.applying
     }
 
+    /// Parses a row of `SHOW REPLICA STATUS`, whose column names depend on the server and its release.
     fn from_row(row: &Row) -> Self {
-        let get = |names: &[&str]| {
-            names.iter().find_map(|name| row.get(*name)).cloned().unwrap_or_default()
-        };
-        let receiver = get(&["Replica_IO_Running", "Slave_IO_Running"]);
-        let file = get(&["Source_Log_File", "Master_Log_File"]);
+        let column = |names: &[&str]| first_column(row, names);
+
+        let receiver_state = column(&["Replica_IO_Running", "Slave_IO_Running"]);
+        let received = Position::read(column(&["Retrieved_Gtid_Set", "Gtid_IO_Pos"]));
+        let log_file = column(&["Source_Log_File", "Master_Log_File"]);
+        let log_offset = column(&["Read_Source_Log_Pos", "Read_Master_Log_Pos"]);
+
+        let applier_state = column(&["Replica_SQL_Running", "Slave_SQL_Running"]);
+        let applier_errno = column(&["Last_SQL_Errno"]).parse().unwrap_or(0);
+        let is_filtered =
+            row.iter().any(|(name, value)| name.starts_with("Replicate_") && !value.is_empty());
+
         Self {
-            source: get(&["Source_Host", "Master_Host"]),
-            receiver_started: receiver != "No",
-            connected: receiver == "Yes",
-            receiver_errno: get(&["Last_IO_Errno"]).parse().unwrap_or(0),
-            applying: get(&["Replica_SQL_Running", "Slave_SQL_Running"]) == "Yes",
-            applier_error: ThreadError::new(
-                get(&["Last_SQL_Errno"]).parse().unwrap_or(0),
-                &get(&["Last_SQL_Error"]),
-            ),
-            received: Position::read(&get(&["Retrieved_Gtid_Set", "Gtid_IO_Pos"]))
-                .unwrap_or_default(),
-            offset: format!("{file}:{}", get(&["Read_Source_Log_Pos", "Read_Master_Log_Pos"])),
-            lag: get(&["Seconds_Behind_Source", "Seconds_Behind_Master"]).parse().ok(),
-            is_delayed: get(&["SQL_Delay"]).parse().is_ok_and(|seconds: u64| seconds > 0),
-            is_filtered: row
-                .iter()
-                .any(|(name, value)| name.starts_with("Replicate_") && !value.is_empty()),
+            source: column(&["Source_Host", "Master_Host"]).to_owned(),
+            receiver_started: receiver_state != "No",
+            connected: receiver_state == "Yes",
+            receiver_errno: column(&["Last_IO_Errno"]).parse().unwrap_or(0),
+            applying: applier_state == "Yes",
+            applier_error: ThreadError::new(applier_errno, column(&["Last_SQL_Error"])),
+            received: received.unwrap_or_default(),
+            offset: format!("{log_file}:{log_offset}"),
+            lag: column(&["Seconds_Behind_Source", "Seconds_Behind_Master"]).parse().ok(),
+            is_delayed: column(&["SQL_Delay"]).parse().is_ok_and(|seconds: u64| seconds > 0),
+            is_filtered,
         }
     }
 }
 
+/// The value in the first of these columns that the row has, or the empty string if it has none of them.
+fn first_column<'r>(row: &'r Row, names: &[&str]) -> &'r str {
+    names.iter().find_map(|name| row.get(*name)).map_or("", String::as_str)
+}
+
 impl<'a> Database<'a> {
-    /// Asks the server what it supports.
+    /// Reads the global variables that show the dialect and the role of the server.
     pub fn open(client: Client<'a>) -> Result<Self, Error> {
         let variables = client.pairs(
             "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
@@ -107,12 +119,12 @@ impl<'a> Database<'a> {
         self.variables.contains_key("gtid_domain_id")
     }
 
-    /// Whether `read_only` was set when the session was opened.
+    /// Whether `read_only` was set at the time of [`Self::open`].
     pub fn was_read_only(&self) -> bool {
         self.variables.get("read_only").is_some_and(|value| value != "OFF")
     }
 
-    /// `ON`, `OFF` or `DISABLED`: the state of the event scheduler when the session was opened.
+    /// `ON`, `OFF` or `DISABLED`: the state of the event scheduler at the time of [`Self::open`].
     pub fn scheduler(&self) -> &str {
         self.variables.get(scheduler::VARIABLE).map_or("DISABLED", String::as_str)
     }
@@ -130,7 +142,8 @@ impl<'a> Database<'a> {
 
     /// Sets `read_only`, and disconnects the clients if they block that for `grace`.
     pub fn refuse_writes(&self, grace: Duration) -> Result<(), Failure> {
-        Ok(read_only::enforce(&self.client, self.variables.contains_key("super_read_only"), grace)?)
+        let has_super_read_only = self.variables.contains_key("super_read_only");
+        Ok(read_only::enforce(&self.client, has_super_read_only, grace)?)
     }
 
     /// Clears `read_only`, and with it `super_read_only`.
@@ -139,7 +152,7 @@ impl<'a> Database<'a> {
         Ok(())
     }
 
-    /// Returns when no global read lock blocks writes. It changes nothing.
+    /// Waits up to `limit` until no global read lock blocks writes. The statement changes no data.
     pub fn await_writable(&self, limit: Duration) -> Result<(), Failure> {
         let seconds = limit.as_secs().max(1);
         self.client.rows(&format!(
@@ -150,19 +163,20 @@ impl<'a> Database<'a> {
 
     /// The transactions that the server has committed.
     pub fn executed(&self) -> Result<Position, Failure> {
-        let expression = match self.is_mariadb() {
-            true => "CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_current_pos)",
-            false => "@@global.gtid_executed",
-        };
-        self.position(expression)
+        if self.is_mariadb() {
+            self.position("CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_current_pos)")
+        } else {
+            self.position("@@global.gtid_executed")
+        }
     }
 
     /// The value of an SQL expression that gives GTIDs.
     pub fn position(&self, expression: &str) -> Result<Position, Failure> {
         let rows = self.client.rows(&format!("SELECT {expression} AS position"))?;
-        let text = rows.first().and_then(|row| row.get("position")).map_or("", String::as_str);
-        let unreadable = || Failure::new(Code::Error, format!("\"{text}\" is not a GTID position"));
-        Position::read(text).ok_or_else(unreadable)
+        let text = rows.first().map_or("", |row| first_column(row, &["position"]));
+
+        Position::read(text)
+            .ok_or_else(|| Failure::new(Code::Error, format!("\"{text}\" is not a GTID position")))
     }
 
     /// What a primary has really committed, if a [full disk](full_disk) makes [`Self::executed`] include more.
@@ -170,75 +184,100 @@ impl<'a> Database<'a> {
         Ok(if self.is_mariadb() { full_disk::last_commit(&self.client)? } else { None })
     }
 
-    /// Runs `VERB REPLICA REST` for one channel, with `SLAVE` for older servers. Without a channel, MySQL would apply it
-    /// to all.
+    /// Runs `VERB REPLICA REST` for one channel, with `SLAVE` for older servers. The channel is always named, because
+    /// MySQL would otherwise apply the statement to all channels.
     fn on_channel(&self, verb: &str, rest: &str, channel: &str) -> Result<Vec<Row>, Failure> {
         let name = quoted(channel);
-        let wording = |noun| match self.is_mariadb() {
-            true => format!("{verb} {noun} {name} {rest}"),
-            false => format!("{verb} {noun} {rest} FOR CHANNEL {name}"),
-        };
-        let mut wordings = vec![wording("REPLICA"), wording("SLAVE")];
-        // Servers without channels.
-        wordings.extend((channel == DEFAULT_CHANNEL).then(|| format!("{verb} SLAVE {rest}")));
+
+        let mut wordings = Vec::new();
+        for noun in ["REPLICA", "SLAVE"] {
+            wordings.push(if self.is_mariadb() {
+                format!("{verb} {noun} {name} {rest}")
+            } else {
+                format!("{verb} {noun} {rest} FOR CHANNEL {name}")
+            });
+        }
+        if channel == DEFAULT_CHANNEL {
+            // For servers without channels.
+            wordings.push(format!("{verb} SLAVE {rest}"));
+        }
+
         Ok(self.client.first_supported(&wordings)?)
     }
 
     /// The channels other than the agent's.
     pub fn other_channels(&self) -> Result<Vec<Channel>, Failure> {
-        let (wordings, column) = match self.is_mariadb() {
-            true => (["SHOW ALL REPLICAS STATUS", "SHOW ALL SLAVES STATUS"], "Connection_name"),
-            false => (["SHOW REPLICA STATUS", "SHOW SLAVE STATUS"], "Channel_Name"),
+        let wordings = if self.is_mariadb() {
+            ["SHOW ALL REPLICAS STATUS", "SHOW ALL SLAVES STATUS"]
+        } else {
+            ["SHOW REPLICA STATUS", "SHOW SLAVE STATUS"]
         };
-        let channel = |row: &Row| {
-            let name = row.get(column).filter(|name| *name != DEFAULT_CHANNEL)?.clone();
-            Some(Channel { name, state: Replica::from_row(row) })
-        };
-        Ok(self.client.first_supported(&wordings)?.iter().filter_map(channel).collect())
+        let name_column = if self.is_mariadb() { "Connection_name" } else { "Channel_Name" };
+
+        let mut channels = Vec::new();
+        for row in self.client.first_supported(&wordings)? {
+            if let Some(name) = row.get(name_column)
+                && name != DEFAULT_CHANNEL
+            {
+                channels.push(Channel { name: name.clone(), state: Replica::from_row(&row) });
+            }
+        }
+        Ok(channels)
     }
 
     /// Stops the other channels, and returns those that were running.
     pub fn stop_other_channels(&self) -> Result<Vec<Channel>, Failure> {
         let mut channels = self.other_channels()?;
         channels.retain(|channel| channel.state.is_running());
+
         for channel in &channels {
             self.on_channel("STOP", "", &channel.name)?;
         }
         Ok(channels)
     }
 
-    /// MariaDB: makes replication continue after what this server has committed, also as a primary.
+    /// MariaDB: makes replication continue after what this server has committed, including its time as a primary.
     fn adopt_own_position(&self) -> Result<(), Failure> {
         self.set_replica_position("@@global.gtid_current_pos")
     }
 
     /// MariaDB: forgets what this primary has received in its own domain while it was a replica. After a reset of the
-    /// binary log, that has higher numbers than the new transactions. A backup would record it as its position, and a
-    /// replica that is restored from it would skip the transactions up to there.
+    /// binary log, that GTID has a higher number than the new transactions. A backup would record it as its position,
+    /// and a replica that is restored from the backup would skip the transactions up to there.
     pub fn forget_replica_position(&self) -> Result<(), Failure> {
         let Some(domain) = self.variables.get("gtid_domain_id") else { return Ok(()) };
+
         let received = self.position("@@global.gtid_slave_pos")?.to_string();
-        let (own, others): (Vec<&str>, Vec<&str>) =
+        let (own_domain, other_domains): (Vec<&str>, Vec<&str>) =
             received.split(',').partition(|gtid| gtid.split('-').next() == Some(domain));
-        if own.is_empty() {
+        if own_domain.is_empty() {
             return Ok(());
         }
 
-        // With `gtid_strict_mode`, only the very last logged GTID may take its place. A commit can come in between.
-        let logged =
+        // With `gtid_strict_mode`, only the very last logged GTID of the domain may replace the received one.
+        let last_logged =
             format!("REGEXP_SUBSTR(@@global.gtid_binlog_pos, '(?<![0-9-]){domain}-[0-9]+-[0-9]+')");
-        let value = format!(
-            "CONCAT_WS(',', NULLIF({}, ''), NULLIF({logged}, ''))",
-            quoted(&others.join(","))
+        let expression = format!(
+            "CONCAT_WS(',', NULLIF({}, ''), NULLIF({last_logged}, ''))",
+            quoted(&other_domains.join(","))
         );
-        let attempt = || self.set_replica_position(&value);
-        (1..ATTEMPTS).fold(attempt(), |result, _| result.or_else(|_| attempt()))
+
+        // A commit between the evaluation and the assignment makes the statement fail.
+        for _ in 1..ATTEMPTS {
+            if self.set_replica_position(&expression).is_ok() {
+                return Ok(());
+            }
+        }
+        self.set_replica_position(&expression)
     }
 
-    /// Sets `gtid_slave_pos` to an SQL expression, which MariaDB refuses while any channel is running.
-    fn set_replica_position(&self, value: &str) -> Result<(), Failure> {
+    /// Sets `gtid_slave_pos` to an SQL expression. MariaDB refuses that while any channel is running, so the other
+    /// channels are paused meanwhile.
+    fn set_replica_position(&self, expression: &str) -> Result<(), Failure> {
         let paused = self.stop_other_channels()?;
-        let result = self.client.rows(&format!("SET GLOBAL gtid_slave_pos={value}"));
+        let result = self.client.rows(&format!("SET GLOBAL gtid_slave_pos={expression}"));
+
+        // Restart the threads that were running, even if the statement has failed.
         for Channel { name, state } in &paused {
             let threads = match (state.receiver_started, state.applying) {
                 (true, false) => "IO_THREAD",
@@ -247,26 +286,29 @@ impl<'a> Database<'a> {
             };
             self.on_channel("START", threads, name)?;
         }
-        Ok(result.map(drop)?)
+
+        result?;
+        Ok(())
     }
 
     /// MariaDB: gives a server that was restored from a backup the position of that backup.
     pub fn continue_after(&self, position: &Position) -> Result<(), Failure> {
-        self.client
-            .rows(&format!("SET GLOBAL gtid_slave_pos={}", quoted(&position.to_string())))?;
-        match self.executed()? {
-            found if found == *position => Ok(()),
-            found => Err(Failure::new(
-                Code::Error,
-                format!("the restored server is at {found}, not at {position}"),
-            )),
+        let literal = quoted(&position.to_string());
+        self.client.rows(&format!("SET GLOBAL gtid_slave_pos={literal}"))?;
+
+        let executed = self.executed()?;
+        if executed != *position {
+            let reason = format!("the restored server is at {executed}, not at {position}");
+            return Err(Failure::new(Code::Error, reason));
         }
+        Ok(())
     }
 
     /// The state of replication, if a source is configured.
     pub fn replica(&self) -> Result<Option<Replica>, Failure> {
         let rows = self.on_channel("SHOW", "STATUS", DEFAULT_CHANNEL)?;
         let Some(mut replica) = rows.first().map(Replica::from_row) else { return Ok(None) };
+
         if let Some(error) = &replica.applier_error
             && !self.is_mariadb()
             && let Some(message) = self.worker_error()
@@ -276,7 +318,8 @@ impl<'a> Database<'a> {
         Ok(Some(replica))
     }
 
-    /// The error of a parallel applier's worker, if the account may read it. The coordinator's omits the table.
+    /// MySQL: the error of a parallel applier's worker, if the account may read it. Unlike the coordinator's error in
+    /// the replica's status, it names the table.
     fn worker_error(&self) -> Option<String> {
         let query = "SELECT LAST_ERROR_MESSAGE AS message \
                      FROM performance_schema.replication_applier_status_by_worker \
@@ -308,64 +351,84 @@ impl<'a> Database<'a> {
                           server's configuration";
             return Err(Failure::new(Code::Error, reason));
         }
-        self.connect(context, host).or_else(|failure| {
-            // A crash can damage the relay log and the files that describe it, which only a reset discards. That also
-            // discards the administrator's settings of the channel, such as a delay.
-            crate::warn(&format!("resetting replication: {}", failure.reason));
-            self.reset_replica()?;
-            self.connect(context, host)
-        })
+
+        let Err(failure) = self.connect(context, host) else { return Ok(()) };
+
+        // A crash can damage the relay log and the files that describe it, which only a reset discards. The reset is
+        // not the first choice, because it also discards the administrator's settings of the channel, such as a delay.
+        crate::warn(&format!("resetting replication: {}", failure.reason));
+        self.reset_replica()?;
+        self.connect(context, host)
     }
 
+    /// Points the default channel to a host, and starts it.
     fn connect(&self, context: &Context, host: &str) -> Result<(), Failure> {
         self.on_channel("STOP", "", DEFAULT_CHANNEL)?;
-        let wordings = if self.is_mariadb() {
+
+        let changes = if self.is_mariadb() {
             self.adopt_own_position()?;
-            let options = options(context, host, "MASTER");
+            let options = connection_options(context, host, "MASTER");
             vec![format!("CHANGE MASTER TO {options}, MASTER_USE_GTID=slave_pos")]
         } else {
-            let change = |statement: &str, word: &str| {
-                // By default MySQL 8.4 gives up after 10 attempts.
-                let more = format!("{word}_AUTO_POSITION=1, {word}_RETRY_COUNT={}", i32::MAX);
-                format!("CHANGE {statement} TO {}, {more}", options(context, host, word))
-            };
-            // Without TLS, caching_sha2_password needs the source's public key.
-            vec![
-                change("REPLICATION SOURCE", "SOURCE") + ", GET_SOURCE_PUBLIC_KEY=1 FOR CHANNEL ''",
-                change("MASTER", "MASTER") + ", GET_MASTER_PUBLIC_KEY=1 FOR CHANNEL ''",
-                change("MASTER", "MASTER") + " FOR CHANNEL ''",
-                change("MASTER", "MASTER"),
-            ]
+            mysql_change_source(context, host)
         };
-        // The server's configuration may override the client's character set.
-        let with_escapes =
-            |wording: &String| format!("SET NAMES utf8mb4; SET SESSION sql_mode='';\n{wording}");
-        self.client.first_supported(&wordings.iter().map(with_escapes).collect::<Vec<_>>())?;
+
+        // The quoted values need UTF-8 and backslash escapes, which the server's configuration may have overridden.
+        let wordings: Vec<String> = changes
+            .iter()
+            .map(|change| format!("SET NAMES utf8mb4; SET SESSION sql_mode='';\n{change}"))
+            .collect();
+        self.client.first_supported(&wordings)?;
+
         self.on_channel("START", "", DEFAULT_CHANNEL).map(drop)
     }
 }
 
-/// The connection options that all dialects share, each beginning with `word`.
-fn options(context: &Context, host: &str, word: &str) -> String {
-    let text = |name| quoted(context.text(name).unwrap_or_default());
-    let mut all = vec![
-        format!("{word}_HOST={}", quoted(host)),
-        format!("{word}_PORT={}", context.integer("replication_port")),
-        format!("{word}_USER={}", text("replication_user")),
-        format!("{word}_PASSWORD={}", text("replication_passwd")),
-        format!("{word}_CONNECT_RETRY={CONNECT_RETRY}"),
+/// The wordings of MySQL's statement that changes the source, from the newest syntax to the oldest.
+fn mysql_change_source(context: &Context, host: &str) -> Vec<String> {
+    let change_source =
+        format!("CHANGE REPLICATION SOURCE TO {}", mysql_options(context, host, "SOURCE"));
+    let change_master = format!("CHANGE MASTER TO {}", mysql_options(context, host, "MASTER"));
+
+    // Without TLS, caching_sha2_password needs the source's public key.
+    vec![
+        format!("{change_source}, GET_SOURCE_PUBLIC_KEY=1 FOR CHANNEL ''"),
+        format!("{change_master}, GET_MASTER_PUBLIC_KEY=1 FOR CHANNEL ''"),
+        format!("{change_master} FOR CHANNEL ''"),
+        change_master,
+    ]
+}
+
+/// The [`connection_options`], followed by those that all releases of MySQL need.
+fn mysql_options(context: &Context, host: &str, prefix: &str) -> String {
+    let shared = connection_options(context, host, prefix);
+
+    // By default MySQL 8.4 gives up after 10 attempts to connect.
+    format!("{shared}, {prefix}_AUTO_POSITION=1, {prefix}_RETRY_COUNT={}", i32::MAX)
+}
+
+/// The connection options that all dialects share. `prefix` begins their names, and is `MASTER` or `SOURCE`.
+fn connection_options(context: &Context, host: &str, prefix: &str) -> String {
+    let quoted_parameter = |name| quoted(context.text(name).unwrap_or_default());
+    let mut options = vec![
+        format!("{prefix}_HOST={}", quoted(host)),
+        format!("{prefix}_PORT={}", context.integer("replication_port")),
+        format!("{prefix}_USER={}", quoted_parameter("replication_user")),
+        format!("{prefix}_PASSWORD={}", quoted_parameter("replication_passwd")),
+        format!("{prefix}_CONNECT_RETRY={CONNECT_RETRY}"),
     ];
+
     if context.is_true("replication_require_ssl") {
-        all.push(format!("{word}_SSL=1"));
-        for (option, name) in [
+        options.push(format!("{prefix}_SSL=1"));
+        for (option, parameter) in [
             ("CA", "replication_master_ssl_ca"),
             ("CERT", "replication_master_ssl_cert"),
             ("KEY", "replication_master_ssl_key"),
         ] {
-            if context.text(name).is_some() {
-                all.push(format!("{word}_SSL_{option}={}", text(name)));
+            if let Some(file) = context.text(parameter) {
+                options.push(format!("{prefix}_SSL_{option}={}", quoted(file)));
             }
         }
     }
-    all.join(", ")
+    options.join(", ")
 }

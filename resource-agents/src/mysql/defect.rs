@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+/// A problem of a replica, with advice for the administrator.
+///
 /// The first command in single quotes in `advice` is the next step, so it must never be one that gives up data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Defect {
@@ -18,7 +20,7 @@ impl Defect {
     }
 }
 
-/// As an exit reason.
+/// The form for an action's exit reason.
 impl fmt::Display for Defect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}; {}", self.text, self.advice)

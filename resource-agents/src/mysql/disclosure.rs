@@ -1,7 +1,8 @@
 //! Decides which of a server's text may leave it. Exit reasons and conditions reach mail, chats and reports.
 //!
-//! Numbers, GTIDs, and the names of tables, accounts, options and files may leave. So may the answers to the agent's own
-//! administrative statements. An application's statements and values must not, and any other message may quote them.
+//! Numbers, GTIDs, and the names of tables, accounts, options and files may leave. So may the answers to the agent's
+//! own administrative statements. An application's statements and values must not, and any other message may quote
+//! them.
 
 use std::fmt;
 
@@ -31,7 +32,10 @@ impl ThreadError {
 impl fmt::Display for ThreadError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&describe(self.number))?;
-        self.table.as_ref().map_or(Ok(()), |table| write!(f, " on {table}"))
+        if let Some(table) = &self.table {
+            write!(f, " on {table}")?;
+        }
+        Ok(())
     }
 }
 
@@ -58,7 +62,8 @@ pub fn describe(number: u32) -> String {
     format!("error {number} ({meaning})")
 }
 
-/// Reads only the fixed beginning of the message, where no value can stand.
+/// The table that an applier's error names. Only the fixed beginning of the message is read, which cannot contain a
+/// value: `[Worker ...; ]Could not execute EVENT event on table TABLE; ...`.
 fn table_of_row_event(message: &str) -> Option<String> {
     let message = match message.split_once("; ") {
         Some((worker, rest)) if worker.starts_with("Worker ") => rest,
@@ -90,6 +95,7 @@ fn first_quoted_value(line: &str) -> Option<usize> {
             (Some(quote), _) if character == quote => closing_quote = None,
             // The value of an option.
             (Some(_), '=') => return Some(offset),
+            // The apostrophe in a word such as "can't".
             (None, '\'') if before.ends_with('n') && line[offset..].starts_with("'t ") => {}
             (None, '\'' | '"') => {
                 let before = before.trim_end_matches([' ', ':']);

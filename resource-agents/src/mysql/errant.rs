@@ -9,8 +9,8 @@ use crm_scalar::gtid::Surplus;
 pub const ERRANT_TRANSACTIONS: &str = "errant-transactions";
 
 /// The condition, whose advice is the command that shows the transactions.
-pub fn condition(client: &Client<'_>, found: &[Surplus]) -> Option<Condition> {
-    let (surplus, further) = found.split_first()?;
+pub fn condition(client: &Client<'_>, errant: &[Surplus]) -> Option<Condition> {
+    let (surplus, further) = errant.split_first()?;
     let part = if further.is_empty() { "them" } else { "some of them" };
 
     let variables = client.pairs("SHOW GLOBAL VARIABLES LIKE 'log_bin_basename'");

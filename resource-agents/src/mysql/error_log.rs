@@ -14,16 +14,22 @@ pub fn length(log: &Path) -> u64 {
     fs::metadata(log).map_or(0, |file| file.len())
 }
 
-/// The errors that were logged after an offset, behind a colon; empty if there are none.
+/// The errors that were logged after an offset, as a suffix for a message that begins with a colon. Empty if there are
+/// none.
 pub fn errors_since(log: &Path, offset: u64) -> String {
     let mut tail = Vec::new();
-    let mut read = || -> io::Result<usize> {
-        let mut file = File::open(log)?;
-        file.seek(SeekFrom::Start(offset.max(length(log).saturating_sub(TAIL))))?;
-        file.take(TAIL).read_to_end(&mut tail)
-    };
-    let _ = read();
+    // A log that cannot be read only makes the message less detailed.
+    let _ = read_tail(log, offset, &mut tail);
     summary(&String::from_utf8_lossy(&tail))
+}
+
+/// Reads what follows `offset`, but at most the last [`TAIL`] bytes.
+fn read_tail(log: &Path, offset: u64, tail: &mut Vec<u8>) -> io::Result<usize> {
+    let mut file = File::open(log)?;
+    let start = offset.max(length(log).saturating_sub(TAIL));
+
+    file.seek(SeekFrom::Start(start))?;
+    file.take(TAIL).read_to_end(tail)
 }
 
 /// The first error is usually the cause, and the last a consequence. But a server also survives some errors.

@@ -15,6 +15,7 @@ const LIMIT: usize = 2000;
 /// The most events that a report names.
 const NAMED: usize = 3;
 
+/// Lists the events, with the columns of an [`Event`].
 const LIST: &str = "SET SESSION time_zone='+00:00'; \
     SELECT LEFT(SHA2(CONCAT_WS('.', HEX(EVENT_SCHEMA), HEX(EVENT_NAME), \
         FLOOR(UNIX_TIMESTAMP(LAST_ALTERED))), 256), 12) AS digest, \
@@ -28,7 +29,7 @@ const LIST: &str = "SET SESSION time_zone='+00:00'; \
 enum Status {
     Enabled,
     Disabled,
-    /// `SLAVESIDE_DISABLED`, or `REPLICA_SIDE_DISABLED`.
+    /// Disabled because it arrived through replication: `SLAVESIDE_DISABLED`, or `REPLICA_SIDE_DISABLED`.
     #[default]
     Replicated,
 }
@@ -36,7 +37,7 @@ enum Status {
 /// A scheduled event on the local server.
 #[derive(Clone, Debug, Default)]
 pub struct Event {
-    /// Of its name and `altered`, and so the same on every server.
+    /// A hash of its name and `altered`, which is therefore the same on every server.
     digest: String,
     schema: String,
     name: String,
@@ -80,7 +81,9 @@ impl Event {
             (role, "") => identifier(role)?,
             (user, host) => format!("{}@{}", identifier(user)?, identifier(host)?),
         };
-        let (schema, name) = (identifier(&self.schema)?, identifier(&self.name)?);
+        let schema = identifier(&self.schema)?;
+        let name = identifier(&self.name)?;
+
         let statements = format!(
             "SET character_set_client={}, collation_connection={}, timestamp={};\n\
              ALTER DEFINER={definer} EVENT {schema}.{name} {clause}",
@@ -88,6 +91,7 @@ impl Event {
             quoted(&self.collation),
             self.altered
         );
+
         (statements.is_ascii() || self.charset.starts_with("utf8")).then_some(statements)
     }
 }
@@ -111,7 +115,8 @@ impl Record {
         Self(text.split_whitespace().filter_map(entry).collect())
     }
 
-    /// Whether the event should run, if that is known.
+    /// Whether a primary's event should run. `None` for one that still has its replicated status, unless the record
+    /// shows that it was disabled.
     fn intent(&self, event: &Event) -> Option<bool> {
         match event.status {
             Status::Enabled => Some(true),
@@ -120,7 +125,8 @@ impl Record {
         }
     }
 
-    /// The record of a primary with these events. It `is_final` if they can no longer be changed.
+    /// The new record of a primary with these events. An event that was changed in this second is left out, unless
+    /// `is_final` is set because no further change is possible.
     pub fn renewed(&self, events: &[Event], is_final: bool) -> Self {
         let settled = events.iter().filter(|event| is_final || !event.is_fresh);
         let entries = settled.filter_map(|event| Some((event.digest.clone(), self.intent(event)?)));
@@ -130,11 +136,13 @@ impl Record {
     /// Names the events of a primary that do not run, although nobody is known to have disabled them.
     pub fn problem(&self, events: &[Event]) -> Option<String> {
         let unknown: Vec<_> = events.iter().filter(|event| self.intent(event).is_none()).collect();
-        let name = |event: &&Event| format!("{}.{}", event.schema, event.name);
-        let names: Vec<_> = unknown.iter().take(NAMED).map(name).collect();
-        (!unknown.is_empty()).then(|| {
-            format!("replicated events that do not run: {} ({})", unknown.len(), names.join(", "))
-        })
+        if unknown.is_empty() {
+            return None;
+        }
+
+        let named = unknown.iter().take(NAMED);
+        let names: Vec<_> = named.map(|event| format!("{}.{}", event.schema, event.name)).collect();
+        Some(format!("replicated events that do not run: {} ({})", unknown.len(), names.join(", ")))
     }
 
     /// The clause that gives an event its status on a new primary. A one-time event that is due may have run on the
@@ -156,23 +164,31 @@ impl Record {
         events: &[Event],
         was_primary: bool,
     ) -> Result<(), Error> {
-        let statements = |event: &Event| event.alter(self.change(event, was_primary)?);
-        let all: Vec<_> = events.iter().filter_map(statements).collect();
-        if all.is_empty() {
+        let statements: Vec<_> = events
+            .iter()
+            .filter_map(|event| event.alter(self.change(event, was_primary)?))
+            .collect();
+        if statements.is_empty() {
             return Ok(());
         }
-        read_only::lifted(client, || client.run_each("SET sql_log_bin=0, sql_mode=''", &all))
+
+        read_only::lifted(client, || client.run_each("SET sql_log_bin=0, sql_mode=''", &statements))
     }
 }
 
 impl fmt::Display for Record {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let word = |(digest, is_on): (&String, &bool)| {
-            format!("{digest}:{}", if *is_on { "on" } else { "off" })
-        };
-        let words: Vec<_> = self.0.iter().map(word).collect();
-        // An empty property would count as unset.
-        f.write_str(&if words.is_empty() { "none".to_owned() } else { words.join(" ") })
+        if self.0.is_empty() {
+            // An empty property would count as unset.
+            return f.write_str("none");
+        }
+
+        let mut words = Vec::new();
+        for (digest, &is_on) in &self.0 {
+            let state = if is_on { "on" } else { "off" };
+            words.push(format!("{digest}:{state}"));
+        }
+        f.write_str(&words.join(" "))
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! The commit that waits for space already counts in the server's GTID position, although it is not acknowledged and no
 //! replica can receive it. If its session is ended, also by a shutdown, the transaction is rolled back, but its GTID
-//! stays, and the log keeps a partial event. Only a crash recovery discards both. MySQL counts a transaction at its commit.
+//! stays, and the log keeps a partial event. Only a crash recovery discards both. MySQL counts a transaction at its
+//! commit.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -19,24 +20,33 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub fn last_commit(client: &Client<'_>) -> Result<Option<Position>, Error> {
     let Some(first) = sample(client)? else { return Ok(None) };
     sleep(PAUSE);
-    Ok(sample(client)?.filter(|second| *second == first))
+    let second = sample(client)?;
+
+    Ok(second.filter(|second| *second == first))
 }
 
+/// The position of the last complete commit, if a session waits for space and a later commit has begun.
 fn sample(client: &Client<'_>) -> Result<Option<Position>, Error> {
     // Unlike a query of `information_schema`, this needs no temporary file.
     let is_waiting = |row: &Row| row.get("State").is_some_and(|state| state == WAITING);
     if !client.rows("SHOW PROCESSLIST")?.iter().any(is_waiting) {
         return Ok(None);
     }
+
     // `SHOW MASTER STATUS` would wait for the blocked commit.
     let end = client.pairs("SHOW STATUS LIKE 'binlog_snapshot_%'")?;
+    let Some(file) = end.get("binlog_snapshot_file") else { return Ok(None) };
     let offset = end.get("binlog_snapshot_position").and_then(|text| text.parse::<u64>().ok());
-    let Some((file, offset)) = end.get("binlog_snapshot_file").zip(offset) else { return Ok(None) };
+    let Some(offset) = offset else { return Ok(None) };
+
     let rows = client.rows(&format!(
         "SELECT BINLOG_GTID_POS({}, {offset}) AS committed, @@global.gtid_binlog_pos AS begun",
         quoted(file)
     ))?;
-    let read = |name: &str| Position::read(rows.first()?.get(name)?);
-    let both = read("committed").zip(read("begun"));
-    Ok(both.filter(|(committed, begun)| !committed.holds(begun)).map(|(committed, _)| committed))
+    let position = |column: &str| Position::read(rows.first()?.get(column)?);
+    let Some(committed) = position("committed") else { return Ok(None) };
+    let Some(begun) = position("begun") else { return Ok(None) };
+
+    let has_unfinished_commit = !committed.holds(&begun);
+    Ok(has_unfinished_commit.then_some(committed))
 }

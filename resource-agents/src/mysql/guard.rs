@@ -9,7 +9,8 @@
 
 use std::io;
 use std::os::fd::AsFd as _;
-use std::process::Stdio;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, poll};
@@ -30,7 +31,7 @@ use crate::{attribute, process};
 pub const JOB: &str = "CRM_COMMIT_GUARD";
 /// Milliseconds between two checks of the connection, while the guard stands by.
 const STANDBY_MS: u16 = 5000;
-/// The pause between two checks while it is in charge.
+/// The pause between two checks while the guard is in charge.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Controls the guard of the local instance.
@@ -42,7 +43,7 @@ pub struct Guard<'a> {
 }
 
 impl<'a> Guard<'a> {
-    /// That of the resource which `context` describes.
+    /// The guard of the resource that `context` describes.
     pub fn new(context: &'a Context) -> Self {
         let name = format!("mysql-{}-guard", context.resource());
         Self {
@@ -54,29 +55,32 @@ impl<'a> Guard<'a> {
 
     /// Puts this process in charge, with a guard that takes over when it exits.
     pub fn stand_by(&self) -> Result<(), Failure> {
-        let own = identity::stamp(std::process::id().cast_signed());
-        if self.supervisor.read()? == own && self.launch.is_running()? {
+        let own_stamp = identity::stamp(std::process::id().cast_signed());
+        if self.supervisor.read()? == own_stamp && self.launch.is_running()? {
             return Ok(());
         }
+
         self.stop()?;
-        self.supervisor.write(&own.unwrap_or_default())?;
+        self.supervisor.write(&own_stamp.unwrap_or_default())?;
+        let mut child = self.launch.spawn(&mut self.command())?;
 
-        let log = Resident::new(self.context, AGENT.name).open_log();
-        // The link in /proc ends with this process, but is all that an upgrade leaves of its executable.
-        let installed = std::env::current_exe().ok().filter(|path| path.exists());
-        let program =
-            installed.unwrap_or_else(|| format!("/proc/{}/exe", std::process::id()).into());
-        let mut command = Launch::command(program);
-        command.args(["agent", crate::PROVIDER, AGENT.name, "serve"]).current_dir("/");
-        command.env_clear().envs(self.context.environment()).env(JOB, "1");
-        // It repeats its work, and so needs the timeouts of a recurring action.
-        command.env("OCF_RESKEY_CRM_meta_interval", STANDBY_MS.to_string());
-        command.stdout(Stdio::piped()).stderr(log.map_or_else(|_| Stdio::null(), Stdio::from));
-        let mut child = self.launch.spawn(&mut command)?;
-
-        // The thread keeps the pipe open, whose end tells the guard that this process has exited.
+        // The thread keeps the pipe of the guard's standard output open. When that pipe closes, the guard knows that
+        // this process has exited.
         let waiter = std::thread::Builder::new().spawn(move || child.wait());
         waiter.map(drop).map_err(|error| Failure::new(Code::Error, error))
+    }
+
+    /// The command that runs the guard's process.
+    fn command(&self) -> Command {
+        let log = Resident::new(self.context, AGENT.name).open_log();
+
+        let mut command = Launch::command(own_executable());
+        command.args(["agent", crate::PROVIDER, AGENT.name, "serve"]).current_dir("/");
+        command.env_clear().envs(self.context.environment()).env(JOB, "1");
+        // The guard repeats its work, and so needs the timeouts of a recurring action.
+        command.env("OCF_RESKEY_CRM_meta_interval", STANDBY_MS.to_string());
+        command.stdout(Stdio::piped()).stderr(log.map_or_else(|_| Stdio::null(), Stdio::from));
+        command
     }
 
     /// Puts the guard in charge, because the monitor cannot log in.
@@ -97,22 +101,25 @@ impl<'a> Guard<'a> {
             context: self.context,
             server,
             client: None,
-            is_recorded: false,
+            is_failover_ruled_out: false,
             last_message: String::new(),
         };
+
+        // Stand by until the supervisor hands over or exits.
         while self.supervisor.read()?.is_some() {
-            if let Err(failure) = watch.prepare() {
+            if let Err(failure) = watch.reserve_connection() {
                 watch.log(&failure.reason);
             }
-            if has_starter_exited() {
+            if wait_for_supervisor_exit() {
                 break;
             }
         }
 
+        // Supervise the commits in its place.
         loop {
             match watch.check() {
-                Ok(true) => return Ok(()),
-                Ok(false) => {}
+                Ok(Next::Exit) => return Ok(()),
+                Ok(Next::KeepWatching) => {}
                 Err(failure) => watch.log(&failure.reason),
             }
             if server.process().is_none() {
@@ -123,11 +130,27 @@ impl<'a> Guard<'a> {
     }
 }
 
-/// Waits for that, for at most [`STANDBY_MS`].
-fn has_starter_exited() -> bool {
+/// The installed executable if it exists, and otherwise its link in /proc. That link disappears with this process, but
+/// it is all that an upgrade leaves of the executable.
+fn own_executable() -> PathBuf {
+    match std::env::current_exe() {
+        Ok(installed) if installed.exists() => installed,
+        _ => format!("/proc/{}/exe", std::process::id()).into(),
+    }
+}
+
+/// Waits for at most [`STANDBY_MS`], and returns whether the process that started the guard has exited.
+fn wait_for_supervisor_exit() -> bool {
     let pipe = io::stdout();
     poll(&mut [PollFd::new(pipe.as_fd(), PollFlags::empty())], STANDBY_MS)
         .is_ok_and(|ready| ready > 0)
+}
+
+/// What the guard does after a check.
+enum Next {
+    KeepWatching,
+    /// Commits no longer depend on the guard.
+    Exit,
 }
 
 /// The state of the guard's process.
@@ -137,11 +160,12 @@ struct Watch<'a> {
     /// Connected in advance, because blocked commits soon use up all connections.
     client: Option<Client<'a>>,
     /// Every node that could promote a replica knows that it must not.
-    is_recorded: bool,
+    is_failover_ruled_out: bool,
     last_message: String,
 }
 
 impl Watch<'_> {
+    /// Logs a message, unless it repeats the last one.
     fn log(&mut self, message: &str) {
         if self.last_message != message {
             Resident::new(self.context, AGENT.name).log(&format!("commit guard: {message}"));
@@ -150,55 +174,65 @@ impl Watch<'_> {
     }
 
     /// Keeps a connection, because none may be free when it is needed.
-    fn prepare(&mut self) -> Result<(), Failure> {
-        self.client.take_if(|client| client.rows("DO 1").is_err());
-        if self.client.is_none() {
-            let client = login::client(self.context, self.server)?.connected()?;
-            // The reserved connection must stay free for the monitor and the administrator.
-            let is_reserved = load::reached_limit(&client, &Sessions::list(&client)?)?.is_some();
-            self.client = (!is_reserved).then_some(client);
+    fn reserve_connection(&mut self) -> Result<(), Failure> {
+        if let Some(client) = &self.client {
+            if client.rows("DO 1").is_ok() {
+                return Ok(());
+            }
+            self.client = None;
+        }
+
+        let client = login::client(self.context, self.server)?.connected()?;
+        // The server's extra connection for administrators must stay free for the monitor and the administrator.
+        let is_extra_connection =
+            load::reached_limit(&client, &Sessions::list(&client)?)?.is_some();
+        if !is_extra_connection {
+            self.client = Some(client);
         }
         Ok(())
     }
 
-    /// Returns whether commits no longer depend on the guard.
-    fn check(&mut self) -> Result<bool, Failure> {
-        // This cannot wait for a blocked commit: in maintenance, daemons may be stopped and lost nodes are not fenced.
-        let node = self.context.node();
-        let status = attribute::cluster_status(self.context).ok();
-        let is_held = status
-            .is_some_and(|status| status.is_unmanaged(attribute::current_id(self.context), &node));
-        if is_held && !self.is_recorded {
-            self.is_recorded = self.rule_out_failover().is_ok();
+    /// One check while the guard is in charge. It releases blocked commits once no replica can be promoted.
+    fn check(&mut self) -> Result<Next, Failure> {
+        // In maintenance, daemons may be stopped and unreachable nodes are not fenced. A failover must therefore be
+        // ruled out at once, and not only when a commit blocks.
+        if self.is_unmanaged() && !self.is_failover_ruled_out {
+            self.is_failover_ruled_out = self.rule_out_failover().is_ok();
         }
 
-        self.prepare()?;
-        let temporary = login::client(self.context, self.server)?;
-        let semi_sync = SemiSync::open(self.client.as_ref().unwrap_or(&temporary))?;
+        self.reserve_connection()?;
+        let fallback_client = login::client(self.context, self.server)?;
+        let semi_sync = SemiSync::open(self.client.as_ref().unwrap_or(&fallback_client))?;
         let limit = self.context.time("semi_sync_timeout");
-        if self.is_recorded {
+
+        if self.is_failover_ruled_out {
             semi_sync.limit_wait(limit)?;
             self.log("the primary is not monitored: commits wait for semi_sync_timeout at most, and no replica can be promoted");
-            return Ok(true);
+            return Ok(Next::Exit);
         }
 
         if semi_sync.was_waiting {
             if semi_sync.watch(limit)? == Acknowledgements::Timely {
-                return Ok(false);
+                return Ok(Next::KeepWatching);
             }
-            if let Err(failure) = self.rule_out_failover() {
-                return Err(Failure::new(
-                    failure.code,
-                    format!(
-                        "commits are blocked, because a replica may be promoted: {}",
-                        failure.reason
-                    ),
-                ));
+            if let Err(Failure { code, reason }) = self.rule_out_failover() {
+                let reason =
+                    format!("commits are blocked, because a replica may be promoted: {reason}");
+                return Err(Failure::new(code, reason));
             }
             semi_sync.suspend()?;
             self.log("no replica acknowledges commits: semi-synchronous replication is suspended");
         }
-        self.rule_out_failover().map(|()| true)
+
+        self.rule_out_failover()?;
+        Ok(Next::Exit)
+    }
+
+    /// Whether the cluster is known not to manage this instance, as in maintenance.
+    fn is_unmanaged(&self) -> bool {
+        let node = self.context.node();
+        let Ok(status) = attribute::cluster_status(self.context) else { return false };
+        status.is_unmanaged(attribute::current_id(self.context), &node)
     }
 
     /// Records that no replica may be promoted, and fails unless all nodes that could do that know it.

@@ -7,6 +7,13 @@ use std::time::Duration;
 
 /// `CLIENT_LONG_PASSWORD`, `CLIENT_PROTOCOL_41`, `CLIENT_SECURE_CONNECTION` and `CLIENT_PLUGIN_AUTH`.
 const CAPABILITIES: u32 = 0x0008_8201;
+/// The largest packet that this client claims to accept.
+const MAX_PACKET: u32 = 1 << 24;
+/// The unused bytes in the response to the greeting.
+const RESERVED: [u8; 23] = [0; 23];
+/// An account has only a few authentication methods, each of which may need an answer.
+const MAX_AUTH_ROUNDS: usize = 4;
+/// The number of the character set.
 const UTF8: u8 = 33;
 const COM_QUIT: u8 = 1;
 /// The first bytes of the server's packets.
@@ -21,10 +28,11 @@ pub struct Greeted {
     pub refusal: Option<u32>,
 }
 
-/// Reads a packet, and returns its sequence number and body.
+/// Reads a packet, and returns its sequence number and body. The header has three bytes of length, then that number.
 fn receive(stream: &mut UnixStream) -> io::Result<(u8, Vec<u8>)> {
     let mut header = [0; 4];
     stream.read_exact(&mut header)?;
+
     let mut body = Vec::new();
     let length = u32::from_le_bytes([header[0], header[1], header[2], 0]);
     stream.take(length.into()).read_to_end(&mut body)?;
@@ -42,7 +50,8 @@ impl Greeted {
         let mut stream = UnixStream::connect(socket)?;
         stream.set_read_timeout(Some(limit))?;
 
-        let refusal = match receive(&mut stream)?.1[..] {
+        let (_, greeting) = receive(&mut stream)?;
+        let refusal = match greeting[..] {
             [] => return Err(io::ErrorKind::UnexpectedEof.into()),
             [ERROR, low, high, ..] => Some(u16::from_le_bytes([low, high]).into()),
             _ => None,
@@ -54,15 +63,15 @@ impl Greeted {
     pub fn log_in(mut self, user: &str) -> io::Result<()> {
         let response = [
             &CAPABILITIES.to_le_bytes()[..],
-            &(1_u32 << 24).to_le_bytes(),
+            &MAX_PACKET.to_le_bytes(),
             &[UTF8],
-            &[0; 23],
+            &RESERVED,
             user.as_bytes(),
             b"\0\0mysql_native_password\0",
         ];
         send(&mut self.stream, 1, &response.concat())?;
-        // An account has only a few authentication methods.
-        for _ in 0..4 {
+
+        for _ in 0..MAX_AUTH_ROUNDS {
             let (sequence, body) = receive(&mut self.stream)?;
             match body.first() {
                 Some(&OK) => return send(&mut self.stream, 0, &[COM_QUIT]),

@@ -1,4 +1,4 @@
-//! Tells the resource's server from another one with the same PID file and socket, such as the distribution's.
+//! Distinguishes the resource's server from another one with the same PID file and socket, such as the distribution's.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -22,8 +22,8 @@ pub fn is_started_by_agent(pid: i32, pid_file: &Path) -> bool {
 
 /// The data directory of a server, if it is known not to be `data`.
 ///
-/// A server's working directory is its data directory. Inodes are compared, because the paths are equal if a file system
-/// was mounted over the directory after the server had started.
+/// A server's working directory is its data directory. Inodes are compared, because the paths are equal if a file
+/// system was mounted over the directory after the server had started.
 pub fn other_directory(pid: i32, data: &Path) -> Option<PathBuf> {
     let link = format!("/proc/{pid}/cwd");
     let used = fs::metadata(&link).ok()?;
@@ -31,12 +31,15 @@ pub fn other_directory(pid: i32, data: &Path) -> Option<PathBuf> {
         Ok(wanted) => (wanted.dev(), wanted.ino()) != (used.dev(), used.ino()),
         Err(error) => error.kind() == ErrorKind::NotFound,
     };
-    fs::read_link(link).ok().filter(|_| differs)
+
+    let path = fs::read_link(link).ok()?;
+    differs.then_some(path)
 }
 
-/// Identifies a process, even if its PID is reused.
+/// The PID and start time of a running process, which identify it even if its PID is reused.
 pub fn stamp(pid: i32) -> Option<String> {
-    Some(format!("{pid} {}", process::stat(pid).filter(|stat| stat.runs)?.started))
+    let stat = process::stat(pid).filter(|stat| stat.runs)?;
+    Some(format!("{pid} {}", stat.started))
 }
 
 /// The process with this [`stamp`], if it still runs.

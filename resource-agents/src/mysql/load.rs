@@ -5,14 +5,14 @@ use crm_scalar::condition::{Condition, Severity};
 use super::client::{Client, Error};
 use super::sessions::{Blockage, Lock, Sessions};
 
-/// What a server is to its clients.
+/// A server's role, which decides how severe a condition is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
     /// It is not replicated.
     Single,
     /// It accepts the writes of a replicated database.
     Primary,
-    /// The service does not depend on it.
+    /// It is a replica, on which the service does not depend.
     Replica,
 }
 
@@ -24,10 +24,16 @@ pub fn conditions(client: &Client<'_>, duty: Duty) -> Result<Vec<Condition>, Err
         sessions = sessions.with_row_locks(client);
     }
 
-    let full = reached_limit(client, &sessions)?
-        .map(|limit| exhausted(duty, &format!("max_connections={limit}")));
-    let blockage = sessions.blocking_clients().filter(|_| duty != Duty::Replica);
-    Ok(full.into_iter().chain(blockage.as_ref().map(blocked)).collect())
+    let mut conditions = Vec::new();
+    if let Some(limit) = reached_limit(client, &sessions)? {
+        conditions.push(exhausted(duty, &format!("max_connections={limit}")));
+    }
+    if duty != Duty::Replica
+        && let Some(blockage) = sessions.blocking_clients()
+    {
+        conditions.push(blocked(&blockage));
+    }
+    Ok(conditions)
 }
 
 /// The value of `max_connections`, if this client has got the connection that is reserved for administrators.
@@ -71,7 +77,7 @@ pub fn lock_wait(severity: Severity, text: String) -> Condition {
     Condition::new(severity, "lock-wait", text, advice)
 }
 
-/// The notice for a replica that still receives everything, and may be promoted.
+/// The notice for a replica whose applier waits for a lock. It still receives everything, and may be promoted.
 pub fn replica_paused(blockage: &Blockage) -> Condition {
     Condition::new(
         Severity::Notice,

@@ -1,7 +1,7 @@
 //! The nodes whose data is older than a [reset of the primary's binary log](super::binary_log).
 //!
-//! They are listed in a cluster property, so that a replica learns of the reset although it was stopped at that time, and
-//! although the primary has failed since.
+//! They are listed in a cluster property, so that a replica learns of the reset although it was stopped at that time,
+//! and although the primary has failed since.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ fn entries(context: &Context) -> Result<BTreeSet<String>, Failure> {
     Ok(text.split_whitespace().map(str::to_owned).collect())
 }
 
-/// Lists every node but this one, whose log is now the only valid one.
+/// Lists every other node, because this node's binary log has become the only valid one.
 pub fn list_other_nodes(context: &Context) -> Result<(), Failure> {
     let own = context.node();
     let status = attribute::cluster_status(context)?;

@@ -12,20 +12,23 @@ use crate::declare::{Context, Failure};
 /// password, and lets a server start that was offline then.
 pub fn client<'a>(context: &Context, server: &'a Server<'_>) -> Result<Client<'a>, Failure> {
     let mut client = server.client("replication_user", "replication_passwd")?;
-    let root =
-        Substitute { client: server.client("test_user", "test_passwd")?, refusal: OnceLock::new() };
+    let test_client = server.client("test_user", "test_passwd")?;
+
     // Another test user would lack the privileges.
-    client.substitute = (context.text("test_user") == Some("root")).then(|| root.into());
+    if context.text("test_user") == Some("root") {
+        client.substitute =
+            Some(Box::new(Substitute { client: test_client, refusal: OnceLock::new() }));
+    }
     Ok(client)
 }
 
-/// The condition for such a client, if root has taken over.
+/// The condition for a [`client`] whose login was refused, so that root has taken over.
 pub fn substituted(client: &Client<'_>) -> Option<Condition> {
     let refusal = client.substitute.as_ref()?.refusal.get()?;
     Some(refused("replication", "the agent logs in as root", refusal))
 }
 
-/// The condition for the account in the parameters `ACCOUNT_user` and `ACCOUNT_passwd`.
+/// The condition for a refused login of the account in the parameters `ACCOUNT_user` and `ACCOUNT_passwd`.
 pub fn refused(account: &str, effect: &str, error: &Error) -> Condition {
     Condition::new(
         Severity::Warning,

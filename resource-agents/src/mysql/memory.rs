@@ -21,42 +21,81 @@ pub enum Role {
     Replica,
 }
 
+/// A MEMORY table.
+struct Table {
+    database: String,
+    name: String,
+}
+
+impl Table {
+    /// Parses a row of [`LIST`].
+    fn from_row(row: &Row) -> Option<Self> {
+        Some(Self { database: unhex(row.get("db")?)?, name: unhex(row.get("name")?)? })
+    }
+
+    /// The name for a statement, if it can be quoted safely.
+    fn identifier(&self) -> Option<String> {
+        Some(format!("{}.{}", identifier(&self.database)?, identifier(&self.name)?))
+    }
+
+    /// Whether the result of `SHOW OPEN TABLES` lists this table.
+    fn is_among(&self, open_tables: &[Row]) -> bool {
+        open_tables.iter().any(|row| {
+            row.get("Database") == Some(&self.database) && row.get("Table") == Some(&self.name)
+        })
+    }
+}
+
 /// Uses each table that has not been used since the start, and warns that such tables exist.
 pub fn first_use(database: &Database<'_>, role: Role, limit: Duration) -> Result<(), Error> {
-    let client = &database.client;
-    // MariaDB reads the definition of every table for this.
-    let bound = format!("SET STATEMENT max_statement_time={} FOR ", limit.as_secs().max(1));
-    let rows =
-        client.rows(&format!("{}{LIST}", if database.is_mariadb() { &bound } else { "" }))?;
-    let table = |row: &Row| Some((unhex(row.get("db")?)?, unhex(row.get("name")?)?));
-    let tables: Vec<_> = rows.iter().filter_map(table).collect();
+    let tables = list(database, limit)?;
     if tables.is_empty() {
         return Ok(());
     }
-    let names: Vec<_> =
-        tables.iter().take(NAMED).map(|(db, name)| format!("{db}.{name}")).collect();
+    warn_of(&tables);
+
+    let client = &database.client;
+    let setup = format!("SET NAMES utf8mb4, sql_log_bin={}", u8::from(role == Role::Primary));
+
+    // MySQL logs the first opening in spite of `sql_log_bin`, but not that of a table that it has created anew.
+    if role == Role::Replica && !database.is_mariadb() {
+        // A table that is open has been used already, and an init file may have filled it.
+        let open_tables = client.rows("SHOW OPEN TABLES")?;
+        let unused = tables.iter().filter(|table| !table.is_among(&open_tables));
+        let truncations: Vec<_> = unused
+            .filter_map(Table::identifier)
+            .map(|table| format!("TRUNCATE TABLE {table}"))
+            .collect();
+        return read_only::lifted(client, || client.run_each(&setup, &truncations));
+    }
+
+    let reads: Vec<_> = tables
+        .iter()
+        .filter_map(Table::identifier)
+        .map(|table| format!("DO (SELECT 1 FROM {table} LIMIT 1)"))
+        .collect();
+    client.run_each(&setup, &reads)
+}
+
+fn list(database: &Database<'_>, limit: Duration) -> Result<Vec<Table>, Error> {
+    // MariaDB reads the definition of every table for this query, so it needs a time limit.
+    let query = if database.is_mariadb() {
+        format!("SET STATEMENT max_statement_time={} FOR {LIST}", limit.as_secs().max(1))
+    } else {
+        LIST.to_owned()
+    };
+
+    Ok(database.client.rows(&query)?.iter().filter_map(Table::from_row).collect())
+}
+
+fn warn_of(tables: &[Table]) {
+    let named = tables.iter().take(NAMED);
+    let names: Vec<_> = named.map(|table| format!("{}.{}", table.database, table.name)).collect();
+
     crate::warn(&format!(
         "MEMORY tables that the restart has emptied: {} ({}). They can stop replication or make a \
          replica diverge; convert them to InnoDB",
         tables.len(),
         names.join(", ")
     ));
-    // MySQL logs the first opening in spite of `sql_log_bin`, but not that of a table that it has created anew.
-    let recreates = role == Role::Replica && !database.is_mariadb();
-    // An init file may have filled some.
-    let open = if recreates { client.rows("SHOW OPEN TABLES")? } else { Vec::new() };
-    let is_unused = |(db, name): &&(String, String)| {
-        !open.iter().any(|row| row.get("Database") == Some(db) && row.get("Table") == Some(name))
-    };
-    let statement = |(db, name): &(String, String)| {
-        let table = format!("{}.{}", identifier(db)?, identifier(name)?);
-        Some(match recreates {
-            true => format!("TRUNCATE TABLE {table}"),
-            false => format!("DO (SELECT 1 FROM {table} LIMIT 1)"),
-        })
-    };
-    let statements: Vec<_> = tables.iter().filter(is_unused).filter_map(statement).collect();
-    let session = format!("SET NAMES utf8mb4, sql_log_bin={}", u8::from(role == Role::Primary));
-    let run = || client.run_each(&session, &statements);
-    if recreates { read_only::lifted(client, run) } else { run() }
 }

@@ -1,4 +1,14 @@
 //! `mysql`: MariaDB or MySQL, as a single server or replicated with GTIDs.
+//!
+//! This file declares the agent and dispatches its actions. A *replicated* server is an instance of a promotable
+//! clone: the promoted instance is the *primary*, and the others are read-only *replicas*. Start reading here:
+//!
+//! - [`server`] starts, finds and stops the server process.
+//! - [`monitor`] checks a server in any role.
+//! - [`replication`] promotes, demotes, and attaches replicas to the primary.
+//! - [`eligibility`] decides whether a replica may be promoted.
+//! - [`reseed`] replaces a replica's data with a copy of the primary's.
+//! - [`client`] and [`database`] run the SQL.
 
 use std::time::{Duration, Instant};
 
@@ -52,28 +62,7 @@ use replication::Replication;
 use reseed::Reseed;
 use server::Server;
 
-const fn text(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
-    Parameter { name, short, long, ..Parameter::OPTIONAL }
-}
-
-const fn password(name: &'static str, short: &'static str) -> Parameter {
-    Parameter {
-        kind: Kind::Password,
-        reloadable: true,
-        ..text(name, short, "Can be stored as a cluster secret. A change needs no restart.")
-    }
-}
-
-const fn with(
-    name: &'static str,
-    default: &'static str,
-    short: &'static str,
-    long: &'static str,
-) -> Parameter {
-    Parameter { default: Some(default), ..text(name, short, long) }
-}
-
-/// Options of a replicated server. It neither accepts writes nor replicates until the cluster has decided its
+/// The options of a replicated server. It neither accepts writes nor replicates until the cluster has decided its
 /// role. After a power loss its binary log must hold everything that replicas received from it: a server skips its
 /// own transactions when it replicates, so it would never get them back.
 const REPLICATED: &[&str] = &[
@@ -85,11 +74,36 @@ const REPLICATED: &[&str] = &[
     "--innodb-flush-log-at-trx-commit=1",
 ];
 
-const fn switch(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
-    Parameter { kind: Kind::Boolean, ..with(name, "false", short, long) }
+/// An optional text parameter without a default.
+const fn text(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
+    Parameter { name, short, long, ..Parameter::OPTIONAL }
 }
 
-/// The declaration.
+/// A password parameter, which can change without a restart.
+const fn password(name: &'static str, short: &'static str) -> Parameter {
+    Parameter {
+        kind: Kind::Password,
+        reloadable: true,
+        ..text(name, short, "Can be stored as a cluster secret. A change needs no restart.")
+    }
+}
+
+/// A text parameter with a default.
+const fn with_default(
+    name: &'static str,
+    default: &'static str,
+    short: &'static str,
+    long: &'static str,
+) -> Parameter {
+    Parameter { default: Some(default), ..text(name, short, long) }
+}
+
+/// A boolean parameter that is off by default.
+const fn switch(name: &'static str, short: &'static str, long: &'static str) -> Parameter {
+    Parameter { kind: Kind::Boolean, ..with_default(name, "false", short, long) }
+}
+
+/// The agent's parameters and actions, from which its metadata is generated.
 pub const AGENT: Agent = Agent {
     name: "mysql",
     stands_in_for: &["heartbeat"],
@@ -104,7 +118,7 @@ pub const AGENT: Agent = Agent {
             "Server program",
             "Default: the first of mariadbd, mysqld and mysqld_safe that is installed.",
         ),
-        with(
+        with_default(
             "client_binary",
             "mysql",
             "Client program",
@@ -115,34 +129,39 @@ pub const AGENT: Agent = Agent {
             "Configuration file",
             "Passed as --defaults-file. Default: the first of /etc/mysql/my.cnf and /etc/my.cnf that exists.",
         ),
-        with("datadir", "/var/lib/mysql", "Data directory", "It must exist."),
-        with("user", "mysql", "System user", "The server runs as this user."),
-        with("group", "mysql", "System group", "The group of the log and of created directories."),
-        with(
+        with_default("datadir", "/var/lib/mysql", "Data directory", "It must exist."),
+        with_default("user", "mysql", "System user", "The server runs as this user."),
+        with_default(
+            "group",
+            "mysql",
+            "System group",
+            "The group of the log and of created directories.",
+        ),
+        with_default(
             "log",
             "/var/log/mysql/error.log",
             "Error log",
             "A failed start reports its first and last error.",
         ),
-        with(
+        with_default(
             "pid",
             "/var/run/mysqld/mysqld.pid",
             "PID file",
             "Each server on a node needs its own.",
         ),
-        with(
+        with_default(
             "socket",
             "/var/run/mysqld/mysqld.sock",
             "Unix socket",
             "The agent connects through it.",
         ),
-        with(
+        with_default(
             "test_table",
             "mysql.user",
             "Table for check level 10",
             "The monitor counts its rows.",
         ),
-        with(
+        with_default(
             "test_user",
             "root",
             "Database user for monitors",
@@ -169,7 +188,7 @@ pub const AGENT: Agent = Agent {
                  timeout can then be long enough for any crash recovery. Default: only that timeout applies.",
             )
         },
-        with(
+        with_default(
             "replication_user",
             "root",
             "Database user for replication",
@@ -179,7 +198,7 @@ pub const AGENT: Agent = Agent {
         password("replication_passwd", "Password of replication_user"),
         Parameter {
             kind: Kind::Integer(1, 65_535),
-            ..with(
+            ..with_default(
                 "replication_port",
                 "3306",
                 "Replication port",
@@ -200,7 +219,7 @@ pub const AGENT: Agent = Agent {
         text("replication_master_ssl_key", "Client key", "The file with this node's private key."),
         Parameter {
             kind: Kind::Integer(0, u32::MAX as i64),
-            ..with(
+            ..with_default(
                 "max_slave_lag",
                 "3600",
                 "Maximum replication lag in seconds",
@@ -222,7 +241,7 @@ pub const AGENT: Agent = Agent {
         ),
         Parameter {
             kind: Kind::Time,
-            ..with(
+            ..with_default(
                 "semi_sync_timeout",
                 "5s",
                 "Timeout for a replica's acknowledgement",
@@ -242,14 +261,14 @@ pub const AGENT: Agent = Agent {
         Parameter {
             kind: Kind::Integer(1, 65_535),
             reloadable: true,
-            ..with(
+            ..with_default(
                 "reseed_port",
                 "4444",
                 "Port for reseeding",
                 "A MariaDB replica listens on it until the primary connects to send the copy.",
             )
         },
-        with(
+        with_default(
             "reader_attribute",
             "readable",
             "Node attribute for readers",
@@ -272,17 +291,21 @@ pub const AGENT: Agent = Agent {
 
 fn run(context: &Context, action: &str) -> Outcome {
     let server = Server::new(context);
-    let is_recurring = action == "monitor" && !context.is_probe();
-    if context.is_promotable() && (is_recurring || matches!(action, "start" | "demote")) {
+
+    let is_recurring_monitor = action == "monitor" && !context.is_probe();
+    if context.is_promotable() && (is_recurring_monitor || matches!(action, "start" | "demote")) {
         content::publish(context, server.data());
     }
 
-    let done = match action {
+    let result = match action {
         "monitor" => return monitor::run(context, &server),
         "start" => start(context, &server),
         "stop" => stop(context, &server),
-        "promote" => running(context, &server).and_then(|instance| instance.promote()),
-        "demote" => running(context, &server).and_then(|instance| instance.demote(&server)),
+        "promote" => prepare_role_change(context, &server).and_then(|instance| instance.promote()),
+        "demote" => {
+            prepare_role_change(context, &server).and_then(|instance| instance.demote(&server))
+        }
+        // The agent's background processes: the commit guard, and the worker of a reseed.
         "serve" if context.variable(guard::JOB).is_some() => Guard::new(context).serve(&server),
         "serve" => Reseed { context, server: &server }.serve(),
         "notify" => notify(context, &server),
@@ -290,18 +313,25 @@ fn run(context: &Context, action: &str) -> Outcome {
         "reload-agent" => Ok(()),
         _ => server.validate().map(drop),
     };
-    // Only a monitor can be degraded.
-    done.map(|()| Code::Ok).map_err(|failure| match failure.code {
-        Code::Degraded => Failure { code: Code::Error, ..failure },
-        _ => failure,
-    })
+
+    match result {
+        Ok(()) => Ok(Code::Ok),
+        // Only a monitor can be degraded.
+        Err(Failure { code: Code::Degraded, reason }) => Err(Failure { code: Code::Error, reason }),
+        Err(failure) => Err(failure),
+    }
 }
 
-/// The instance, for a change of its role.
-fn running<'a>(context: &'a Context, server: &'a Server<'_>) -> Result<Replication<'a>, Failure> {
+/// Ends the agent's background processes and connects to the running server, for a promotion or a demotion.
+fn prepare_role_change<'a>(
+    context: &'a Context,
+    server: &'a Server<'_>,
+) -> Result<Replication<'a>, Failure> {
     let reseed = Reseed { context, server };
     Guard::new(context).stop()?;
-    reseed.cancel().and_then(|()| reseed.require_settled())?;
+    reseed.cancel()?;
+    reseed.require_settled()?;
+
     if server.process().is_none() {
         return Err(Failure::new(Code::NotRunning, "the server is not running"));
     }
@@ -316,41 +346,62 @@ fn start(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     if reseed.replaces_start()? {
         return Ok(());
     }
+
     let was_running = server.process().is_some();
     reseed.start_with(|| start_replicated(context, server))?;
+
     let replication = Replication::new(context, server)?;
     if !was_running {
         replication.require_read_only()?;
     }
-    let stays = |node: &&str| !context.nodes("demote").any(|demoted| demoted == *node);
-    match context.other_nodes("master").find(stays) {
+
+    match remaining_primary(context) {
         Some(primary) => replication.follow(primary),
         None => replication.announce(),
     }
 }
 
-/// Starts the server, with [truncation] if that is safe.
+/// The other node whose instance is promoted, and is not demoted in this transition.
+fn remaining_primary(context: &Context) -> Option<&str> {
+    let is_demoted = |node: &str| context.nodes("demote").any(|demoted| demoted == node);
+    context.other_nodes("master").find(|node| !is_demoted(node))
+}
+
+/// Starts a replicated server, with [truncation] of its binary log if that is safe.
 fn start_replicated(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
-    let primary = context.is_true("semi_sync").then(|| record::read(context).ok()?).flatten();
-    let successor = primary.as_ref().and_then(|it| truncation::successor(&context.node(), it));
-    // Only a running server that still has its transactions has a score.
-    if successor.is_some_and(|node| attribute::promotion_of(context, node).is_some())
-        && truncation::is_supported(&server.program()?, &server.options()?)
-    {
-        match server.start(&[REPLICATED, &truncation::OPTIONS].concat()) {
-            // The server exits if it would have to cut a statement that cannot be rolled back.
-            Err(failure) if server.processes()?.is_empty() => {
-                crate::warn(&format!("starting again without truncation: {}", failure.reason));
-            }
-            result => return result,
+    let may_truncate = has_running_successor(context)
+        && truncation::is_supported(&server.program()?, &server.options()?);
+
+    if may_truncate {
+        let Err(failure) = server.start(&[REPLICATED, &truncation::OPTIONS].concat()) else {
+            return Ok(());
+        };
+        // The server exits if it would have to cut a statement that cannot be rolled back.
+        let has_exited = server.processes()?.is_empty();
+        if !has_exited {
+            return Err(failure);
         }
+        crate::warn(&format!("starting again without truncation: {}", failure.reason));
     }
     server.start(REPLICATED)
 }
 
+/// Whether a running server has every transaction that this one acknowledged as a semi-synchronous primary.
+fn has_running_successor(context: &Context) -> bool {
+    if !context.is_true("semi_sync") {
+        return false;
+    }
+    let Ok(Some(primary)) = record::read(context) else { return false };
+    let Some(successor) = truncation::successor(&context.node(), &primary) else { return false };
+
+    // Only a running server that still has its transactions has a promotion score.
+    attribute::promotion_of(context, successor).is_some()
+}
+
 fn stop(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     Reseed { context, server }.cancel()?;
-    warn_unless("stop", Guard::new(context).stop());
+    warn_on_failure("stop", Guard::new(context).stop());
+
     if context.is_promotable() {
         attribute::promotion(context, None);
         set_readable(context, false);
@@ -358,71 +409,91 @@ fn stop(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     server.stop()
 }
 
+/// Reacts to a notification, which the cluster sends before (`pre`) and after (`post`) each action on the clone.
+fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
+    let phase = context.meta("notify_type").unwrap_or_default();
+    let operation = context.meta("notify_operation").unwrap_or_default();
+
+    let is_relevant = match (phase, operation) {
+        ("post", _) | ("pre", "promote") => true,
+        // If this server is a primary too, its score decides which of the two is demoted.
+        ("pre", "demote") => context.other_nodes("demote").next().is_some(),
+        _ => false,
+    };
+    let reseed = Reseed { context, server };
+    if server.process().is_none() || !is_relevant || reseed.owns_server() {
+        return Ok(());
+    }
+    reseed.require_settled()?;
+
+    let replication = Replication::new(context, server)?;
+    if (phase, operation) == ("post", "promote")
+        && let Some(new_primary) = context.other_nodes("promote").next()
+    {
+        return replication.follow(new_primary);
+    }
+
+    if replication.is_primary() {
+        match (phase, operation) {
+            ("post", "promote" | "start") if has_replica(context) => replication.expect_replica(),
+            _ => replication.announce(),
+        }
+    } else {
+        match (phase, operation) {
+            ("pre", "promote") => replication.prepare_promotion(),
+            ("pre", "demote") => Ok(()),
+            ("post", "demote") => replication.drain(),
+            _ => replication.announce(),
+        }
+    }
+}
+
+/// Whether another instance runs after this transition. A published position does not show that, because it outlasts
+/// its server.
+fn has_replica(context: &Context) -> bool {
+    let keeps_running = |node: &str| context.nodes("stop").all(|stopped| stopped != node);
+    let mut running = context.other_nodes("slave").chain(context.other_nodes("master"));
+
+    running.any(keeps_running) || context.other_nodes("start").next().is_some()
+}
+
+/// Sets the node attribute by which the administrator places a read-only address.
 fn set_readable(context: &Context, readable: bool) {
     let name = context.text("reader_attribute").unwrap_or("readable");
     attribute::set(context, name, if readable { "1" } else { "0" });
 }
 
-/// Sleeps between two checks of a wait. Most waits are short, and a long one must not load the server.
+/// Sleeps between two polls of a wait that started at `begin`. The pauses grow with the wait: most waits are short, and
+/// a long one must not load the server.
 fn pause(begin: Instant) {
-    let (least, most) = (Duration::from_millis(10), Duration::from_millis(250));
-    std::thread::sleep((begin.elapsed() / 8).clamp(least, most));
+    const SHORTEST: Duration = Duration::from_millis(10);
+    const LONGEST: Duration = Duration::from_millis(250);
+
+    std::thread::sleep((begin.elapsed() / 8).clamp(SHORTEST, LONGEST));
 }
 
-/// The progress of work that has not ended.
+/// The progress of unfinished work, which is at most 99 %. `None` if `total` is 0.
 fn percent(done: u64, total: u64) -> Option<u8> {
-    u8::try_from(done.saturating_mul(100).checked_div(total)?.min(99)).ok()
+    let percent = done.saturating_mul(100).checked_div(total)?;
+    u8::try_from(percent.min(99)).ok()
 }
 
 /// Logs a failure that must not fail the action.
-fn warn_unless<T>(what: &str, result: Result<T, Failure>) {
+fn warn_on_failure<T>(prefix: &str, result: Result<T, Failure>) {
     if let Err(failure) = result {
-        crate::warn(&format!("{what}: {}", failure.reason));
+        crate::warn(&format!("{prefix}: {}", failure.reason));
     }
 }
 
+/// A condition with the severity of a warning.
 fn warning(code: &str, text: String, advice: impl Into<String>) -> Condition {
     Condition::new(Severity::Warning, code, text, advice)
 }
 
+/// The condition of a replica that is catching up or being reseeded. `progress` is in percent.
 fn resync(text: String, progress: Option<u8>) -> Condition {
     let advice = "keep the primary running until this has ended";
     Condition { progress, ..Condition::new(Severity::Warning, RESYNC, text, advice) }
-}
-
-/// Whether another instance runs after the transition. A published position does not show that: it outlasts its server.
-fn has_replica(context: &Context) -> bool {
-    let stays = |node: &str| context.nodes("stop").all(|stopped| stopped != node);
-    let mut running = context.other_nodes("slave").chain(context.other_nodes("master"));
-
-    running.any(stays) || context.other_nodes("start").next().is_some()
-}
-
-fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
-    let word = |name| context.meta(name).unwrap_or_default();
-    let moment = (word("notify_type"), word("notify_operation"));
-    // If this server is a primary too, its score decides which of the two is demoted.
-    let is_other_demoted =
-        moment == ("pre", "demote") && context.other_nodes("demote").next().is_some();
-    let matters = is_other_demoted || matches!(moment, ("post", _) | ("pre", "promote"));
-    let reseed = Reseed { context, server };
-    if server.process().is_none() || !matters || reseed.owns_server() {
-        return Ok(());
-    }
-    reseed.require_settled()?;
-    let replication = Replication::new(context, server)?;
-    if let (("post", "promote"), Some(primary)) = (moment, context.other_nodes("promote").next()) {
-        return replication.follow(primary);
-    }
-    match (moment, replication.is_primary()) {
-        (("post", "promote" | "start"), true) if has_replica(context) => {
-            replication.expect_replica()
-        }
-        (("pre", "promote"), false) => replication.prepare_promotion(),
-        (("pre", "demote"), false) => Ok(()),
-        (("post", "demote"), false) => replication.drain(),
-        _ => replication.announce(),
-    }
 }
 
 #[cfg(test)]

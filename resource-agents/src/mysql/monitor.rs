@@ -1,9 +1,15 @@
-//! The monitor: what is a failure, and what is only a condition.
+//! The monitor action.
+//!
+//! The monitor distinguishes failures from conditions. A *failure* makes the cluster recover the resource. A
+//! *condition* is something that a restart would not repair, such as a refused login or a lagging replica: it is
+//! reported to the administrator, and the monitor succeeds. If the executor does not support conditions, the more
+//! important ones give a degraded result instead, and the others are dropped.
 
 use crm_scalar::condition::{Condition, REPLICATION_FILTERED, SUPPORTED, Severity};
 
 use super::client::{Client, Error};
 use super::database::Database;
+use super::defect::Defect;
 use super::eligibility::{Remedy, Verdict};
 use super::guard::Guard;
 use super::load::{self, Duty};
@@ -12,117 +18,175 @@ use super::replication::Replication;
 use super::reseed::Reseed;
 use super::server::Server;
 use super::timeouts::{HUNG, noting_hang};
-use super::{errant, login, resync, set_readable, space, warn_unless, warning};
+use super::{errant, login, percent, resync, set_readable, space, warn_on_failure, warning};
 use crate::attribute;
 use crate::declare::{Code, Context, Failure, Outcome};
 
 const NOT_PROMOTABLE: &str = "replica-not-promotable";
 
-/// One run.
+/// One run of the monitor.
 struct Monitor<'a> {
     context: &'a Context,
     server: &'a Server<'a>,
     reseed: Reseed<'a>,
+    /// The conditions that the checks have found so far.
     conditions: Vec<Condition>,
 }
 
-/// The action.
+/// Runs the monitor action.
 pub fn run(context: &Context, server: &Server<'_>) -> Outcome {
     let reseed = Reseed { context, server };
     let mut monitor = Monitor { context, server, reseed, conditions: Vec::new() };
-    let code = match (!reseed.owns_server()).then(|| monitor.check()) {
-        // A reseed may also have stopped the server during the check.
-        Some(outcome) if !reseed.owns_server() => outcome?,
-        _ => {
-            reseed.withdraw();
-            let ending = || resync("this replica is being reseeded".into(), None);
-            monitor.conditions = vec![reseed.progress().unwrap_or_else(ending)];
-            Code::Ok
-        }
-    };
-    monitor.report(code)
+
+    if reseed.owns_server() {
+        return monitor.report_reseed();
+    }
+    let outcome = monitor.check();
+    // A reseed may have stopped the server during the check, which makes the outcome meaningless.
+    if reseed.owns_server() {
+        return monitor.report_reseed();
+    }
+    monitor.report(outcome?)
 }
 
+// Collecting and reporting conditions.
 impl Monitor<'_> {
-    fn check(&mut self) -> Outcome {
-        let Some(pid) = self.server.process() else { return self.absent() };
-        let data = self.server.data();
-        self.server.adopt();
-
-        let limit = self.server.timeouts().greeting;
-        let outcome = noting_hang(&self.server.note(HUNG), limit, || self.running());
-        let code = outcome.map_err(|failure| space::explain(data, failure))?;
-        self.inform(self.server.displaced(pid).map(|text| {
-            let advice = "save what was written since, check the mounts, and restart the resource";
-            Condition::new(Severity::Critical, "wrong-data-directory", text, advice)
-        }));
-        self.inform(space::condition(data));
-        crate::watch::process(pid);
-        Ok(code)
+    fn supports_conditions(&self) -> bool {
+        self.context.variable(SUPPORTED).is_some()
     }
 
-    /// Adds a condition that is no reason for a degraded result, unless one with its code is there.
-    fn inform(&mut self, condition: Option<Condition>) {
-        let is_new = |new: &Condition| self.conditions.iter().all(|known| known.code != new.code);
-        let condition = condition.filter(is_new);
-        self.conditions.extend(condition.filter(|_| self.context.variable(SUPPORTED).is_some()));
+    /// Adds a condition that gives a degraded result if the executor does not support conditions.
+    fn degrade(&mut self, condition: Condition) {
+        self.conditions.push(condition);
     }
 
-    /// Where conditions reach nobody, the monitor is degraded instead.
+    /// Adds a condition that never gives a degraded result, unless one with the same code has been added.
+    fn inform(&mut self, condition: Condition) {
+        let is_new = self.conditions.iter().all(|known| known.code != condition.code);
+        if is_new && self.supports_conditions() {
+            self.conditions.push(condition);
+        }
+    }
+
+    /// Reports the conditions, and returns the result of a monitor that has not failed.
     fn report(&self, code: Code) -> Outcome {
         if self.conditions.is_empty() || self.context.is_probe() {
             return Ok(code);
         }
-        if self.context.variable(SUPPORTED).is_some() {
+        if self.supports_conditions() {
             crate::condition::report(&self.conditions);
             return Ok(code);
         }
-        let text = Vec::from_iter(self.conditions.iter().map(|it| it.text.as_str())).join("; ");
-        let is_promoted = code == Code::RunningPromoted;
-        Err(Failure::new(if is_promoted { Code::DegradedPromoted } else { Code::Degraded }, text))
+
+        let texts: Vec<&str> =
+            self.conditions.iter().map(|condition| condition.text.as_str()).collect();
+        let degraded =
+            if code == Code::RunningPromoted { Code::DegradedPromoted } else { Code::Degraded };
+        Err(Failure::new(degraded, texts.join("; ")))
     }
 
-    fn absent(&self) -> Outcome {
+    /// The result while a reseed controls the server: the instance counts as running, even if the server is stopped.
+    fn report_reseed(&mut self) -> Outcome {
+        self.reseed.withdraw();
+
+        let without_progress = || resync("this replica is being reseeded".into(), None);
+        self.conditions = vec![self.reseed.progress().unwrap_or_else(without_progress)];
+        self.report(Code::Ok)
+    }
+}
+
+// The checks of any server.
+impl Monitor<'_> {
+    fn check(&mut self) -> Outcome {
+        let Some(pid) = self.server.process() else { return self.check_without_process() };
+        let data = self.server.data();
+        self.server.adopt();
+
+        let limit = self.server.timeouts().greeting;
+        let outcome = noting_hang(&self.server.note(HUNG), limit, || self.check_running());
+        let code = outcome.map_err(|failure| space::explain(data, failure))?;
+
+        if let Some(text) = self.server.displaced(pid) {
+            let advice = "save what was written since, check the mounts, and restart the resource";
+            self.inform(Condition::new(Severity::Critical, "wrong-data-directory", text, advice));
+        }
+        if let Some(low_space) = space::condition(data) {
+            self.inform(low_space);
+        }
+
+        crate::watch::process(pid);
+        Ok(code)
+    }
+
+    /// The result if the PID file names no running server of this resource.
+    fn check_without_process(&self) -> Outcome {
         let Self { context, server, .. } = *self;
         if context.is_promotable() && !context.is_probe() {
             attribute::promotion(context, None);
         }
-        let Some(pid) = server.processes()?.pop() else {
-            let cause = (!context.is_probe()).then(|| space::cause(server.data())).flatten();
-            return cause
-                .map_or(Ok(Code::NotRunning), |it| Err(Failure::new(Code::NotRunning, it)));
-        };
-        server.require_no_other()?;
-        let reason = format!("the server (process {pid}) is running, but has no PID file");
-        Err(Failure::new(Code::Error, reason))
+
+        if let Some(pid) = server.processes()?.pop() {
+            server.require_no_foreign_server()?;
+            let reason = format!("the server (process {pid}) is running, but has no PID file");
+            return Err(Failure::new(Code::Error, reason));
+        }
+
+        if !context.is_probe()
+            && let Some(cause) = space::cause(server.data())
+        {
+            return Err(Failure::new(Code::NotRunning, cause));
+        }
+        Ok(Code::NotRunning)
     }
 
-    fn running(&mut self) -> Outcome {
-        let Self { context, server, .. } = *self;
-        if context.variable("OCF_CHECK_LEVEL").is_some_and(|level| level != "0") {
-            self.read_table()?;
+    fn check_running(&mut self) -> Outcome {
+        if self.context.variable("OCF_CHECK_LEVEL").is_some_and(|level| level != "0") {
+            self.check_test_table()?;
         }
-        if !context.is_promotable() {
-            return self.single();
-        }
-        self.reseed.require_settled()?;
-        self.inform(self.reseed.reminder());
-        let open = || login::client(context, server).map(Database::open);
-        let error = match open()?.map(|database| self.replicated(database)) {
-            Ok(Ok(code)) => return Ok(code),
-            // Each statement logs in anew, and the password may have changed meanwhile.
-            Ok(Err(failure)) => open()?.err().filter(|error| error.is_refusal()).ok_or(failure)?,
-            Err(error) => error,
-        };
-        self.locked_out(error)
+
+        if self.context.is_promotable() { self.check_replicated() } else { self.check_single() }
     }
 
-    fn single(&mut self) -> Outcome {
+    /// The deep check: reads `test_table`.
+    fn check_test_table(&mut self) -> Result<(), Failure> {
+        let table = self.context.text("test_table").unwrap_or_default();
+        let mut client = self.server.client("test_user", "test_passwd")?;
+        client.timeouts.vacancy = client.timeouts.vacancy.min(self.context.timeout() / 20);
+
+        let seconds = (self.context.timeout() / 4).as_secs().max(1);
+        let query =
+            format!("SET SESSION lock_wait_timeout={seconds}; SELECT COUNT(*) FROM {table}");
+
+        match client.rows(&query) {
+            Ok(_) => {}
+            Err(error) if error.is_account_limit() => {
+                self.inform(load::locked_out(Duty::Single, &error));
+            }
+            // The checks that follow report a full server, with the severity for its role.
+            Err(error) if error.is_exhaustion() => {}
+            Err(error) if error.is_lock_timeout() => {
+                let text = format!("the table {table} is locked, so it is not checked");
+                self.degrade(load::lock_wait(Severity::Warning, text));
+            }
+            Err(error) if error.is_refusal() => {
+                self.degrade(login::refused("test", "test_table is not checked", &error));
+            }
+            Err(error) => {
+                let reason = format!("cannot read the table {table}: {}", error.without_values());
+                return Err(Failure::new(Code::Error, reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a server that is not replicated.
+    fn check_single(&mut self) -> Outcome {
         match ping(self.context, self.server, self.server.timeouts().greeting)? {
-            Answer::Full => self.inform(Some(load::exhausted(Duty::Single, "max_connections"))),
+            Answer::Full => self.inform(load::exhausted(Duty::Single, "max_connections")),
             Answer::LoggedIn => {
                 if let Ok(mut client) = self.server.client("test_user", "test_passwd") {
-                    // The login that has just worked used no option file.
+                    // The ping's login used no option file. With a password, even an empty one, neither does the
+                    // client.
                     client.password.get_or_insert("");
                     self.check_load(&client, Duty::Single);
                 }
@@ -137,162 +201,207 @@ impl Monitor<'_> {
         if self.context.is_probe() {
             return;
         }
+
         match load::conditions(client, duty) {
-            Ok(conditions) => conditions.into_iter().for_each(|found| self.inform(Some(found))),
-            Err(error) if error.is_exhaustion() => {
-                self.inform(Some(load::locked_out(duty, &error)))
+            Ok(conditions) => {
+                for condition in conditions {
+                    self.inform(condition);
+                }
             }
+            Err(error) if error.is_exhaustion() => self.inform(load::locked_out(duty, &error)),
             Err(error) => crate::warn(&format!("cannot check for locks: {error}")),
         }
     }
+}
 
-    /// The result for a replicated server to which the agent cannot log in.
-    fn locked_out(&mut self, error: Error) -> Outcome {
+// The checks of a replicated server.
+impl Monitor<'_> {
+    fn check_replicated(&mut self) -> Outcome {
+        let Self { context, server, .. } = *self;
+        self.reseed.require_settled()?;
+        if let Some(reminder) = self.reseed.reminder() {
+            self.inform(reminder);
+        }
+
+        let database = match Database::open(login::client(context, server)?) {
+            Ok(database) => database,
+            Err(error) => return self.handle_login_error(error),
+        };
+        let failure = match self.check_role(database) {
+            Ok(code) => return Ok(code),
+            Err(failure) => failure,
+        };
+
+        // Each statement logs in anew, so the check also fails if the password has changed in the middle of it.
+        match Database::open(login::client(context, server)?) {
+            Err(error) if error.is_refusal() => self.handle_login_error(error),
+            _ => Err(failure),
+        }
+    }
+
+    /// The result if the agent cannot log in. A server that refuses the account or has no free connection is running,
+    /// so it keeps its last role, if that is known.
+    fn handle_login_error(&mut self, error: Error) -> Outcome {
         if !error.is_refusal() && !error.is_exhaustion() {
             return Err(error.into());
         }
-        let Some(code) = self.unobserved()? else { return Err(error.into()) };
-        Guard::new(self.context).hand_over()?;
+        let Some(was_primary) = self.was_primary()? else { return Err(error.into()) };
 
-        let duty = if code == Code::RunningPromoted { Duty::Primary } else { Duty::Replica };
-        self.conditions.push(if error.is_exhaustion() {
-            load::locked_out(duty, &error)
-        } else {
-            login::refused("replication", "the agent cannot manage its replication", &error)
-        });
-        Ok(code)
-    }
-
-    fn replicated(&mut self, database: Database<'_>) -> Outcome {
-        let Self { context, server, .. } = *self;
-        let refused = login::substituted(&database.client);
-        let is_accepted = refused.is_none();
-        self.conditions.extend(refused);
-        let replication = Replication::with(context, server, database);
-        replication.note_role(replication.is_primary());
-
-        let checked = match (context.is_probe(), replication.is_primary()) {
-            (true, _) => Ok(()),
-            (false, true) => self.primary(&replication),
-            (false, false) => self.replica(&replication, is_accepted),
-        };
-        if let Some(error) = replication.client().exhaustion() {
-            return self.locked_out(error.clone());
-        }
-        checked?;
-
-        let duty = if replication.is_primary() { Duty::Primary } else { Duty::Replica };
-        self.check_load(replication.client(), duty);
-        Ok(if replication.is_primary() { Code::RunningPromoted } else { Code::Ok })
-    }
-
-    fn read_table(&mut self) -> Result<(), Failure> {
-        let table = self.context.text("test_table").unwrap_or_default();
-        let mut client = self.server.client("test_user", "test_passwd")?;
-        client.timeouts.vacancy = client.timeouts.vacancy.min(self.context.timeout() / 20);
-        let seconds = (self.context.timeout() / 4).as_secs().max(1);
-
-        match client
-            .rows(&format!("SET SESSION lock_wait_timeout={seconds}; SELECT COUNT(*) FROM {table}"))
-        {
-            Ok(_) => {}
-            Err(error) if error.is_account_limit() => {
-                self.inform(Some(load::locked_out(Duty::Single, &error)))
-            }
-            // The checks that follow report it, with the severity for this server's role.
-            Err(error) if error.is_exhaustion() => {}
-            Err(error) if error.is_lock_timeout() => {
-                let text = format!("the table {table} is locked, so it is not checked");
-                self.conditions.push(load::lock_wait(Severity::Warning, text));
-            }
-            Err(error) if error.is_refusal() => {
-                self.conditions.push(login::refused("test", "test_table is not checked", &error));
-            }
-            Err(error) => {
-                let reason = format!("cannot read the table {table}: {}", error.without_values());
-                return Err(Failure::new(Code::Error, reason));
-            }
-        }
-        Ok(())
-    }
-
-    /// A server that cannot be asked keeps its last role, if that is known. A promotion would fail.
-    fn unobserved(&self) -> Result<Option<Code>, Failure> {
-        let is_primary = self.server.note("primary").read()?.and_then(|it| it.parse().ok());
-        if is_primary == Some(false) {
+        if !was_primary {
+            // A promotion would fail without a login.
             attribute::forbid_promotion(self.context);
         }
-        Ok(is_primary.map(|is_primary| if is_primary { Code::RunningPromoted } else { Code::Ok }))
+        Guard::new(self.context).hand_over()?;
+
+        if error.is_exhaustion() {
+            let duty = if was_primary { Duty::Primary } else { Duty::Replica };
+            self.degrade(load::locked_out(duty, &error));
+        } else {
+            let consequence = "the agent cannot manage its replication";
+            self.degrade(login::refused("replication", consequence, &error));
+        }
+        Ok(if was_primary { Code::RunningPromoted } else { Code::Ok })
     }
 
-    fn primary(&mut self, replication: &Replication<'_>) -> Result<(), Failure> {
-        let (commits, events) = (replication.check_primary()?, replication.check_events());
+    /// Whether the server was the primary when the agent could last ask it. `None` if no role was noted.
+    fn was_primary(&self) -> Result<Option<bool>, Failure> {
+        let noted = self.server.note("primary").read()?;
+        Ok(noted.and_then(|text| text.parse().ok()))
+    }
+
+    /// Determines whether the server is the primary or a replica, and checks it in that role.
+    fn check_role(&mut self, database: Database<'_>) -> Outcome {
+        let substitution = login::substituted(&database.client);
+        let is_password_accepted = substitution.is_none();
+        if let Some(condition) = substitution {
+            self.degrade(condition);
+        }
+
+        let replication = Replication::with(self.context, self.server, database);
+        let is_primary = replication.is_primary();
+        replication.note_role(is_primary);
+
+        let result = if self.context.is_probe() {
+            Ok(())
+        } else if is_primary {
+            self.check_primary(&replication)
+        } else {
+            self.check_replica(&replication, is_password_accepted)
+        };
+        // A check that found no free connection has failed for that reason, so its result is ignored.
+        if let Some(error) = replication.client().exhaustion() {
+            return self.handle_login_error(error.clone());
+        }
+        result?;
+
+        let duty = if is_primary { Duty::Primary } else { Duty::Replica };
+        self.check_load(replication.client(), duty);
+        Ok(if is_primary { Code::RunningPromoted } else { Code::Ok })
+    }
+
+    fn check_primary(&mut self, replication: &Replication<'_>) -> Result<(), Failure> {
+        let commit_problem = replication.check_primary()?;
+        let event_problem = replication.check_events();
         set_readable(self.context, true);
-        self.conditions.extend(events);
-        self.conditions.extend(commits);
-        warn_unless("cannot serve a reseed", self.reseed.tend_primary());
+
+        if let Some(condition) = event_problem {
+            self.degrade(condition);
+        }
+        if let Some(condition) = commit_problem {
+            self.degrade(condition);
+        }
+
+        warn_on_failure("cannot serve a reseed", self.reseed.tend_primary());
         Ok(())
     }
 
-    fn replica(&mut self, replication: &Replication<'_>, is_accepted: bool) -> Result<(), Failure> {
+    fn check_replica(
+        &mut self,
+        replication: &Replication<'_>,
+        is_password_accepted: bool,
+    ) -> Result<(), Failure> {
         replication.stop_events()?;
-        let Verdict { problem, remedy, is_outdated, obstacle, blockage, errant, is_filtered } =
-            replication.monitor_replica(is_accepted)?;
-        set_readable(self.context, problem.is_none());
-        warn_unless(
-            "cannot begin a reseed",
-            self.reseed.tend_replica(remedy == Some(Remedy::Reseed)),
-        );
+        let verdict = replication.monitor_replica(is_password_accepted)?;
+        set_readable(self.context, verdict.problem.is_none());
+
+        let needs_reseed = verdict.remedy == Some(Remedy::Reseed);
+        warn_on_failure("cannot begin a reseed", self.reseed.tend_replica(needs_reseed));
         if let Some(reseeding) = self.reseed.progress() {
-            self.conditions.push(reseeding);
+            self.degrade(reseeding);
             return Ok(());
         }
-        self.inform(blockage.as_ref().map(load::replica_paused));
-        self.inform(errant::condition(replication.client(), &errant));
-        self.inform(is_filtered.then(|| {
-            let text = "this replica has a replication filter, so a failover loses the changes that it leaves out";
-            let advice = "see the fields Replicate_* of 'SHOW REPLICA STATUS'; if that is not intended, remove the filter and reseed the replica";
-            Condition::new(Severity::Notice, REPLICATION_FILTERED, text, advice)
-        }));
 
-        let progress = self.progress(remedy);
-        match (problem, remedy) {
-            (Some(defect), _) if is_outdated && self.context.is_true("evict_outdated_slaves") => {
-                return Err(Failure::new(Code::Error, defect.text));
+        self.add_observations(replication.client(), &verdict);
+        let progress = self.track_catch_up(verdict.remedy);
+
+        let Some(problem) = verdict.problem else {
+            if let Some(Remedy::Wait { .. }) = verdict.remedy {
+                self.inform(catching_up(&verdict, progress));
             }
-            // Without a progress, a replica that exceeds its permitted lag becomes an incident.
-            (Some(defect), Some(Remedy::Wait { .. })) => {
-                self.conditions.push(resync(defect.text, None));
-            }
-            (Some(defect), Some(Remedy::Reseed | Remedy::ReseedOnRequest)) => {
-                self.conditions.push(warning(NOT_PROMOTABLE, defect.text, self.reseed.advice()));
-            }
-            (Some(defect), None) => {
-                self.conditions.push(warning(NOT_PROMOTABLE, defect.text, defect.advice));
-            }
-            (None, Some(Remedy::Wait { .. })) if obstacle.is_some() => {
-                let text = "this replica is catching up with the primary, or waits for the primary's monitor to confirm that";
-                self.inform(Some(resync(text.into(), progress)));
-            }
-            // A lag within `max_slave_lag`, as after a backup or a long transaction, is permitted.
-            (None, Some(Remedy::Wait { .. })) => {
-                let text = "this replica is catching up with the primary".into();
-                self.inform(Some(Condition {
-                    severity: Severity::Notice,
-                    ..resync(text, progress)
-                }));
-            }
-            (None, _) => {}
+            return Ok(());
+        };
+        if verdict.is_outdated && self.context.is_true("evict_outdated_slaves") {
+            return Err(Failure::new(Code::Error, problem.text));
         }
+        self.degrade(self.replica_problem(problem, verdict.remedy));
         Ok(())
     }
 
-    /// How much of its largest backlog a replica has applied, if it has gained on the primary.
-    fn progress(&self, remedy: Option<Remedy>) -> Option<u8> {
-        let note = self.server.note("backlog");
-        let Some(Remedy::Wait { missing }) = remedy else { return note.remove().ok().and(None) };
-        let most = note.read().ok()?.and_then(|text| text.parse().ok()).unwrap_or(0).max(missing);
-        note.write(&most.to_string()).ok()?;
-        super::percent(most - missing, most).filter(|_| (1..most).contains(&missing))
+    /// Adds the conditions for a blocked applier, errant transactions and replication filters.
+    fn add_observations(&mut self, client: &Client<'_>, verdict: &Verdict) {
+        if let Some(blockage) = &verdict.blockage {
+            self.inform(load::replica_paused(blockage));
+        }
+        if let Some(condition) = errant::condition(client, &verdict.errant) {
+            self.inform(condition);
+        }
+        if verdict.is_filtered {
+            let text = "this replica has a replication filter, so a failover loses the changes that it leaves out";
+            let advice = "see the fields Replicate_* of 'SHOW REPLICA STATUS'; if that is not intended, remove the filter and reseed the replica";
+            self.inform(Condition::new(Severity::Notice, REPLICATION_FILTERED, text, advice));
+        }
     }
+
+    /// The condition for the problem of a degraded replica.
+    fn replica_problem(&self, problem: Defect, remedy: Option<Remedy>) -> Condition {
+        match remedy {
+            // The progress is left out, so that a replica that exceeds its permitted lag becomes an incident.
+            Some(Remedy::Wait { .. }) => resync(problem.text, None),
+            Some(Remedy::Reseed | Remedy::ReseedOnRequest) => {
+                warning(NOT_PROMOTABLE, problem.text, self.reseed.advice())
+            }
+            None => warning(NOT_PROMOTABLE, problem.text, problem.advice),
+        }
+    }
+
+    /// Notes the largest number of transactions that a replica has lacked while catching up. Returns the percentage of
+    /// them that it has applied, if it has gained on the primary but not reached it.
+    fn track_catch_up(&self, remedy: Option<Remedy>) -> Option<u8> {
+        let note = self.server.note("backlog");
+        let Some(Remedy::Wait { missing }) = remedy else {
+            let _ = note.remove();
+            return None;
+        };
+
+        let noted = note.read().ok()?.and_then(|text| text.parse().ok());
+        let most_missing = noted.unwrap_or(0).max(missing);
+        note.write(&most_missing.to_string()).ok()?;
+
+        if missing == 0 || missing == most_missing {
+            return None;
+        }
+        percent(most_missing - missing, most_missing)
+    }
+}
+
+/// The condition of a replica that has no problem, but is catching up.
+fn catching_up(verdict: &Verdict, progress: Option<u8>) -> Condition {
+    if verdict.obstacle.is_some() {
+        let text = "this replica is catching up with the primary, or waits for the primary's monitor to confirm that";
+        return resync(text.into(), progress);
+    }
+
+    // A lag within `max_slave_lag`, as after a backup or a long transaction, is permitted.
+    let text = "this replica is catching up with the primary";
+    Condition { severity: Severity::Notice, ..resync(text.into(), progress) }
 }

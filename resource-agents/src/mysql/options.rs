@@ -13,7 +13,7 @@ impl Options {
         [format!("--defaults-file={config}"), "--print-defaults".into()]
     }
 
-    /// Runs that query.
+    /// Runs [`Self::query`] with a server program.
     ///
     /// # Errors
     /// Why the server has not printed its options.
@@ -46,11 +46,17 @@ impl Options {
     /// Each option with its value, the last one first. The server does not quote values that contain blanks.
     fn latest_first(&self) -> impl Iterator<Item = &str> {
         let text = self.0.as_str();
-        let hyphens = text.rmatch_indices('-').map(|(at, _)| at);
-        let starts = hyphens.filter(|&at| at == 0 || text[..at].ends_with(char::is_whitespace));
+        let hyphens = text.rmatch_indices('-').map(|(offset, _)| offset);
 
+        // An option starts at a hyphen that begins a word, and extends to the start of the following option.
+        let starts =
+            hyphens.filter(|&offset| offset == 0 || text[..offset].ends_with(char::is_whitespace));
         let mut end = text.len();
-        starts.map(move |start| text[start..std::mem::replace(&mut end, start)].trim_end())
+        starts.map(move |start| {
+            let option = &text[start..end];
+            end = start;
+            option.trim_end()
+        })
     }
 
     /// The value of an option, named with hyphens. It is empty if the option has none, and `0` if it is negated.
@@ -58,7 +64,9 @@ impl Options {
         self.latest_first().find_map(|word| {
             let (name, value) = word.split_once(['=', ' ']).unwrap_or((word, ""));
             let name = name.strip_prefix("--")?.replace('_', "-");
-            match name.strip_prefix("loose-").unwrap_or(&name).strip_suffix(wanted)? {
+            let prefix = name.strip_prefix("loose-").unwrap_or(&name).strip_suffix(wanted)?;
+
+            match prefix {
                 "" | "enable-" => Some(value),
                 "skip-" | "disable-" => Some("0"),
                 _ => None,

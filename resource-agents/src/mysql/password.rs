@@ -15,14 +15,18 @@ pub fn fingerprint(password: &str) -> String {
     super::hex::encode(digest(&SHA256, password.as_bytes()).as_ref())
 }
 
-/// Compares two fingerprints. A working connection is given up only for a password that the local server accepts
-/// (`is_proven`): the change of the account has then been replicated.
+/// Whether the replica must reconnect. `used` is the fingerprint of the password that replication uses, if that is
+/// known, and `wanted` that of the configured one.
+///
+/// A working connection is given up only for a password that the local server accepts (`is_proven`): the change of the
+/// account has then been replicated.
 pub fn is_due(replica: &Replica, used: Option<&str>, wanted: &str, is_proven: bool) -> bool {
     let is_denied = !replica.connected && replica.receiver_errno == ACCESS_DENIED;
+
     match used {
         Some(CHANGING) => true,
         _ if used == Some(wanted) || !replica.applying => false,
-        Some(_) => is_denied || is_proven && replica.connected,
+        Some(_) => is_denied || (is_proven && replica.connected),
         None => is_denied,
     }
 }

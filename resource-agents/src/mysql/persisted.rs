@@ -24,9 +24,9 @@ const REQUIRED: [&str; 6] = [
 /// The limit for the file, in bytes.
 const LIMIT: u64 = 16 << 20;
 
-/// What the files held.
+/// The persisted variables that contradicted the agent's options.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Found {
+pub struct Conflicts {
     /// The variables that were removed, as `NAME=VALUE`.
     pub removed: Vec<String>,
     /// Whether the event scheduler was to run, if that was persisted.
@@ -34,31 +34,35 @@ pub struct Found {
 }
 
 /// Does what `RESET PERSIST` does for each variable that contradicts the agent's options. The server must be stopped.
-pub fn reset_conflicts(data: &Path) -> Result<Found, Failure> {
-    let mut found = Found::default();
+pub fn reset_conflicts(data: &Path) -> Result<Conflicts, Failure> {
+    let mut conflicts = Conflicts::default();
     for path in FILES.map(|name| data.join(name)) {
-        reset_in(&path, &mut found).map_err(|error| {
+        reset_in(&path, &mut conflicts).map_err(|error| {
             let path = path.display();
             Failure::new(Code::Error, format!("cannot check the variables in {path}: {error}"))
         })?;
     }
-    Ok(found)
+    Ok(conflicts)
 }
 
-fn reset_in(path: &Path, found: &mut Found) -> io::Result<()> {
+/// Removes the conflicting variables from one file, and rewrites it if there were any.
+fn reset_in(path: &Path, conflicts: &mut Conflicts) -> io::Result<()> {
     let file = match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         file => file?,
     };
-    let (metadata, mut bytes) = (file.metadata()?, Vec::new());
+    let metadata = file.metadata()?;
+    let mut bytes = Vec::new();
     file.take(LIMIT).read_to_end(&mut bytes)?;
+
     // The server itself reports a damaged file.
     let Ok(mut sections) = serde_json::from_slice(&bytes) else { return Ok(()) };
-    let before = found.removed.len();
-    remove_conflicts(&mut sections, found);
-    if found.removed.len() == before {
+    let removed_before = conflicts.removed.len();
+    remove_conflicts(&mut sections, conflicts);
+    if conflicts.removed.len() == removed_before {
         return Ok(());
     }
+
     // The directory belongs to the server's user, so no link in it may be followed for writing.
     crm_text::atomic::write(
         path,
@@ -72,23 +76,27 @@ fn reset_in(path: &Path, found: &mut Found) -> io::Result<()> {
     )
 }
 
-/// The sections and their nesting depend on the server's version. The JSON parser limits the depth.
-fn remove_conflicts(section: &mut Map<String, Value>, found: &mut Found) {
+/// Searches a section recursively. The sections and their nesting depend on the server's version.
+/// The JSON parser limits the depth.
+fn remove_conflicts(section: &mut Map<String, Value>, conflicts: &mut Conflicts) {
     section.retain(|name, entry| {
         let Some(entry) = entry.as_object_mut() else { return true };
         let Some(value) = entry.get("Value").and_then(Value::as_str) else {
-            remove_conflicts(entry, found);
+            remove_conflicts(entry, conflicts);
             return true;
         };
-        let conflicts = if name == scheduler::VARIABLE {
-            *found.scheduler.insert(scheduler::is_on(value))
+
+        let is_conflict = if name == scheduler::VARIABLE {
+            let is_on = scheduler::is_on(value);
+            conflicts.scheduler = Some(is_on);
+            is_on
         } else {
             REQUIRED.contains(&name.as_str()) && !matches!(value, "ON" | "1")
         };
-        if conflicts {
-            found.removed.push(format!("{name}={value}"));
+        if is_conflict {
+            conflicts.removed.push(format!("{name}={value}"));
         }
-        !conflicts
+        !is_conflict
     });
 }
 
@@ -99,7 +107,7 @@ mod tests {
     #[test]
     fn only_conflicting_variables_are_removed() {
         let data = tempfile::tempdir().unwrap();
-        assert_eq!(reset_conflicts(data.path()), Ok(Found::default()));
+        assert_eq!(reset_conflicts(data.path()), Ok(Conflicts::default()));
         let text = |dynamic: &str, fixed: &str| {
             format!(
                 r#"{{"Version":1,"mysql_server":{{"max_connections":{{"Value":"77"}},"mysql_server_static_options":{{{fixed}}},{dynamic}"sync_binlog":{{"Value":"1"}}}}}}"#

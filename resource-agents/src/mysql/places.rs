@@ -61,7 +61,7 @@ pub struct Place<'a> {
     pub value: &'a str,
     /// The directory that has the files. Symbolic links are not resolved.
     pub directory: PathBuf,
-    /// What they are.
+    /// What the files hold.
     pub content: Content,
 }
 
@@ -111,7 +111,8 @@ pub(super) fn misplaced(options: &Options) -> Option<Place<'_>> {
         .find(|place| place.content != Content::Auxiliary && place.directory != data)
 }
 
-/// The settings that must be equal on all nodes that take turns with one data directory, for a comparison and for messages.
+/// The settings that must be equal on all nodes that take turns with one data directory, for a comparison and for
+/// messages.
 pub fn summary(options: &Options) -> String {
     let places = all(options);
     let compared = places
@@ -125,6 +126,7 @@ pub fn summary(options: &Options) -> String {
     if settings.is_empty() { "the default paths".into() } else { settings.join(", ") }
 }
 
+/// Resolves `..` without accessing the file system.
 fn normalize(path: &Path) -> PathBuf {
     let mut normal = PathBuf::new();
     for component in path.components() {

@@ -60,15 +60,20 @@ impl Primary {
         let mut words = text.split_whitespace();
         let node = words.next()?;
         let Some(mode) = words.next() else { return Some(Self::named(node, Mode::Chosen)) };
-        Some(Self {
-            node: node.to_owned(),
-            mode: MODES.iter().find(|(_, name)| *name == mode)?.0,
-            origin: Some(words.next()?).filter(|origin| *origin != "-").map(str::to_owned),
-            position: Position::read(words.next().unwrap_or_default())?,
-            covers: (words.filter_map(|word| word.strip_prefix("covers=")))
-                .flat_map(|nodes| nodes.split(',').map(str::to_owned))
-                .collect(),
-        })
+
+        let (mode, _) = MODES.into_iter().find(|(_, name)| *name == mode)?;
+        let origin = match words.next()? {
+            "-" => None,
+            origin => Some(origin.to_owned()),
+        };
+        // An empty position has no word.
+        let position = Position::read(words.next().unwrap_or_default())?;
+        let covers = words
+            .filter_map(|word| word.strip_prefix("covers="))
+            .flat_map(|nodes| nodes.split(',').map(str::to_owned))
+            .collect();
+
+        Some(Self { node: node.to_owned(), mode, origin, position, covers })
     }
 
     /// Whether it accepts writes, or did until it failed.
@@ -76,8 +81,9 @@ impl Primary {
         matches!(self.mode, Mode::Async | Mode::SemiSync | Mode::Alone)
     }
 
-    /// Whether this server has transactions that a writable one at `own` lacks. `published` is its current position. A
-    /// record that was restored with an older configuration names a replica, which has none.
+    /// Whether the recorded server has transactions that a writable server at `own` lacks. `published` is the recorded
+    /// server's current position. A record that was restored with an older configuration names a server that has since
+    /// become a replica, and so is not ahead.
     pub fn is_ahead_of(&self, own: &Position, published: Option<&Position>) -> bool {
         !own.holds(&self.position) || published.is_some_and(|position| !own.holds(position))
     }
@@ -86,13 +92,16 @@ impl Primary {
 impl fmt::Display for Primary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some((_, mode)) = MODES.iter().find(|(mode, _)| *mode == self.mode) else {
+            // `Mode::Chosen` is written as the bare node name.
             return f.write_str(&self.node);
         };
+
         let origin = self.origin.as_deref().unwrap_or("-");
         let position = self.position.to_string();
         if self.covers.is_empty() {
             return f.write_str(format!("{} {mode} {origin} {position}", self.node).trim_end());
         }
+
         // Every release reads a comma as the empty position.
         let position = if position.is_empty() { "," } else { &position };
         let covers = Vec::from_iter(self.covers.iter().map(String::as_str)).join(",");

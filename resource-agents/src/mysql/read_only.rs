@@ -9,19 +9,21 @@ const STATEMENT: &str = "SET GLOBAL read_only=1";
 /// MySQL's stricter form, which also binds privileged accounts.
 const STRICT: &str = "SET GLOBAL super_read_only=1";
 
-/// Sets `read_only`, with `super_read_only` if it `is_strict`, which waits for table locks and running writes. Whenever
-/// it has waited for `grace`, all clients are disconnected: the server does not reliably report which one holds a lock,
-/// and that one may be idle.
+/// Sets `read_only`, and `super_read_only` too if `is_strict`. The statement waits for table locks and running writes.
+/// Each time it has waited for `grace`, all clients are disconnected: the server does not reliably report which client
+/// holds a lock, and the holder may be idle.
 pub fn enforce(client: &Client<'_>, is_strict: bool, grace: Duration) -> Result<(), Error> {
-    let (done, wait) = mpsc::channel::<()>();
+    // Dropping `done` ends the thread.
+    let (done, running) = mpsc::channel::<()>();
     std::thread::scope(|scope| {
         scope.spawn(move || {
-            while wait.recv_timeout(grace) == Err(RecvTimeoutError::Timeout) {
+            while running.recv_timeout(grace) == Err(RecvTimeoutError::Timeout) {
                 if let Err(error) = disconnect_clients(client) {
                     crate::warn(&format!("cannot end the sessions that block read_only: {error}"));
                 }
             }
         });
+
         // While the statement is pending, no session gets a new write lock.
         let result = client.rows(if is_strict { STRICT } else { STATEMENT }).map(drop);
         drop(done);
@@ -29,15 +31,18 @@ pub fn enforce(client: &Client<'_>, is_strict: bool, grace: Duration) -> Result<
     })
 }
 
-/// Lets the agent write to the server's own tables for a moment. `read_only` still binds ordinary accounts.
+/// Runs `work` without `super_read_only`, so that it can write to the server's own tables. `read_only` still binds
+/// ordinary accounts.
 pub fn lifted(client: &Client<'_>, work: impl FnOnce() -> Result<(), Error>) -> Result<(), Error> {
     let variables = client.pairs("SHOW GLOBAL VARIABLES LIKE 'super_read_only'")?;
     if variables.values().all(|value| value == "OFF") {
         return work();
     }
+
     client.rows("SET GLOBAL super_read_only=0")?;
     let result = work();
-    client.rows(STRICT).and(result)
+    client.rows(STRICT)?;
+    result
 }
 
 fn disconnect_clients(client: &Client<'_>) -> Result<(), Error> {
@@ -48,18 +53,22 @@ fn disconnect_clients(client: &Client<'_>) -> Result<(), Error> {
     client.kill(&sessions)
 }
 
-/// The IDs of the client sessions, if [`enforce`] is waiting. Replication must continue.
+/// Whether a column has one of these values.
+fn has_any(row: &Row, column: &str, values: &[&str]) -> bool {
+    row.get(column).is_some_and(|value| values.contains(&value.as_str()))
+}
+
+/// The IDs of the client sessions, or none if [`enforce`] is no longer waiting. Replication's sessions are left out,
+/// because it must continue.
 fn clients(processes: &[Row]) -> Vec<u64> {
-    let is = |row: &Row, column: &str, values: &[&str]| {
-        row.get(column).is_some_and(|value| values.contains(&value.as_str()))
-    };
-    if !processes.iter().any(|row| is(row, "Info", &[STATEMENT, STRICT])) {
+    if !processes.iter().any(|row| has_any(row, "Info", &[STATEMENT, STRICT])) {
         return Vec::new();
     }
+
     let is_client = |row: &&Row| {
-        !is(row, "Info", &[STATEMENT, STRICT, "SHOW PROCESSLIST"])
-            && !is(row, "User", &["system user", "unauthenticated user"])
-            && !is(row, "Command", &["Binlog Dump", "Binlog Dump GTID", "Daemon", "Killed"])
+        !has_any(row, "Info", &[STATEMENT, STRICT, "SHOW PROCESSLIST"])
+            && !has_any(row, "User", &["system user", "unauthenticated user"])
+            && !has_any(row, "Command", &["Binlog Dump", "Binlog Dump GTID", "Daemon", "Killed"])
     };
     processes.iter().filter(is_client).filter_map(|row| row.get("Id")?.parse().ok()).collect()
 }

@@ -24,7 +24,7 @@ pub struct Scheduler<'a> {
 }
 
 impl Scheduler<'_> {
-    /// Starts no further events.
+    /// Stops a running scheduler, and notes that it is only held back. Running events continue.
     pub fn hold(&self) -> Result<(), Failure> {
         if self.was_running {
             self.held.write("")?;
@@ -39,7 +39,8 @@ impl Scheduler<'_> {
             return Ok(self.was_running);
         }
         self.client.rows("SET GLOBAL event_scheduler=ON")?;
-        self.held.remove().map(|()| true)
+        self.held.remove()?;
+        Ok(true)
     }
 
     /// Gives running events `grace` to finish, and kills the rest. It waits for those as long again, because a one-time
@@ -50,18 +51,19 @@ impl Scheduler<'_> {
         if running.is_empty() {
             return Ok(());
         }
+
         crate::warn(&format!("killing events that are still running: {}", running.len()));
         self.client.kill(&running)?;
         self.await_end(&mut running, grace)
     }
 
-    /// Removes the sessions that end within the time.
+    /// Waits for at most `limit` until the sessions have ended, and leaves the remaining ones in `sessions`.
     fn await_end(&self, sessions: &mut Vec<u64>, limit: Duration) -> Result<(), Failure> {
         let begin = Instant::now();
         while !sessions.is_empty() && begin.elapsed() < limit {
             sleep(POLL);
-            let all = self.client.rows("SHOW PROCESSLIST")?;
-            sessions.retain(|session| all.iter().any(|row| id(row) == Some(*session)));
+            let processes = self.client.rows("SHOW PROCESSLIST")?;
+            sessions.retain(|session| processes.iter().any(|row| id(row) == Some(*session)));
         }
         Ok(())
     }
@@ -71,15 +73,18 @@ fn id(process: &Row) -> Option<u64> {
     process.get("Id")?.parse().ok()
 }
 
-/// The sessions that execute events. They have an account, but have never received a command.
+/// The IDs of the sessions that execute events.
 fn workers(processes: &[Row]) -> Vec<u64> {
-    let is_worker = |row: &&Row| {
-        let get = |column: &str| row.get(column).map_or("", String::as_str);
-        get("Command") == "Connect"
-            && get("db") != "NULL"
-            && !matches!(get("User"), "system user" | "unauthenticated user")
-    };
-    processes.iter().filter(is_worker).filter_map(id).collect()
+    processes.iter().filter(|process| is_worker(process)).filter_map(id).collect()
+}
+
+/// A session that executes an event has an account, but has never received a command.
+fn is_worker(process: &Row) -> bool {
+    let get = |column: &str| process.get(column).map_or("", String::as_str);
+
+    get("Command") == "Connect"
+        && get("db") != "NULL"
+        && !matches!(get("User"), "system user" | "unauthenticated user")
 }
 
 /// Whether a value of [`VARIABLE`] starts the scheduler.
@@ -89,16 +94,20 @@ pub fn is_on(value: &str) -> bool {
 
 /// Whether these server options start the scheduler, if one of them concerns it.
 pub fn in_options<'a>(options: impl Iterator<Item = &'a str>) -> Option<bool> {
-    let setting = |option: &str| {
-        let (name, value) = option.split_once('=').unwrap_or((option, "ON"));
-        let name = name.strip_prefix("--")?.replace('-', "_");
-        match name.trim_start_matches("loose_").strip_suffix(VARIABLE)? {
-            "" | "enable_" => Some(is_on(value)),
-            "skip_" | "disable_" => Some(false),
-            _ => None,
-        }
-    };
-    options.filter_map(setting).last()
+    options.filter_map(in_option).last()
+}
+
+/// Whether one option turns the scheduler on or off. `None` for any other option.
+fn in_option(option: &str) -> Option<bool> {
+    let (name, value) = option.split_once('=').unwrap_or((option, "ON"));
+    let name = name.strip_prefix("--")?.replace('-', "_");
+    let prefix = name.trim_start_matches("loose_").strip_suffix(VARIABLE)?;
+
+    match prefix {
+        "" | "enable_" => Some(is_on(value)),
+        "skip_" | "disable_" => Some(false),
+        _ => None,
+    }
 }
 
 /// Whether the server that prints this for `--version` starts the scheduler by default, as MySQL does since 8.0.

@@ -1,18 +1,18 @@
 //! The server's settings for semi-synchronous replication.
 //!
-//! Left to itself, a server falls back to asynchronous replication after a timeout, without anybody knowing. Its
-//! timeout is therefore set to the maximum, and the agent suspends the waiting after it has told the cluster. While no
+//! Left to itself, a server falls back to asynchronous replication after a timeout, unknown to the cluster. Its
+//! timeout is therefore set to the maximum, and the agent suspends the waiting after it has recorded that. While no
 //! monitor runs, the [guard](super::guard) does that.
 //!
 //! MariaDB also ends the wait at `KILL QUERY`, and acknowledges the commit. No setting prevents that.
 
 use std::time::{Duration, Instant};
 
-use super::client::{Client, Row};
+use super::client::{Client, Error, Row};
 use super::{pause, read_only};
 use crate::declare::{Code, Failure};
 
-/// The names of the two sides since MySQL 8.0.26, and before that and in MariaDB.
+/// The names of the two sides in plug-ins and variables: first since MySQL 8.0.26, then before that and in MariaDB.
 const NAMES: [[&str; 2]; 2] = [["source", "replica"], ["master", "slave"]];
 
 /// The longest timeout, in milliseconds: 49 days.
@@ -27,48 +27,55 @@ pub enum Acknowledgements {
     Overdue,
 }
 
+/// The status counters of a primary.
+struct Counters {
+    connected_replicas: u64,
+    waiting_commits: u64,
+    acknowledged_commits: u64,
+}
+
 /// Semi-synchronous replication on the local server.
 pub struct SemiSync<'a> {
     client: &'a Client<'a>,
+    /// This server's [names](NAMES) for the two sides.
     source: &'static str,
     replica: &'static str,
     /// Whether commits waited for a replica when this value was created.
     pub was_waiting: bool,
-    /// Whether the server would then have ended that wait by itself.
+    /// Whether that wait had a timeout, after which the server would have ended it by itself.
     pub was_limited: bool,
 }
 
 impl<'a> SemiSync<'a> {
     /// Finds the server's variables, after installing the plug-ins if they are missing.
     pub fn open(client: &'a Client<'a>) -> Result<Self, Failure> {
-        let list = || client.pairs("SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync_%'");
-        let enabled = |all: &Row, side: &str| {
-            all.get(&format!("rpl_semi_sync_{side}_enabled")).map(|value| value == "ON")
-        };
-        let mut variables = list()?;
-        let mut names = NAMES;
-        // The plug-ins of the two generations exclude each other.
-        names.sort_by_key(|sides| sides.iter().all(|side| enabled(&variables, side).is_none()));
+        let mut variables = read_variables(client)?;
+
+        // The plug-ins of the two generations exclude each other, so begin with a generation that is partly installed.
+        let mut generations = NAMES;
+        generations.sort_by_key(|sides| !sides.iter().any(|side| is_installed(&variables, side)));
+
         let mut errors = Vec::new();
-        for [source, replica] in names {
+        for [source, replica] in generations {
             for side in [source, replica] {
-                if enabled(&variables, side).is_none() {
-                    let install =
-                        format!("INSTALL PLUGIN rpl_semi_sync_{side} SONAME 'semisync_{side}.so'");
-                    errors.extend(
-                        read_only::lifted(client, || client.rows(&install).map(drop)).err(),
-                    );
-                    variables = list()?;
+                if is_installed(&variables, side) {
+                    continue;
                 }
+                if let Err(error) = install(client, side) {
+                    errors.push(error);
+                }
+                variables = read_variables(client)?;
             }
-            if let (Some(was_waiting), Some(_)) =
-                (enabled(&variables, source), enabled(&variables, replica))
-            {
+
+            if is_installed(&variables, source) && is_installed(&variables, replica) {
+                let was_waiting =
+                    variables.get(&switch_of(source)).is_some_and(|value| value == "ON");
                 let timeout = variables.get(&format!("rpl_semi_sync_{source}_timeout"));
                 let was_limited = was_waiting && timeout != Some(&UNLIMITED.to_string());
                 return Ok(Self { client, source, replica, was_waiting, was_limited });
             }
         }
+
         let error = errors.first().map(ToString::to_string).unwrap_or_default();
         let reason = format!("semi_sync=true, but the server has no plug-in for it: {error}");
         Err(Failure::new(Code::NotInstalled, reason))
@@ -83,12 +90,15 @@ impl<'a> SemiSync<'a> {
     /// Makes commits wait for a replica, before they become visible and without a time limit.
     pub fn wait_for_replicas(&self) -> Result<(), Failure> {
         let prefix = format!("rpl_semi_sync_{}", self.source);
-        // Whatever its name, the variable that waits even while no replica is connected.
-        let always =
+
+        // Commits must wait even while no replica is connected. The name of that variable depends on the server.
+        let wait_variables =
             self.client.pairs(&format!("SHOW GLOBAL VARIABLES LIKE '{prefix}_wait_no_%'"))?;
-        let always: String = always.keys().map(|name| format!("SET GLOBAL {name}=1; ")).collect();
+        let always_wait: String =
+            wait_variables.keys().map(|name| format!("SET GLOBAL {name}=1; ")).collect();
+
         self.client.rows(&format!(
-            "{always}SET GLOBAL {prefix}_wait_point=AFTER_SYNC; SET GLOBAL {prefix}_timeout={UNLIMITED}; \
+            "{always_wait}SET GLOBAL {prefix}_wait_point=AFTER_SYNC; SET GLOBAL {prefix}_timeout={UNLIMITED}; \
              SET GLOBAL {prefix}_enabled=1"
         ))?;
         Ok(())
@@ -113,33 +123,62 @@ impl<'a> SemiSync<'a> {
         Ok(())
     }
 
-    /// The number of connected replicas, of waiting commits, and of acknowledged commits.
-    fn counters(&self) -> Result<[u64; 3], Failure> {
+    /// Reads the counters. One that the server does not report counts as 0.
+    fn counters(&self) -> Result<Counters, Failure> {
         let prefix = format!("rpl_semi_sync_{}_", self.source);
-        let all = self.client.pairs(&format!("SHOW GLOBAL STATUS LIKE '{prefix}%'"))?;
-        let number = |name| all.get(&format!("{prefix}{name}")).and_then(|text| text.parse().ok());
-        Ok(["clients", "wait_sessions", "yes_tx"].map(|name| number(name).unwrap_or(0)))
+        let status = self.client.pairs(&format!("SHOW GLOBAL STATUS LIKE '{prefix}%'"))?;
+        let counter = |name: &str| {
+            status.get(&format!("{prefix}{name}")).and_then(|text| text.parse().ok()).unwrap_or(0)
+        };
+
+        Ok(Counters {
+            connected_replicas: counter("clients"),
+            waiting_commits: counter("wait_sessions"),
+            acknowledged_commits: counter("yes_tx"),
+        })
     }
 
     /// Whether a replica is connected, and commits that wait are acknowledged within `limit`.
     pub fn has_responsive_replica(&self, limit: Duration) -> Result<bool, Failure> {
-        let [replicas, waiting, _] = self.counters()?;
-        Ok(replicas > 0 && (waiting == 0 || self.watch(limit)? == Acknowledgements::Timely))
+        let counters = self.counters()?;
+        if counters.connected_replicas == 0 {
+            return Ok(false);
+        }
+        Ok(counters.waiting_commits == 0 || self.watch(limit)? == Acknowledgements::Timely)
     }
 
     /// Watches the commits that wait, for at most `limit`.
     pub fn watch(&self, limit: Duration) -> Result<Acknowledgements, Failure> {
         let begin = Instant::now();
-        let mut first = None;
-        loop {
-            let [_, waiting, acknowledged] = self.counters()?;
-            if waiting == 0 || *first.get_or_insert(acknowledged) != acknowledged {
-                return Ok(Acknowledgements::Timely);
-            }
+        let mut counters = self.counters()?;
+        let acknowledged_before = counters.acknowledged_commits;
+
+        while counters.waiting_commits > 0 && counters.acknowledged_commits == acknowledged_before {
             if begin.elapsed() >= limit {
                 return Ok(Acknowledgements::Overdue);
             }
             pause(begin);
+            counters = self.counters()?;
         }
+        Ok(Acknowledgements::Timely)
     }
+}
+
+fn read_variables(client: &Client<'_>) -> Result<Row, Error> {
+    client.pairs("SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync_%'")
+}
+
+/// The name of the variable that enables one side.
+fn switch_of(side: &str) -> String {
+    format!("rpl_semi_sync_{side}_enabled")
+}
+
+/// A side's variables exist only if its plug-in is installed or built in.
+fn is_installed(variables: &Row, side: &str) -> bool {
+    variables.contains_key(&switch_of(side))
+}
+
+fn install(client: &Client<'_>, side: &str) -> Result<(), Error> {
+    let statement = format!("INSTALL PLUGIN rpl_semi_sync_{side} SONAME 'semisync_{side}.so'");
+    read_only::lifted(client, || client.rows(&statement).map(drop))
 }

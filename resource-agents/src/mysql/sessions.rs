@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use super::client::{Client, Error, Row};
 
-/// Unlike a query of `information_schema`, this needs no temporary file.
+/// Lists the sessions. Unlike a query of `information_schema`, this needs no temporary file.
 const LIST: &str = "SHOW PROCESSLIST";
+/// Lists InnoDB's open transactions.
 const TRANSACTIONS: &str = "SELECT trx_mysql_thread_id AS id, trx_state AS state, \
     trx_rows_locked + trx_rows_modified AS locked FROM information_schema.INNODB_TRX";
 /// Seconds after which a client's wait for a lock is reported.
@@ -31,8 +32,10 @@ pub enum Lock {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
+    /// The connection of an application, which the agent may end.
     Client,
-    /// A connection that is not ended: a replica's, one that is logging in, or the one that asks for the list.
+    /// A connection that is never ended over a lock: a replica's, one that is logging in, or the one that asks for the
+    /// list.
     OtherConnection,
     /// A thread of the server, such as the applier.
     Thread,
@@ -134,7 +137,7 @@ impl Sessions {
         self
     }
 
-    /// The number of those that count towards `max_connections`, including the one that has asked.
+    /// The number of sessions that count towards `max_connections`, including the one that has asked.
     pub fn connections(&self) -> usize {
         self.0.iter().filter(|session| session.kind != Kind::Thread).count()
     }
@@ -152,9 +155,10 @@ impl Sessions {
     /// The lock for which replication waits, unless only its own workers can hold it.
     pub fn blocking_replication(&self) -> Option<Blockage> {
         self.blockage(|session| session.kind == Kind::Thread)
-            .filter(|found| !found.suspects.is_empty())
+            .filter(|blockage| !blockage.suspects.is_empty())
     }
 
+    /// The widest lock for which an affected session waits, with the clients that are likeliest to hold it.
     fn blockage(&self, is_affected: fn(&Session) -> bool) -> Option<Blockage> {
         let affected = self.0.iter().filter(|session| is_affected(session));
         let lock = affected.filter_map(|session| session.waits_for).max()?;
@@ -163,6 +167,7 @@ impl Sessions {
             session.waits_for.is_none() && (lock != Lock::Row || session.has_row_locks)
         };
         let mut suspects: Vec<_> = self.clients().filter(may_hold).collect();
+        // Active sessions come first, and within each group the oldest.
         suspects.sort_by_key(|session| (session.is_idle, Reverse(session.seconds)));
 
         let named = suspects.iter().take(NAMED).map(|session| (session.id, session.user.clone()));
@@ -173,6 +178,7 @@ impl Sessions {
         self.0.iter().filter(|session| session.kind == Kind::Client)
     }
 
+    /// The IDs of the sessions that wait for a lock.
     fn waiting(&self) -> Vec<u64> {
         self.0
             .iter()
@@ -192,7 +198,7 @@ pub fn end_open_writes(client: &Client<'_>) -> Result<(), Error> {
 }
 
 /// Runs `work` on a replica. If a lock blocks a session meanwhile, the clients that were connected at the beginning are
-/// disconnected. Later ones cannot be told from the sessions of `work`.
+/// disconnected. Later clients cannot be distinguished from the sessions of `work`.
 pub fn overriding_locks<T, E: From<Error>>(
     client: &Client<'_>,
     work: impl FnOnce() -> Result<T, E>,
@@ -202,6 +208,7 @@ pub fn overriding_locks<T, E: From<Error>>(
         return work();
     }
 
+    // Dropping `done` ends the thread.
     let (done, running) = mpsc::channel::<()>();
     std::thread::scope(|scope| {
         scope.spawn(move || {
@@ -215,22 +222,26 @@ pub fn overriding_locks<T, E: From<Error>>(
     })
 }
 
+/// Samples the sessions until the sender of `running` is dropped. Disconnects `clients` if a session that is not among
+/// them waits for a lock in two samples in a row.
 fn disconnect_when_blocked(
     client: &Client<'_>,
     clients: &[u64],
     running: &mpsc::Receiver<()>,
 ) -> Result<(), Error> {
-    let mut waited = Vec::new();
+    let mut waiting_before = Vec::new();
     while running.recv_timeout(SAMPLE) == Err(RecvTimeoutError::Timeout) {
         let waiting = Sessions::list(client)?.with_row_locks(client).waiting();
-        if waiting.iter().any(|id| waited.contains(id) && !clients.contains(id)) {
+        let is_blocked =
+            waiting.iter().any(|id| waiting_before.contains(id) && !clients.contains(id));
+        if is_blocked {
             crate::warn(&format!(
                 "a lock blocks the change of the primary; client sessions to end: {}",
                 clients.len()
             ));
             return client.kill(clients);
         }
-        waited = waiting;
+        waiting_before = waiting;
     }
     Ok(())
 }

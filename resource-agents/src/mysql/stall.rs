@@ -1,4 +1,4 @@
-//! Tells a server that is recovering from one that hangs in its start.
+//! Distinguishes a server that is recovering from one that hangs in its start.
 
 use std::fs;
 use std::time::Duration;
@@ -22,44 +22,68 @@ pub struct Work {
 impl Work {
     /// Reads the kernel's counters.
     pub fn of(processes: &[i32], log_length: u64) -> Self {
-        let read = |pid: &i32, name: &str| fs::read_to_string(format!("/proc/{pid}/{name}")).ok();
-        let number = |word: &str| word.parse::<u64>().ok();
-        let bytes = |pid| Some(read(pid, "io")?.split_whitespace().filter_map(number).sum::<u64>());
-        let ticks = |pid| {
-            let text = read(pid, "stat")?;
-            let times = text.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
-            Some(times.filter_map(number).sum::<u64>())
-        };
-        let ticks: u64 = processes.iter().filter_map(ticks).sum();
+        let ticks: u64 = processes.iter().filter_map(|pid| processor_ticks(*pid)).sum();
         let processor = Duration::from_millis(ticks.saturating_mul(TICK_MS));
-        Self { bytes: processes.iter().map(bytes).sum(), log_length, processor }
+        let bytes = processes.iter().map(|pid| io_total(*pid)).sum();
+
+        Self { bytes, log_length, processor }
     }
+
+    /// Whether data was read or written since an earlier sample.
+    fn has_moved_data_since(&self, earlier: &Self) -> bool {
+        match (self.bytes, earlier.bytes) {
+            (Some(bytes), Some(earlier_bytes)) => bytes.abs_diff(earlier_bytes) >= BYTES,
+            _ => self.bytes != earlier.bytes || self.log_length != earlier.log_length,
+        }
+    }
+}
+
+/// The sum of all of a process's counters for input and output.
+fn io_total(pid: i32) -> Option<u64> {
+    let text = fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
+    Some(sum_of_numbers(text.split_whitespace()))
+}
+
+/// The user and system time of a process.
+fn processor_ticks(pid: i32) -> Option<u64> {
+    /// The index of `utime` among the fields after the command's name. `stime` follows it.
+    const UTIME: usize = 11;
+
+    let text = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let (_, fields) = text.rsplit_once(')')?;
+    Some(sum_of_numbers(fields.split_whitespace().skip(UTIME).take(2)))
+}
+
+fn sum_of_numbers<'a>(words: impl Iterator<Item = &'a str>) -> u64 {
+    words.filter_map(|word| word.parse::<u64>().ok()).sum()
 }
 
 /// Remembers the last progress of a start.
 pub struct Stall {
     limit: Duration,
-    last: (Work, Duration),
+    /// The last sample that showed progress.
+    last_work: Work,
+    /// The time of that sample since the start began.
+    progressed_at: Duration,
 }
 
 impl Stall {
     /// For a start that may pause for `limit`.
     pub fn new(limit: Duration) -> Self {
-        Self { limit, last: Default::default() }
+        Self { limit, last_work: Work::default(), progressed_at: Duration::ZERO }
     }
 
-    /// Takes a sample at a time since the start began, and returns whether the pause is too long.
-    pub fn observe(&mut self, work: Work, now: Duration) -> bool {
-        let before = self.last.0;
-        let has_moved_data = match work.bytes.zip(before.bytes) {
-            Some((bytes, earlier)) => bytes.abs_diff(earlier) >= BYTES,
-            None => (work.bytes, work.log_length) != (before.bytes, before.log_length),
-        };
-        let computed = work.processor.abs_diff(before.processor);
-        if has_moved_data || computed >= self.limit.mul_f64(PROCESSOR_SHARE) {
-            self.last = (work, now);
+    /// Takes a sample, `elapsed` after the start began, and returns whether the pause is too long.
+    pub fn observe(&mut self, work: Work, elapsed: Duration) -> bool {
+        let processor_time = work.processor.abs_diff(self.last_work.processor);
+        let has_progressed = work.has_moved_data_since(&self.last_work)
+            || processor_time >= self.limit.mul_f64(PROCESSOR_SHARE);
+        if has_progressed {
+            self.last_work = work;
+            self.progressed_at = elapsed;
         }
-        now.saturating_sub(self.last.1) >= self.limit
+
+        elapsed.saturating_sub(self.progressed_at) >= self.limit
     }
 }
 

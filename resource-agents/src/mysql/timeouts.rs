@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use super::warn_unless;
+use super::warn_on_failure;
 use crate::declare::{Context, Outcome};
 use crate::state::StateFile;
 
@@ -11,6 +11,8 @@ use crate::state::StateFile;
 pub const HUNG: &str = "hung";
 /// For waits that are not worth the action's timeout.
 pub const BRIEF: Duration = Duration::from_secs(2);
+/// The share of the action's timeout that a wait may use.
+const WAIT_SHARE: f64 = 0.95;
 
 /// The limits for each connection to the server.
 #[derive(Clone, Copy, Debug)]
@@ -24,14 +26,16 @@ pub struct Timeouts {
 impl Timeouts {
     /// Derives them from the action's timeout. The recovery of a server that `is_hung` does not wait for it again.
     pub fn new(context: &Context, is_hung: bool) -> Self {
-        let whole = Duration::from_secs(context.timeout().mul_f64(0.95).as_secs().max(1));
+        let whole = Duration::from_secs(context.timeout().mul_f64(WAIT_SHARE).as_secs().max(1));
         let brief = BRIEF.min(whole / 4);
-        let recurs = !context.is_probe();
-        // The next monitor makes up for these, and a notification holds up the whole cluster.
-        let can_be_skipped = recurs || context.meta("notify_type").is_some();
+
+        // A monitor or a notification waits only briefly for a free connection: the next monitor makes up for it, and a
+        // notification holds up the whole cluster.
+        let is_recurring = !context.is_probe();
+        let can_be_skipped = is_recurring || context.meta("notify_type").is_some();
 
         Self {
-            greeting: if is_hung && !recurs { BRIEF.min(whole) } else { whole },
+            greeting: if is_hung && !is_recurring { BRIEF.min(whole) } else { whole },
             vacancy: if can_be_skipped { brief } else { whole - brief },
         }
     }
@@ -41,11 +45,13 @@ impl Timeouts {
 /// monitor whose server hangs in the middle of a statement.
 pub fn noting_hang(note: &StateFile, limit: Duration, check: impl FnOnce() -> Outcome) -> Outcome {
     let begin = Instant::now();
+
+    // Dropping `done` ends the timer early.
     let (done, running) = mpsc::channel::<()>();
     let timer = move || {
         let _ = running.recv_timeout(limit);
         if begin.elapsed() >= limit {
-            warn_unless("monitor", note.write(""));
+            warn_on_failure("monitor", note.write(""));
         }
     };
 
@@ -56,8 +62,9 @@ pub fn noting_hang(note: &StateFile, limit: Duration, check: impl FnOnce() -> Ou
         drop(done);
         outcome
     });
+
     if outcome.is_ok() {
-        warn_unless("monitor", note.remove());
+        warn_on_failure("monitor", note.remove());
     }
     outcome
 }

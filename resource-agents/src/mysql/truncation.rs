@@ -12,32 +12,40 @@ use super::eligibility::Facts;
 use super::options::Options;
 use super::primary::{Mode, Primary};
 
-/// They select that recovery: the first in current releases, the second in earlier ones since 10.6.
+/// The options that select a replica's recovery: the first in current releases, the second in earlier ones since 10.6.
 pub const OPTIONS: [&str; 2] =
     ["--loose-init-rpl-role=SLAVE", "--loose-rpl-semi-sync-slave-enabled=1"];
 
 /// [`Primary::covers`] for a server that is being promoted, in a clone with this many instances.
 pub fn covered(facts: &Facts, instances: usize) -> BTreeSet<String> {
     let Some(last) = &facts.primary else { return BTreeSet::new() };
-    // Any one replica may have acknowledged a transaction, so the promotion must have compared them all.
+
+    // Any one replica may have acknowledged a transaction, so the promotion must have compared them all: every instance
+    // except this one and the last primary.
     let compared = facts.others.keys().filter(|node| **node != last.node).count();
+    let has_compared_all = compared + 2 >= instances;
+
     let has_everything = match last.mode {
         Mode::Chosen => false,
         _ if last.node == facts.node => true,
         Mode::Demoted => true,
-        Mode::SemiSync => compared + 2 >= instances,
+        Mode::SemiSync => has_compared_all,
         Mode::Async | Mode::Alone => false,
     };
-    let all = last.covers.iter().chain([&last.node]);
-    all.filter(|node| has_everything && **node != facts.node).cloned().collect()
+    if !has_everything {
+        return BTreeSet::new();
+    }
+
+    let former_primaries = last.covers.iter().chain([&last.node]);
+    former_primaries.filter(|node| **node != facts.node).cloned().collect()
 }
 
-/// The node that has everything that this one has acknowledged. Its server must be running.
+/// The node that has everything that `node` has acknowledged. The caller must check that the successor's server runs.
 pub fn successor<'a>(node: &str, primary: &'a Primary) -> Option<&'a str> {
     (primary.node != node && primary.covers.contains(node)).then_some(primary.node.as_str())
 }
 
-/// Whether a server gets back what it truncates.
+/// Whether a server with this program and these options gets back through replication what it truncates.
 pub fn is_supported(program: &Path, options: &Options) -> bool {
     // A wrapper such as `mysqld_safe` would repeat the options after a later crash, as the primary.
     let is_direct = program.ends_with("mariadbd") || program.ends_with("mysqld");

@@ -2,108 +2,183 @@
 
 use std::time::Instant;
 
-use super::{CATCH_UP, PROMOTED, Replication};
-use crate::attribute;
+use crm_scalar::gtid::Position;
+
+use super::{CATCH_UP, Replication};
 use crate::declare::Failure;
-use crate::mysql::eligibility::{Facts, Verdict};
+use crate::mysql::database::Replica;
+use crate::mysql::eligibility::{Facts, Stage, Verdict};
 use crate::mysql::memory::Role;
-use crate::mysql::primary::Primary;
 use crate::mysql::sessions::overriding_locks;
-use crate::mysql::{password, warn_unless};
+use crate::mysql::{password, warn_on_failure};
+
+/// The greatest lag, in seconds, at which a connected replica reconnects with a new password. Semi-synchronous commits
+/// wait while it applies its relay log for that.
+const MAX_LAG_FOR_RECONNECT: u64 = 1;
+
+/// The values that change while a replica makes progress.
+#[derive(PartialEq)]
+struct Progress {
+    /// The receiver's offset in the source's binary log.
+    offset: String,
+    executed: Position,
+}
+
+impl Progress {
+    /// `None` if replication is not configured.
+    fn of(facts: &Facts) -> Option<Self> {
+        let replica = facts.replica.as_ref()?;
+        Some(Self { offset: replica.offset.clone(), executed: facts.executed.clone() })
+    }
+}
 
 impl Replication<'_> {
-    /// The periodic check of a read-only instance. It also attaches the instance to the primary, because a change of
-    /// the membership can cancel the notification of a promotion. `is_accepted`: the server accepts `replication_passwd`.
-    pub fn monitor_replica(&self, is_accepted: bool) -> Result<Verdict, Failure> {
+    /// The periodic check of a read-only instance, which also maintains its connection to the primary.
+    ///
+    /// `is_password_accepted` is whether the local server accepts `replication_passwd`.
+    pub fn monitor_replica(&self, is_password_accepted: bool) -> Result<Verdict, Failure> {
         let is_restarted = self.restarted.read()?.is_some();
-        let is_promoted =
-            |node: &&str| attribute::promotion_of(self.context, node) == Some(PROMOTED);
-        let attach = |facts: Facts| match facts.new_source(is_restarted).filter(is_promoted) {
-            Some(source) => self.follow(source).and_then(|()| self.facts(None)),
-            None => self.renew_password(facts, is_accepted),
-        };
-        self.judge(self.facts(None).and_then(attach))
+        self.judge(self.maintain_connection(is_restarted, is_password_accepted))
     }
 
-    fn fingerprint(&self) -> String {
+    /// Attaches the instance to a new primary, or reconnects it with a new password. Returns the facts after that.
+    fn maintain_connection(
+        &self,
+        is_restarted: bool,
+        is_password_accepted: bool,
+    ) -> Result<Facts, Failure> {
+        let facts = self.facts(None)?;
+
+        // A change of the membership can cancel the notification of a promotion, so the monitor must attach it too.
+        if let Some(source) = facts.new_source(is_restarted)
+            && self.runs_as_primary(source)
+        {
+            self.follow(source)?;
+            return self.facts(None);
+        }
+        self.renew_password(facts, is_password_accepted)
+    }
+
+    fn password_fingerprint(&self) -> String {
         password::fingerprint(self.context.text("replication_passwd").unwrap_or_default())
     }
 
+    /// Starts replication from `source`, and notes which password it uses.
     fn replicate_from(&self, source: &str) -> Result<(), Failure> {
         overriding_locks(self.client(), || self.database.replicate_from(self.context, source))?;
-        warn_unless("cannot note the password", self.password.write_private(&self.fingerprint()));
+
+        let noted = self.password.write_private(&self.password_fingerprint());
+        warn_on_failure("cannot note the password", noted);
         Ok(())
     }
 
     /// Reconnects if the password has changed, and returns the facts after that.
-    fn renew_password(&self, facts: Facts, is_accepted: bool) -> Result<Facts, Failure> {
-        let used = self.password.read()?;
-        let due = facts.replica.as_ref().filter(|replica| {
-            password::is_due(replica, used.as_deref(), &self.fingerprint(), is_accepted)
-                // Semi-synchronous commits wait while the relay log is applied below.
-                && (!replica.connected || replica.lag.unwrap_or(0) <= 1)
-                && attribute::promotion_of(self.context, &replica.source) == Some(PROMOTED)
-        });
-        let Some(replica) = due.filter(|_| facts.stranded().is_none()) else { return Ok(facts) };
+    fn renew_password(&self, facts: Facts, is_password_accepted: bool) -> Result<Facts, Failure> {
+        let in_use = self.password.read()?;
+        let Some(replica) = &facts.replica else { return Ok(facts) };
+
+        let configured = self.password_fingerprint();
+        let is_due =
+            password::is_due(replica, in_use.as_deref(), &configured, is_password_accepted);
+        if !is_due || !self.can_reconnect(replica) || facts.stranded().is_some() {
+            return Ok(facts);
+        }
+
         self.password.write_private(password::CHANGING)?;
         self.database.stop_receiver()?;
-        // The change discards the relay log, whose transactions this server has acknowledged.
-        let drained = self.wait(self.grace(), |facts| !facts.has_backlog());
-        if drained.is_ok_and(|facts| facts.executed.holds(&facts.stored())) {
+
+        // The change discards the relay log, whose transactions this server has acknowledged. Apply them first.
+        let drained = self.wait_for_applier(self.grace());
+        let is_relay_log_applied = drained.is_ok_and(|facts| facts.executed.holds(&facts.stored()));
+        if is_relay_log_applied {
             self.replicate_from(&replica.source)?;
         } else {
             self.database.start_receiver()?;
             self.password.write_private("")?;
         }
-        self.wait(self.grace(), Facts::is_connected)
+
+        self.wait_until(self.grace(), Facts::is_connected)
     }
 
-    /// Replicates from the instance on another node, unless that would be wrong.
+    /// Whether the source runs as the primary, and a reconnection would not hold up its commits for long.
+    fn can_reconnect(&self, replica: &Replica) -> bool {
+        let is_lagging = replica.connected && replica.lag.unwrap_or(0) > MAX_LAG_FOR_RECONNECT;
+        !is_lagging && self.runs_as_primary(&replica.source)
+    }
+
+    /// Makes the server read-only, and replicates from the instance on another node. It does not replicate if that
+    /// instance is not the primary, or if this server has diverged from it.
     pub fn follow(&self, source: &str) -> Result<(), Failure> {
         self.refuse_writes()?;
         let facts = self.facts(Some(source))?;
-        // The notification also follows a promotion that failed.
-        let is_promoted = facts.primary.as_ref().is_some_and(|p| p.node == source && p.is_active());
-        if !is_promoted {
-            return self.publish(&facts, false).map(drop);
+
+        // The cluster sends the notification even after a promotion that failed.
+        let is_source_promoted = facts
+            .primary
+            .as_ref()
+            .is_some_and(|primary| primary.node == source && primary.is_active());
+        if !is_source_promoted {
+            return self.publish_verdict(&facts, Stage::Routine).map(drop);
         }
+
         self.history.remove()?;
         self.log_mark.remove()?;
         self.take_role(Role::Replica)?;
-        // What the source sent before its promotion, it may have lost since.
-        if (Facts { replica: None, ..facts }).divergence().is_some() {
+
+        // The source may have lost transactions that it sent before its promotion, so the relay log is left out of the
+        // comparison.
+        let without_relay_log = Facts { replica: None, ..facts };
+        if without_relay_log.divergence().is_some() {
             self.database.reset_replica()?;
             return self.check_replica().map(drop);
         }
+
         if let Some(semi_sync) = self.semi_sync()? {
             semi_sync.suspend()?;
             semi_sync.acknowledge()?;
         }
         self.replicate_from(source)?;
-        let facts = self.wait(self.catch_up_time(), |facts| {
-            let has_failed = facts.replica.as_ref().is_none_or(|r| r.receiver_errno != 0);
-            let is_complete = facts.others.get(source).is_none_or(|p| facts.available().holds(p));
-            has_failed || facts.is_connected() && is_complete
+
+        let facts = self.wait_until(self.catch_up_time(), |facts| {
+            has_receiver_failed(facts) || has_caught_up_with(facts, source)
         })?;
-        self.publish(&facts, false).map(drop)
+        self.publish_verdict(&facts, Stage::Routine).map(drop)
     }
 
     /// After a demotion: receives the last transactions before the old primary is stopped.
     pub fn drain(&self) -> Result<(), Failure> {
-        let mut progress = (None, Instant::now());
-        let facts = self.wait(self.context.timeout() / 2, |facts| {
+        let mut last_progress = None;
+        let mut progressed_at = Instant::now();
+
+        let facts = self.wait_until(self.context.timeout() / 2, |facts| {
+            let progress = Progress::of(facts);
+            if progress != last_progress || facts.has_backlog() {
+                last_progress = progress;
+                progressed_at = Instant::now();
+            }
+
             // A connection whose packets are dropped still looks open.
-            let state = facts.replica.as_ref().map(|r| (r.offset.clone(), facts.executed.clone()));
-            if progress.0 != state || facts.has_backlog() {
-                progress = (state, Instant::now());
-            }
-            if progress.1.elapsed() >= CATCH_UP {
-                return true;
-            }
-            let is_complete = |primary: &Primary| facts.available().holds(&primary.position);
-            let is_applying = facts.replica.as_ref().is_some_and(|replica| replica.applying);
-            !facts.is_connected() || !is_applying || facts.primary.as_ref().is_none_or(is_complete)
+            let is_stalled = progressed_at.elapsed() >= CATCH_UP;
+            is_stalled || !is_draining(facts)
         })?;
-        self.publish(&facts, false).map(drop)
+        self.publish_verdict(&facts, Stage::Routine).map(drop)
     }
+}
+
+fn has_receiver_failed(facts: &Facts) -> bool {
+    facts.replica.as_ref().is_none_or(|replica| replica.receiver_errno != 0)
+}
+
+/// Whether the replica is connected, and has received what `source` has published.
+fn has_caught_up_with(facts: &Facts, source: &str) -> bool {
+    let published = facts.others.get(source);
+    facts.is_connected() && published.is_none_or(|position| facts.available().holds(position))
+}
+
+/// Whether replication is running, and has yet to reach the recorded position of the last primary.
+fn is_draining(facts: &Facts) -> bool {
+    let Some(primary) = &facts.primary else { return false };
+    let is_applying = facts.replica.as_ref().is_some_and(|replica| replica.applying);
+
+    facts.is_connected() && is_applying && !facts.available().holds(&primary.position)
 }

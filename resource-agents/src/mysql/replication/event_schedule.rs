@@ -20,14 +20,15 @@ impl Replication<'_> {
     pub fn stop_events(&self) -> Result<(), Failure> {
         let scheduler = self.scheduler();
         scheduler.hold()?;
-        // An event keeps running when somebody stops the scheduler.
+
+        // A running event continues after the scheduler has been stopped.
         if scheduler.was_running || self.is_primary() {
             scheduler.end_events(self.grace())?;
         }
         Ok(())
     }
 
-    /// This server's events with the cluster's record of them, unless it has none.
+    /// This server's events, and the cluster's record of them. `None` if it has no events or its scheduler is disabled.
     fn events(&self) -> Result<Option<(Vec<events::Event>, Record)>, Failure> {
         if self.database.scheduler() == "DISABLED" {
             return Ok(None);
@@ -36,36 +37,46 @@ impl Replication<'_> {
         if events.is_empty() {
             return Ok(None);
         }
+
         let text = attribute::property(self.context, &record::name(self.context, "events"))?;
         Ok(Some((events, Record::read(&text.unwrap_or_default()))))
     }
 
-    /// Records which events are enabled on this primary, and names those that wait for a decision.
+    /// Records which events are enabled on this primary; `is_final` is set at its demotion. Returns a message about the
+    /// events that wait for the administrator's decision, if there are any.
     pub(super) fn record_events(&self, is_final: bool) -> Result<Option<String>, Failure> {
         let Some((events, record)) = self.events()? else { return Ok(None) };
+
         let renewed = record.renewed(&events, is_final);
         if renewed != record {
-            let (name, value) = (record::name(self.context, "events"), renewed.to_string());
-            attribute::set_property(self.context, PROPERTY_SET, &name, &value)?;
+            let name = record::name(self.context, "events");
+            attribute::set_property(self.context, PROPERTY_SET, &name, &renewed.to_string())?;
         }
         Ok(record.problem(&events))
     }
 
-    /// The periodic check of the primary's events. Returns why it is degraded: they never justify a failover.
+    /// The periodic check of the primary's events. A problem gives a condition, because it never justifies a failover.
     pub fn check_events(&self) -> Option<Condition> {
-        let check = |is_running| if is_running { self.record_events(false) } else { Ok(None) };
+        const CODE: &str = "events-disabled";
 
-        let (text, advice) = match self.scheduler().release().and_then(check) {
-            Ok(undecided) => (
-                undecided?,
-                "for each, run 'ALTER DEFINER=ACCOUNT EVENT NAME ENABLE' on the primary, or the same with DISABLE",
-            ),
-            Err(failure) => (
-                format!("scheduled events: {}", failure.reason),
-                "check that replication_user has all privileges on the databases with events",
-            ),
-        };
-        Some(warning("events-disabled", text, advice))
+        match self.run_and_record_events() {
+            Ok(None) => None,
+            Ok(Some(undecided)) => {
+                let advice = "for each, run 'ALTER DEFINER=ACCOUNT EVENT NAME ENABLE' on the primary, or the same with DISABLE";
+                Some(warning(CODE, undecided, advice))
+            }
+            Err(failure) => {
+                let advice =
+                    "check that replication_user has all privileges on the databases with events";
+                Some(warning(CODE, format!("scheduled events: {}", failure.reason), advice))
+            }
+        }
+    }
+
+    /// Starts a scheduler that the agent has held back. If the scheduler runs, does [`Self::record_events`].
+    fn run_and_record_events(&self) -> Result<Option<String>, Failure> {
+        let is_running = self.scheduler().release()?;
+        if is_running { self.record_events(false) } else { Ok(None) }
     }
 
     /// Enables the events that were enabled on the last primary.

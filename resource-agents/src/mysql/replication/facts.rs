@@ -3,58 +3,73 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use super::{CATCH_UP, ELIGIBLE, PROMOTED, Replication, uptime};
+use super::{CATCH_UP, ELIGIBLE, Replication, uptime};
 use crate::attribute;
 use crate::declare::{Code, Failure};
 use crate::mysql::defect::Defect;
-use crate::mysql::eligibility::{Facts, History, Verdict};
+use crate::mysql::eligibility::{Facts, History, Stage, Verdict};
 use crate::mysql::primary::{Mode, Primary};
 use crate::mysql::sessions::Sessions;
 use crate::mysql::{content, pause, record};
 use crm_scalar::gtid::{EMPTY, Position};
 
 impl Replication<'_> {
-    /// The last primary, for an instance that replicates from `source` or is about to.
+    /// The last primary, for an instance that replicates from `source` or is about to. The record takes precedence over
+    /// the source, unless the source runs as the primary.
     fn last_primary(&self, source: Option<&str>) -> Result<Option<Primary>, Failure> {
         let recorded = record::read(self.context)?;
-        let is_news = |source: &&str| recorded.as_ref().is_none_or(|known| known.node != *source);
-        let Some(source) = source.filter(is_news) else { return Ok(recorded) };
+        let Some(source) = source else { return Ok(recorded) };
+        if recorded.as_ref().is_some_and(|primary| primary.node == source) {
+            return Ok(recorded);
+        }
+
         let assumed = Primary::named(source, Mode::Async);
-        // An older release promoted it, or the configuration was rolled back.
-        if attribute::promotion_of(self.context, source) == Some(PROMOTED) {
+        if self.runs_as_primary(source) {
+            // The record is out of date: an older release promoted the source, or the configuration was rolled back.
             record::write(self.context, &assumed)?;
             return Ok(Some(assumed));
         }
         Ok(recorded.or(Some(assumed)))
     }
 
-    /// The positions of the other nodes, except those that refer to an earlier binary log.
+    /// The positions that the other nodes have published, except those that refer to an earlier binary log.
     pub(super) fn other_positions(&self) -> Result<BTreeMap<String, Position>, Failure> {
         let stale = self.stale_nodes()?;
-        let all = attribute::everywhere(self.context, &record::name(self.context, "position"))?
-            .into_iter();
-        let others = all.filter(|(node, _)| *node != self.node && !stale.contains(node));
-        Ok(others.filter_map(|(node, text)| Some((node, Position::published(&text)?))).collect())
+        let published =
+            attribute::everywhere(self.context, &record::name(self.context, "position"))?;
+
+        let mut positions = BTreeMap::new();
+        for (node, text) in published {
+            if node == self.node || stale.contains(&node) {
+                continue;
+            }
+            if let Some(position) = Position::published(&text) {
+                positions.insert(node, position);
+            }
+        }
+        Ok(positions)
     }
 
     pub(super) fn publish_position(&self, position: &Position) {
-        let text = Some(position.to_string()).filter(|text| !text.is_empty());
-        attribute::set(
-            self.context,
-            &record::name(self.context, "position"),
-            text.as_deref().unwrap_or(EMPTY),
-        );
+        let text = position.to_string();
+        let value = if text.is_empty() { EMPTY } else { &text };
+        attribute::set(self.context, &record::name(self.context, "position"), value);
     }
 
+    /// Asks the server and the cluster. `new_source` is the node from which the instance is about to replicate.
     pub(super) fn facts(&self, new_source: Option<&str>) -> Result<Facts, Failure> {
-        // The others first: a replica that keeps up then always has what they published.
+        // The other nodes are read first, so that a replica that keeps up always has what they have published.
         let others = self.other_positions()?;
         let replica = self.database.replica()?;
-        let source = replica.as_ref().filter(|r| r.receiver_started).map(|r| r.source.as_str());
+        let current_source = match &replica {
+            Some(replica) if replica.receiver_started => Some(replica.source.as_str()),
+            _ => None,
+        };
+
         let mut facts = Facts {
             node: self.node.clone(),
             property: record::name(self.context, "primary"),
-            primary: self.last_primary(new_source.or(source))?,
+            primary: self.last_primary(new_source.or(current_source))?,
             executed: self.database.executed()?,
             replica,
             blockage: None,
@@ -64,70 +79,90 @@ impl Replication<'_> {
             max_lag: self.context.integer("max_slave_lag").unsigned_abs(),
             now: uptime(),
         };
+
         if facts.replica.is_some() && !facts.errant().is_empty() {
-            // The server may have received and committed more between the two queries.
+            // Transactions also look errant if the server has received and committed them between the two queries.
             facts.replica = self.database.replica()?;
         }
         Ok(facts)
     }
 
-    /// Gathers facts until they satisfy `done` or the time is over.
-    pub(super) fn wait(
+    /// Gathers facts until they satisfy `is_done` or `limit` has passed, and returns the last ones in either case.
+    pub(super) fn wait_until(
         &self,
         limit: Duration,
-        mut done: impl FnMut(&Facts) -> bool,
+        mut is_done: impl FnMut(&Facts) -> bool,
     ) -> Result<Facts, Failure> {
         let begin = Instant::now();
         loop {
             let facts = self.facts(None)?;
-            if done(&facts) || begin.elapsed() >= limit {
+            if is_done(&facts) || begin.elapsed() >= limit {
                 return Ok(facts);
             }
             pause(begin);
         }
     }
 
+    /// Waits for at most `limit` until the applier has worked through the relay log.
+    pub(super) fn wait_for_applier(&self, limit: Duration) -> Result<Facts, Failure> {
+        self.wait_until(limit, |facts| !facts.has_backlog())
+    }
+
+    /// [`CATCH_UP`], or less if the action has a short timeout.
     pub(super) fn catch_up_time(&self) -> Duration {
         CATCH_UP.min(self.context.timeout() / 4)
     }
 
-    /// Adds the facts to the history of this run of the server.
-    fn observe(&self, facts: &Facts) -> Result<History, Failure> {
-        let observed = self.observed.read()?;
-        if observed != self.process {
-            // The server may have been restarted outside the cluster. Older releases did not note its process.
-            if observed.is_some() {
+    /// The history of this run of the server. That of an earlier run is discarded.
+    fn load_history(&self) -> Result<History, Failure> {
+        let observed_process = self.observed_process.read()?;
+        if observed_process != self.process {
+            // The server may have been restarted outside the cluster. A history without a process is kept, because
+            // older releases did not note one.
+            if observed_process.is_some() {
                 self.history.remove()?;
             }
-            self.observed.write(self.process.as_deref().unwrap_or_default())?;
+            self.observed_process.write(self.process.as_deref().unwrap_or_default())?;
         }
 
-        let before = History::read(&self.history.read()?.unwrap_or_default());
-        let mut history = before.clone();
-        history.observe(facts);
+        Ok(History::read(&self.history.read()?.unwrap_or_default()))
+    }
 
-        // A primary without its daemon may have committed more than it has published, and without waiting.
+    /// Adds the facts to the stored history, and returns the result.
+    fn update_history(&self, facts: &Facts) -> Result<History, Failure> {
+        let previous = self.load_history()?;
+        let mut updated = previous.clone();
+        updated.observe(facts);
+
+        // A semi-synchronous primary whose daemon is down may have committed more than it has published, and without
+        // waiting for a replica. Its published position cannot prove that this replica has become synchronized.
         if let Some(Primary { node, mode: Mode::SemiSync, .. }) = &facts.primary
-            && history.is_in_sync_with(node)
-            && !before.is_in_sync_with(node)
-            && !attribute::cluster_status(self.context).is_ok_and(|status| !status.is_absent(node))
+            && updated.is_in_sync_with(node)
+            && !previous.is_in_sync_with(node)
+            && !self.is_known_to_be_present(node)
         {
-            return Ok(before);
+            return Ok(previous);
         }
-        self.history.write(&history.to_string())?;
-        Ok(history)
+
+        self.history.write(&updated.to_string())?;
+        Ok(updated)
+    }
+
+    fn is_known_to_be_present(&self, node: &str) -> bool {
+        attribute::cluster_status(self.context).is_ok_and(|status| !status.is_absent(node))
     }
 
     /// Judges a read-only instance, and publishes its position and promotion score.
-    pub(super) fn publish(&self, facts: &Facts, is_final: bool) -> Result<Verdict, Failure> {
+    pub(super) fn publish_verdict(&self, facts: &Facts, stage: Stage) -> Result<Verdict, Failure> {
         let mut facts = facts.clone();
         if facts.has_backlog() {
             let sessions = Sessions::list(self.client())?.with_row_locks(self.client());
             facts.blockage = sessions.blocking_replication();
         }
 
-        let history = self.observe(&facts)?;
-        let verdict = facts.verdict(&history, is_final);
+        let history = self.update_history(&facts)?;
+        let verdict = facts.verdict(&history, stage);
+
         self.publish_position(&facts.stored());
         match verdict.obstacle {
             None => attribute::promotion(self.context, Some(ELIGIBLE)),
@@ -136,11 +171,11 @@ impl Replication<'_> {
         Ok(verdict)
     }
 
-    /// Judges a read-only instance, if the facts are known.
+    /// Publishes the verdict if the facts could be gathered. If the cluster did not answer, the instance is degraded.
     pub(super) fn judge(&self, facts: Result<Facts, Failure>) -> Result<Verdict, Failure> {
         match facts {
-            Ok(facts) => self.publish(&facts, false),
-            // The cluster did not answer. A restart would not help, and would discard the relay log.
+            Ok(facts) => self.publish_verdict(&facts, Stage::Routine),
+            // This must not fail the monitor: a restart would not help, and would discard the relay log.
             Err(Failure { code: Code::Degraded, reason }) => {
                 let defect = Defect::new(reason, "the next monitor asks the cluster again");
                 Ok(Verdict { problem: Some(defect), ..Verdict::default() })
@@ -149,6 +184,7 @@ impl Replication<'_> {
         }
     }
 
+    /// Gathers the facts and publishes the verdict, without changing replication.
     pub(super) fn check_replica(&self) -> Result<Verdict, Failure> {
         self.judge(self.facts(None))
     }

@@ -1,4 +1,4 @@
-//! Notices a reset of the primary's binary log, and knows which nodes it concerns.
+//! Detects a reset of the primary's binary log. The nodes whose data is older than the reset are called *stale*.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +8,7 @@ use crate::mysql::binary_log::{BinaryLog, Mark};
 use crate::mysql::{log_reset, record};
 
 impl Replication<'_> {
+    /// The stale nodes. The cluster is asked only once in an action.
     pub(super) fn stale_nodes(&self) -> Result<BTreeSet<String>, Failure> {
         let nodes = match self.stale_nodes.take() {
             Some(known) => known,
@@ -23,7 +24,8 @@ impl Replication<'_> {
         log_reset::list_other_nodes(self.context)
     }
 
-    /// Marks the binary log of this server, and tells the cluster if that log has begun anew since the previous mark.
+    /// Compares this server's binary log with the [`Mark`] of the previous check, and stores a new mark. If the log was
+    /// reset in between, the other nodes become stale.
     pub(super) fn check_log(&self) -> Result<(), Failure> {
         let Some(log) = BinaryLog::of(&self.database, &self.data) else { return Ok(()) };
         let previous = self.log_mark.read()?.and_then(|text| Mark::read(&text));
@@ -37,10 +39,13 @@ impl Replication<'_> {
             self.database.forget_replica_position()?;
 
             // With the old position in its record, not even this server could be promoted again.
-            if let Some(own) = record::read(self.context)?.filter(|last| last.node == self.node) {
-                self.record_self(own.mode, BTreeSet::new())?;
+            if let Some(recorded) = record::read(self.context)?
+                && recorded.node == self.node
+            {
+                self.record_self(recorded.mode, BTreeSet::new())?;
             }
         }
+
         self.log_mark.write(&mark.to_string())
     }
 }

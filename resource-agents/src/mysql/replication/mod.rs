@@ -1,4 +1,15 @@
-//! The actions of a promotable instance: gathers facts from the server and the cluster, and acts on the verdict.
+//! The actions of an instance of a promotable clone. They gather facts from the server and the cluster, and act on the
+//! [verdict](super::eligibility), whose module also defines the terms.
+//!
+//! - [`as_primary`] and [`as_replica`] have what an instance does in each role.
+//! - [`switchover`] has the promotion and the demotion.
+//! - [`facts`] gathers the facts about a read-only instance, and publishes the verdict.
+//! - [`event_schedule`] keeps scheduled events on the primary.
+//! - [`log`] detects a reset of the primary's binary log.
+//!
+//! The *record* is the cluster's [record of the last primary](super::primary). A *stamp* identifies one run of a
+//! process. A failure with [`Code::Degraded`] is one that a restart of the server would not repair, usually because the
+//! cluster did not answer.
 
 mod as_primary;
 mod as_replica;
@@ -18,7 +29,8 @@ use super::memory::Role;
 use super::primary::{Mode, Primary};
 use super::semi_sync::SemiSync;
 use super::server::Server;
-use super::{identity, login, memory, record, warn_unless};
+use super::{identity, login, memory, record, warn_on_failure};
+use crate::attribute;
 use crate::declare::{Code, Context, Failure};
 use crate::state::StateFile;
 use crm_scalar::gtid::Position;
@@ -27,8 +39,9 @@ use crm_scalar::gtid::Position;
 const CATCH_UP: Duration = Duration::from_secs(15);
 /// How long running events, and then clients, may delay a demotion.
 const GRACE: Duration = Duration::from_secs(5);
-/// The promotion scores of an eligible replica and of the primary.
+/// The promotion score of a replica that may be promoted.
 const ELIGIBLE: u32 = 100;
+/// The promotion score of the primary.
 pub const PROMOTED: u32 = 200;
 /// Why a primary is degraded, or was killed.
 const DISK_FULL: &str = "commits are blocked: the disk of the binary log is full";
@@ -43,12 +56,12 @@ pub struct Replication<'a> {
     /// Holds the [history](super::eligibility::History) of a replica.
     history: StateFile,
     /// Holds the stamp of the process that the history describes.
-    observed: StateFile,
+    observed_process: StateFile,
     /// The stamp of the server's process.
     process: Option<String>,
     /// Holds the position that a primary had at its previous check for a replica.
     checkpoint: StateFile,
-    /// See [`Scheduler::held`](super::scheduler::Scheduler::held).
+    /// Exists while the agent [holds back](super::scheduler::Scheduler::held) the event scheduler.
     held_scheduler: StateFile,
     /// Exists from the start of the server until it takes a role.
     restarted: StateFile,
@@ -62,6 +75,13 @@ pub struct Replication<'a> {
     stale_nodes: RefCell<Option<BTreeSet<String>>>,
 }
 
+/// What a server has committed.
+struct Committed {
+    position: Position,
+    /// A full disk blocks the next commit.
+    is_disk_full: bool,
+}
+
 impl<'a> Replication<'a> {
     /// Connects to the server.
     pub fn new(context: &'a Context, server: &'a Server<'_>) -> Result<Self, Failure> {
@@ -69,7 +89,7 @@ impl<'a> Replication<'a> {
         Ok(Self::with(context, server, Database::open(client)?))
     }
 
-    /// The same with an open session.
+    /// The instance of a server to which the caller has connected.
     pub fn with(context: &'a Context, server: &Server<'_>, database: Database<'a>) -> Self {
         Self {
             context,
@@ -77,7 +97,7 @@ impl<'a> Replication<'a> {
             node: context.node(),
             data: server.data().to_owned(),
             history: server.note("history"),
-            observed: server.note("observed"),
+            observed_process: server.note("observed"),
             process: server.process().and_then(identity::stamp),
             checkpoint: server.note("checkpoint"),
             held_scheduler: server.note("scheduler"),
@@ -94,15 +114,16 @@ impl<'a> Replication<'a> {
         &self.database.client
     }
 
-    /// Keeps the role for monitors whose login is refused.
+    /// Notes the role, for later monitors that cannot log in.
     pub fn note_role(&self, is_primary: bool) {
         let text = is_primary.to_string();
-        if self.role.read().ok().flatten().as_ref() != Some(&text) {
-            warn_unless(
-                "cannot note the role",
-                self.role.remove().and_then(|()| self.role.write(&text)),
-            );
+        let is_noted = self.role.read().is_ok_and(|noted| noted.as_ref() == Some(&text));
+        if is_noted {
+            return;
         }
+
+        let result = self.role.remove().and_then(|()| self.role.write(&text));
+        warn_on_failure("cannot note the role", result);
     }
 
     /// Whether the server accepted writes when the action began.
@@ -110,21 +131,24 @@ impl<'a> Replication<'a> {
         !self.database.was_read_only()
     }
 
-    /// Fails for a server that has just started and accepts writes.
+    /// Checks a server that has just started. If it accepts writes, it is made read-only and the start fails.
     pub fn require_read_only(&self) -> Result<(), Failure> {
         if !self.is_primary() {
             return Ok(());
         }
+
         self.refuse_writes()?;
         let reason = "the server started writable before its promotion; remove read_only from \
                       additional_parameters and from the server's init file";
         Err(Failure::new(Code::Error, reason))
     }
 
+    /// [`GRACE`], or less if the action has a short timeout.
     fn grace(&self) -> Duration {
         GRACE.min(self.context.timeout() / 4)
     }
 
+    /// Stops the scheduled events, and makes the server read-only.
     fn refuse_writes(&self) -> Result<(), Failure> {
         self.stop_events()?;
         self.database.refuse_writes(self.grace())?;
@@ -132,28 +156,33 @@ impl<'a> Replication<'a> {
         Ok(())
     }
 
-    /// Deals with the MEMORY tables, once after each start.
+    /// Handles the [MEMORY tables](memory) when the server takes its first role after a start.
     fn take_role(&self, role: Role) -> Result<(), Failure> {
         if self.restarted.read()?.is_some() {
             self.restarted.remove()?;
             let result = memory::first_use(&self.database, role, self.context.timeout() / 8);
-            warn_unless("cannot check for MEMORY tables", result.map_err(Failure::from));
+            warn_on_failure("cannot check for MEMORY tables", result.map_err(Failure::from));
         }
         Ok(())
     }
 
-    /// What this server has committed, and whether a full disk blocks the next commit.
-    fn committed(&self) -> Result<(Position, bool), Failure> {
+    fn committed(&self) -> Result<Committed, Failure> {
         let executed = self.database.executed()?;
-        let blocked = if self.is_primary() { self.database.blocked_at()? } else { None };
-        Ok(blocked.map_or((executed, false), |position| (position, true)))
+
+        if self.is_primary()
+            && let Some(position) = self.database.blocked_at()?
+        {
+            return Ok(Committed { position, is_disk_full: true });
+        }
+        Ok(Committed { position: executed, is_disk_full: false })
     }
 
-    /// Records this server as the last primary, at its current position.
+    /// Records this server as the last primary, at its current position. `covers` becomes [`Primary::covers`].
     fn record_self(&self, mode: Mode, covers: BTreeSet<String>) -> Result<(), Failure> {
-        self.record_at(mode, self.committed()?.0, covers)
+        self.record_at(mode, self.committed()?.position, covers)
     }
 
+    /// Records this server as the last primary, at the given position.
     fn record_at(
         &self,
         mode: Mode,
@@ -161,15 +190,21 @@ impl<'a> Replication<'a> {
         covers: BTreeSet<String>,
     ) -> Result<(), Failure> {
         let origin = Some(self.database.origin());
-        record::write(
-            self.context,
-            &Primary { node: self.node.clone(), mode, origin, position, covers },
-        )
+        let primary = Primary { node: self.node.clone(), mode, origin, position, covers };
+        record::write(self.context, &primary)
     }
 
+    /// The server's semi-synchronous replication, if the parameter `semi_sync` is set.
     fn semi_sync(&self) -> Result<Option<SemiSync<'_>>, Failure> {
-        let is_wanted = self.context.is_true("semi_sync");
-        is_wanted.then(|| SemiSync::open(&self.database.client)).transpose()
+        if !self.context.is_true("semi_sync") {
+            return Ok(None);
+        }
+        Ok(Some(SemiSync::open(&self.database.client)?))
+    }
+
+    /// Whether the instance on a node has the promotion score of a running primary.
+    fn runs_as_primary(&self, node: &str) -> bool {
+        attribute::promotion_of(self.context, node) == Some(PROMOTED)
     }
 
     /// Publishes the state of this instance, whatever its role.
@@ -182,7 +217,7 @@ impl<'a> Replication<'a> {
     }
 }
 
-/// Seconds since boot.
+/// Seconds since boot, or 0 if `/proc/uptime` cannot be read.
 pub fn uptime() -> u64 {
     let text = std::fs::read_to_string("/proc/uptime").unwrap_or_default();
     text.split('.').next().and_then(|seconds| seconds.parse().ok()).unwrap_or(0)

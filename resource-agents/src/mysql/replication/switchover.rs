@@ -3,29 +3,41 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use super::{DISK_FULL, PROMOTED, Replication};
+use super::{Committed, DISK_FULL, PROMOTED, Replication};
 use crate::attribute;
 use crate::declare::{Code, Failure};
 use crate::mysql::database::Channel;
+use crate::mysql::eligibility::{Facts, Stage};
 use crate::mysql::guard::Guard;
 use crate::mysql::memory::Role;
 use crate::mysql::primary::Mode;
-use crate::mysql::semi_sync::SemiSync;
 use crate::mysql::server::Server;
 use crate::mysql::sessions::{end_open_writes, overriding_locks};
-use crate::mysql::{record, truncation, warn_unless};
+use crate::mysql::{record, truncation, warn_on_failure};
 use crm_scalar::gtid::Position;
 
+/// The share of a promotion's timeout for which it waits for the relay log to be applied.
+const APPLY_SHARE: f64 = 0.8;
+
+// Promotion.
 impl Replication<'_> {
-    /// Before a promotion: withdraws the score if the promotion would fail.
+    /// Before any node is promoted: applies the relay log, and withdraws the score if this instance's promotion would
+    /// fail.
     pub fn prepare_promotion(&self) -> Result<(), Failure> {
-        let apply = || self.wait(self.catch_up_time(), |facts| !facts.has_backlog());
-        let is_chosen = self.context.other_nodes("promote").next().is_none();
-        let facts = if is_chosen { overriding_locks(self.client(), apply)? } else { apply()? };
-        self.publish(&facts, true).map(drop)
+        let apply_relay_log = || self.wait_for_applier(self.catch_up_time());
+
+        // Only the instance that is about to be promoted disconnects the clients that block its applier.
+        let is_promoted_here = self.context.other_nodes("promote").next().is_none();
+        let facts = if is_promoted_here {
+            overriding_locks(self.client(), apply_relay_log)?
+        } else {
+            apply_relay_log()?
+        };
+
+        self.publish_verdict(&facts, Stage::Promotion).map(drop)
     }
 
-    /// Accepts writes, if this server is known to have what the last primary acknowledged.
+    /// Makes the server accept writes, if it is known to have what the last primary acknowledged.
     pub fn promote(&self) -> Result<(), Failure> {
         if self.is_primary() {
             return Ok(());
@@ -34,120 +46,180 @@ impl Replication<'_> {
     }
 
     fn take_over(&self) -> Result<(), Failure> {
-        // Without a record, the running receiver is the only trace of the last primary.
-        let (begin, limit) = (Instant::now(), self.context.timeout().mul_f64(0.8));
-        let before = self.wait(limit / 2, |f| f.is_connected() || !f.has_backlog())?;
-        // Before the receiver is stopped: MariaDB discards the relay log once both threads have stopped.
-        if let Some(defect) = before.stranded() {
-            self.publish(&before, true)?;
-            return Err(Failure::new(Code::Error, defect.to_string()));
-        }
-        if before.replica.as_ref().is_some_and(|replica| replica.receiver_started) {
-            self.database.stop_receiver()?;
-        }
-        let mut facts = self.wait(limit.saturating_sub(begin.elapsed()), |f| !f.has_backlog())?;
-        facts.primary = facts.primary.or(before.primary);
-        if let Some(obstacle) = self.publish(&facts, true)?.obstacle {
+        let facts = self.finish_replication()?;
+        if let Some(obstacle) = self.publish_verdict(&facts, Stage::Promotion)?.obstacle {
             return Err(Failure::new(Code::Error, obstacle.to_string()));
         }
 
-        let was_primary = facts
-            .primary
-            .as_ref()
-            .is_none_or(|last| last.node == self.node && last.mode != Mode::Chosen);
-        if facts.is_log_reset {
-            // The administrator has chosen this copy, and the others may have its GTIDs for other transactions.
-            self.declare_others_stale()?;
-        }
-        if was_primary && facts.primary.is_some() {
-            warn_unless("cannot check the binary log", self.check_log());
-        } else {
-            self.log_mark.remove()?;
-        }
+        // Whether no other server has been the primary since this one was. That includes the very first promotion.
+        let was_primary = match &facts.primary {
+            Some(last) => last.node == self.node && last.mode != Mode::Chosen,
+            None => true,
+        };
+        self.take_over_binary_log(&facts, was_primary)?;
+        self.record_promotion(&facts)?;
 
-        let semi_sync = self.semi_sync()?;
-        let instances = self.context.meta("clone_max").and_then(|most| most.parse().ok());
-        match semi_sync {
-            Some(_) => self.record_self(
-                Mode::Alone,
-                truncation::covered(&facts, instances.unwrap_or(usize::MAX)),
-            )?,
-            None => self.record_self(Mode::Async, BTreeSet::new())?,
-        }
         self.database.reset_replica()?;
         self.history.remove()?;
         self.checkpoint.write(&facts.executed.to_string())?;
         self.take_role(Role::Primary)?;
+
         // The monitor reports events that do not run.
-        warn_unless("cannot enable the replicated events", self.adopt_events(was_primary));
+        warn_on_failure("cannot enable the replicated events", self.adopt_events(was_primary));
+        self.warn_of_stopped_channels()?;
+
+        self.begin_service()
+    }
+
+    /// Stops the receiver, and waits for the relay log to be applied. Returns the facts after that.
+    fn finish_replication(&self) -> Result<Facts, Failure> {
+        let begin = Instant::now();
+        let limit = self.context.timeout().mul_f64(APPLY_SHARE);
+        let before_stop =
+            self.wait_until(limit / 2, |facts| facts.is_connected() || !facts.has_backlog())?;
+
+        // This check must precede the stop of the receiver: MariaDB discards the relay log once both threads have
+        // stopped.
+        if let Some(defect) = before_stop.stranded() {
+            self.publish_verdict(&before_stop, Stage::Promotion)?;
+            return Err(Failure::new(Code::Error, defect.to_string()));
+        }
+        if before_stop.replica.as_ref().is_some_and(|replica| replica.receiver_started) {
+            self.database.stop_receiver()?;
+        }
+
+        let mut facts = self.wait_for_applier(limit.saturating_sub(begin.elapsed()))?;
+        // Without a record, the running receiver was the only trace of the last primary.
+        facts.primary = facts.primary.or(before_stop.primary);
+        Ok(facts)
+    }
+
+    /// Makes this server's binary log the one that later checks watch for a reset.
+    fn take_over_binary_log(&self, facts: &Facts, was_primary: bool) -> Result<(), Failure> {
+        if facts.is_log_reset {
+            // The administrator has chosen this copy, and the others may have its GTIDs for other transactions.
+            self.declare_others_stale()?;
+        }
+
+        if was_primary && facts.primary.is_some() {
+            warn_on_failure("cannot check the binary log", self.check_log());
+            Ok(())
+        } else {
+            self.log_mark.remove()
+        }
+    }
+
+    /// Records this server as the primary. Semi-synchronous replication begins suspended, until a replica has caught
+    /// up.
+    fn record_promotion(&self, facts: &Facts) -> Result<(), Failure> {
+        if self.semi_sync()?.is_none() {
+            return self.record_self(Mode::Async, BTreeSet::new());
+        }
+
+        // With an unknown number of instances, the promotion cannot have compared them all.
+        let clone_max = self.context.meta("clone_max").and_then(|text| text.parse().ok());
+        let covers = truncation::covered(facts, clone_max.unwrap_or(usize::MAX));
+        self.record_self(Mode::Alone, covers)
+    }
+
+    fn warn_of_stopped_channels(&self) -> Result<(), Failure> {
         let mut stopped = self.database.other_channels()?;
         stopped.retain(|channel| !channel.state.is_running());
         warn_of_channels("start these replication channels if the primary needs them", &stopped);
+        Ok(())
+    }
+
+    /// The last step of a promotion: accepts writes, starts the events, and publishes the new role.
+    fn begin_service(&self) -> Result<(), Failure> {
         self.note_role(true);
         self.database.accept_writes()?;
-        // Without a backlog, nothing may have waited for a backup's lock yet.
-        warn_unless(
-            "cannot check for a global read lock",
-            self.database.await_writable(self.grace()),
-        );
-        warn_unless("cannot start the event scheduler", self.scheduler().release());
+
+        // Without a backlog, nothing may have waited for a backup's lock yet. This statement does, so that
+        // `overriding_locks` notices the lock and disconnects its holder.
+        let writable = self.database.await_writable(self.grace());
+        warn_on_failure("cannot check for a global read lock", writable);
+        warn_on_failure("cannot start the event scheduler", self.scheduler().release());
+
         self.publish_position(&self.database.executed()?);
         attribute::promotion(self.context, Some(PROMOTED));
         Ok(())
     }
+}
 
+// Demotion.
+impl Replication<'_> {
     /// Stops accepting writes, and records the final position.
     pub fn demote(&self, server: &Server<'_>) -> Result<(), Failure> {
-        let semi_sync = self.semi_sync()?.filter(|semi_sync| semi_sync.was_waiting);
-        if semi_sync.is_some() && self.is_primary() {
-            // Releases commits that wait in vain; they would block `read_only`.
+        let active_semi_sync = self.semi_sync()?.filter(|semi_sync| semi_sync.was_waiting);
+        if active_semi_sync.is_some() && self.is_primary() {
+            // The check releases commits that no replica acknowledges, which would block `read_only`. It also starts
+            // the commit guard, which must be stopped even if the check has failed.
             let checked = self.check_primary();
             Guard::new(self.context).stop()?;
             checked?;
         }
-        if let (position, true) = self.committed()? {
+
+        let Committed { position, is_disk_full } = self.committed()?;
+        if is_disk_full {
             // The blocked commit would prevent `read_only`, and ending its session would damage the binary log.
             server.kill()?;
             self.publish_position(&position);
             self.record_demotion(position)?;
             return Err(Failure::new(Code::Error, format!("{DISK_FULL}; the server was killed")));
         }
+
         self.refuse_writes()?;
         if self.is_primary() {
-            let ended = end_open_writes(self.client()).map_err(Failure::from);
-            warn_unless("cannot end the open transactions", ended);
-            warn_unless("cannot check the binary log", self.check_log());
-
-            // `read_only` does not bind them, and the position that is recorded below must be final.
-            let stopped = self.database.stop_other_channels()?;
-            warn_of_channels("the demotion has stopped these replication channels", &stopped);
-            if self.scheduler().was_running {
-                warn_unless("cannot record the scheduled events", self.record_events(true));
-            }
+            self.end_service()?;
         }
-        semi_sync.as_ref().map_or(Ok(()), SemiSync::suspend)?;
+        if let Some(semi_sync) = &active_semi_sync {
+            semi_sync.suspend()?;
+        }
+
         self.record_demotion(self.database.executed()?)?;
         self.check_replica().map(drop)
     }
 
-    /// Records the final position, if this server is the last primary.
-    fn record_demotion(&self, position: Position) -> Result<(), Failure> {
-        let recorded = record::read(self.context).and_then(|primary| {
-            let is_own = primary
-                .as_ref()
-                .map_or(self.is_primary(), |p| p.node == self.node && p.is_active());
-            let covers = primary.map(|primary| primary.covers).unwrap_or_default();
-            if is_own { self.record_at(Mode::Demoted, position, covers) } else { Ok(()) }
-        });
-        match recorded {
-            // Without quorum. The server is demoted all the same, and the older record is the more cautious.
-            Err(Failure { code: Code::Degraded, reason }) => crate::warn(&reason),
-            other => other?,
+    /// Ends what could still change a primary that has become read-only, and saves the state for its successor.
+    fn end_service(&self) -> Result<(), Failure> {
+        let ended = end_open_writes(self.client()).map_err(Failure::from);
+        warn_on_failure("cannot end the open transactions", ended);
+        warn_on_failure("cannot check the binary log", self.check_log());
+
+        // `read_only` does not apply to replication channels, and the position that the demotion records must be final.
+        let stopped = self.database.stop_other_channels()?;
+        warn_of_channels("the demotion has stopped these replication channels", &stopped);
+
+        if self.scheduler().was_running {
+            warn_on_failure("cannot record the scheduled events", self.record_events(true));
         }
         Ok(())
     }
+
+    /// Records the final position, if this server is the last primary and the cluster answers.
+    fn record_demotion(&self, position: Position) -> Result<(), Failure> {
+        match self.try_record_demotion(position) {
+            // The cluster has no quorum. The server is demoted all the same, and the older record is the more cautious.
+            Err(Failure { code: Code::Degraded, reason }) => {
+                crate::warn(&reason);
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    fn try_record_demotion(&self, position: Position) -> Result<(), Failure> {
+        match record::read(self.context)? {
+            Some(recorded) if recorded.node == self.node && recorded.is_active() => {
+                self.record_at(Mode::Demoted, position, recorded.covers)
+            }
+            None if self.is_primary() => self.record_at(Mode::Demoted, position, BTreeSet::new()),
+            _ => Ok(()),
+        }
+    }
 }
 
+/// Logs `text` with the names of the channels, if there are any.
 fn warn_of_channels(text: &str, channels: &[Channel]) {
     let names: Vec<_> = channels.iter().map(|channel| channel.name.as_str()).collect();
     if !names.is_empty() {

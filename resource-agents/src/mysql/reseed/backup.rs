@@ -26,7 +26,7 @@ pub struct Backup<'a> {
 }
 
 impl<'a> Backup<'a> {
-    /// Finds them.
+    /// Finds the programs, or fails if one is not installed.
     pub fn new(reseed: Reseed<'a>) -> Result<Self, Failure> {
         let missing =
             || failure(format!("mariadb-backup is not installed on {}", reseed.context.node()));
@@ -48,8 +48,11 @@ impl<'a> Backup<'a> {
         command.arg("--no-defaults");
         let options = server.options()?;
         for name in HOST_OPTIONS {
-            let value = options.value(name).filter(|value| !value.is_empty());
-            command.args(value.map(|value| format!("--loose-{name}={value}")));
+            if let Some(value) = options.value(name)
+                && !value.is_empty()
+            {
+                command.arg(format!("--loose-{name}={value}"));
+            }
         }
 
         command
@@ -59,13 +62,16 @@ impl<'a> Backup<'a> {
         command.arg(format!("--datadir={}", server.data().display()));
         command.arg(format!("--socket={}", server.socket().display()));
         command.arg(server.option("user", "replication_user"));
-        command.envs(context.text("replication_passwd").map(|password| ("MYSQL_PWD", password)));
+        if let Some(password) = context.text("replication_passwd") {
+            command.env("MYSQL_PWD", password);
+        }
 
         let mut tool = Tool::spawn(command.stdout(Stdio::piped()))?;
         if let Some(mut output) = tool.child.stdout.take() {
             io::copy(&mut output, stream).explain("cannot send the copy")?;
         }
         tool.finish()?;
+
         stream.conn.send_close_notify();
         stream.flush().explain("cannot send the copy")
     }
@@ -75,10 +81,19 @@ impl<'a> Backup<'a> {
         self.reseed.on_files(|_| fs::create_dir(copy))?;
         let mut command = Tool::command(self.reseed.server, &self.unpacker)?;
         let mut tool = Tool::spawn(command.args(["-x", "-C"]).arg(copy).stdin(Stdio::piped()))?;
-        match tool.child.stdin.take().map_or(Ok(0), |mut input| io::copy(&mut stream, &mut input)) {
+
+        // The input is closed after the copy, so that the unpacker can end.
+        let copied = match tool.child.stdin.take() {
+            Some(mut input) => io::copy(&mut stream, &mut input),
+            None => Ok(0),
+        };
+
+        match copied {
             Ok(_) => tool.finish(),
             Err(error) if error.kind() == ErrorKind::BrokenPipe => {
-                tool.finish().and(Err(failure(error)))
+                // The unpacker has exited, and its own failure has the reason.
+                tool.finish()?;
+                Err(failure(error))
             }
             Err(error) => {
                 Err(failure(format!("the primary has not sent the whole copy: {}", error.kind())))
@@ -89,15 +104,19 @@ impl<'a> Backup<'a> {
     /// Makes the backup consistent, and notes where replication continues.
     pub fn prepare(&self, copy: &Path) -> Result<(), Failure> {
         let read = |name: &&str| self.reseed.on_files(|_| fs::read_to_string(copy.join(name))).ok();
-        let position = COORDINATES.iter().find_map(read).as_deref().and_then(position);
+        let coordinates = COORDINATES.iter().find_map(read);
+        let position = coordinates.as_deref().and_then(position);
         let position = position.ok_or_else(|| failure("the backup has no GTID position"))?;
+
         let mut command = Tool::command(self.reseed.server, &self.backup)?;
         command.arg(format!("--defaults-file={}", copy.join("backup-my.cnf").display()));
         Tool::spawn(command.args(["--prepare", "--target-dir"]).arg(copy))?.finish()?;
+
         self.reseed.on_files(|_| fs::write(copy.join(POSITION), position.to_string()))
     }
 }
 
+/// The GTID position in a [`COORDINATES`] file, which is its third field.
 fn position(coordinates: &str) -> Option<Position> {
     Position::read(coordinates.splitn(3, '\t').nth(2)?)
 }

@@ -17,11 +17,14 @@ use socket2::{Domain, SockRef, Socket, TcpKeepalive, Type};
 
 use crate::mysql::hex;
 
+/// The host name in both certificates.
 const NAME: &str = "reseed";
-/// The limits for opening a connection and for each step of its handshake, and for a pause of the copy.
+/// The timeout for opening a connection, and for each step of its handshake.
 const HANDSHAKE: Duration = Duration::from_secs(10);
+/// The timeout for a pause of the copy.
 const SILENCE: Duration = Duration::from_secs(600);
-/// A replica that has just been replaced is unreachable until its old hardware address has expired.
+/// How often the primary tries to connect. A replica that has just been replaced is unreachable until its old hardware
+/// address has expired.
 const ATTEMPTS: usize = 6;
 /// The interval of the probes that detect a peer without power.
 const KEEPALIVE: Duration = Duration::from_secs(5);
@@ -39,17 +42,36 @@ pub struct Identity {
 
 /// Listens on all addresses, without blocking.
 pub fn listen(port: u16) -> io::Result<TcpListener> {
-    let bind = |address: SocketAddr| -> io::Result<TcpListener> {
-        let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
-        if address.is_ipv6() {
-            socket.set_only_v6(false)?;
+    listen_on((Ipv6Addr::UNSPECIFIED, port).into())
+        .or_else(|_| listen_on((Ipv4Addr::UNSPECIFIED, port).into()))
+}
+
+fn listen_on(address: SocketAddr) -> io::Result<TcpListener> {
+    const BACKLOG: i32 = 8;
+
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), None)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(false)?;
+    }
+    socket.set_reuse_address(true)?;
+
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
+}
+
+/// Tries each address of a host in turn, up to [`ATTEMPTS`] times. The error is that of the last attempt.
+fn connect_with_retries(host_and_port: (&str, u16)) -> io::Result<TcpStream> {
+    let addresses = Vec::from_iter(host_and_port.to_socket_addrs()?);
+
+    let mut last_error = ErrorKind::AddrNotAvailable.into();
+    for address in addresses.repeat(ATTEMPTS) {
+        match TcpStream::connect_timeout(&address, HANDSHAKE) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => last_error = error,
         }
-        socket.set_reuse_address(true)?;
-        socket.bind(&address.into())?;
-        socket.listen(8).map(|()| socket.into())
-    };
-    bind((Ipv6Addr::UNSPECIFIED, port).into())
-        .or_else(|_| bind((Ipv4Addr::UNSPECIFIED, port).into()))
+    }
+    Err(last_error)
 }
 
 #[allow(deprecated, reason = "the executable's other TLS connections use this provider too")]
@@ -57,26 +79,31 @@ fn provider() -> Arc<CryptoProvider> {
     rustls::crypto::ring::default_provider().into()
 }
 
-fn only(certificate: &str) -> io::Result<RootCertStore> {
+/// A trust store with nothing but this certificate, which is given in hexadecimal digits.
+fn trusting_only(certificate: &str) -> io::Result<RootCertStore> {
+    let der = hex::decode(certificate).ok_or(ErrorKind::InvalidData)?;
+
     let mut roots = RootCertStore::empty();
-    roots
-        .add(hex::decode(certificate).ok_or(ErrorKind::InvalidData)?.into())
-        .map_err(Error::other)?;
+    roots.add(der.into()).map_err(Error::other)?;
     Ok(roots)
 }
 
-fn limit(stream: &TcpStream, time: Duration) -> io::Result<()> {
-    SockRef::from(stream)
-        .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
-    stream.set_read_timeout(Some(time)).and_then(|()| stream.set_write_timeout(Some(time)))
+/// Enables keepalive probes, and sets the timeout for reading and writing.
+fn set_timeouts(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
+    let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
+    SockRef::from(stream).set_tcp_keepalive(&keepalive)?;
+
+    stream.set_read_timeout(Some(timeout))?;
+    stream.set_write_timeout(Some(timeout))
 }
 
 impl Identity {
-    /// Makes a new one.
+    /// Generates a key and a self-signed certificate.
     pub fn new() -> io::Result<Self> {
-        let made = rcgen::generate_simple_self_signed([NAME.to_owned()]).map_err(Error::other)?;
-        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-        Ok(Self { certificate: made.cert.der().clone(), key })
+        let generated =
+            rcgen::generate_simple_self_signed([NAME.to_owned()]).map_err(Error::other)?;
+        let key = PrivateKeyDer::Pkcs8(generated.signing_key.serialize_der().into());
+        Ok(Self { certificate: generated.cert.der().clone(), key })
     }
 
     /// The certificate as text.
@@ -87,10 +114,13 @@ impl Identity {
     /// Completes the handshake with a caller that must have the certificate `peer`.
     pub fn accept(&self, mut stream: TcpStream, peer: &str) -> io::Result<Incoming> {
         let provider = provider();
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(only(peer)?.into(), provider.clone());
+        let verifier = WebPkiClientVerifier::builder_with_provider(
+            trusting_only(peer)?.into(),
+            provider.clone(),
+        );
         let verifier = verifier.build().map_err(Error::other)?;
-        let open = || {
+
+        let configure = || {
             let mut config = ServerConfig::builder_with_provider(provider)
                 .with_protocol_versions(&[&TLS13])?
                 .with_client_cert_verifier(verifier)
@@ -99,31 +129,33 @@ impl Identity {
             config.send_tls13_tickets = 0;
             ServerConnection::new(config.into())
         };
-        let mut connection = open().map_err(Error::other)?;
-        limit(&stream, HANDSHAKE)?;
+        let mut connection = configure().map_err(Error::other)?;
+
+        set_timeouts(&stream, HANDSHAKE)?;
         while connection.is_handshaking() {
             connection.complete_io(&mut stream)?;
         }
-        limit(&stream, SILENCE).map(|()| StreamOwned::new(connection, stream))
+
+        set_timeouts(&stream, SILENCE)?;
+        Ok(StreamOwned::new(connection, stream))
     }
 
     /// Connects to a host that must have the certificate `peer`.
     pub fn connect(&self, address: (&str, u16), peer: &str) -> io::Result<Outgoing> {
-        let (roots, name) = (only(peer)?, NAME.try_into().map_err(Error::other)?);
-        let open = || {
+        let roots = trusting_only(peer)?;
+        let name = NAME.try_into().map_err(Error::other)?;
+
+        let configure = || {
             let config = ClientConfig::builder_with_provider(provider())
                 .with_protocol_versions(&[&TLS13])?
                 .with_root_certificates(roots)
                 .with_client_auth_cert(vec![self.certificate.clone()], self.key.clone_key())?;
             ClientConnection::new(config.into(), name)
         };
-        let mut connection = open().map_err(Error::other)?;
-        let mut stream = Err(ErrorKind::AddrNotAvailable.into());
-        for address in Vec::from_iter(address.to_socket_addrs()?).repeat(ATTEMPTS) {
-            stream = stream.or_else(|_| TcpStream::connect_timeout(&address, HANDSHAKE));
-        }
-        let mut stream = stream?;
-        limit(&stream, SILENCE)?;
+        let mut connection = configure().map_err(Error::other)?;
+
+        let mut stream = connect_with_retries(address)?;
+        set_timeouts(&stream, SILENCE)?;
         while connection.is_handshaking() {
             connection.complete_io(&mut stream)?;
         }

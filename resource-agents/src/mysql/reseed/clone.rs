@@ -1,7 +1,9 @@
 //! Copies a MySQL server with its clone plug-in, over the port and with the account of replication.
 //!
-//! The plug-in needs a running server at both ends. The replica's own may be unable to start, so an empty one stands in.
+//! The plug-in needs a running server at both ends. The replica's own may be unable to start, so an empty one stands
+//! in.
 
+use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
 
@@ -11,7 +13,8 @@ use crate::declare::Failure;
 use crate::mysql::client::{Client, quoted};
 use crate::mysql::pause;
 
-/// The empty server needs the configured page size and character set, but nothing that it would share with the real one.
+/// Options of the empty server. It reads the real one's configuration for the page size and the character set, but must
+/// not share its port, logs or memory.
 const ISOLATED: [&str; 9] = [
     "--skip-networking",
     "--loose-mysqlx=0",
@@ -24,11 +27,11 @@ const ISOLATED: [&str; 9] = [
     "--loose-innodb-redo-log-capacity=8M",
 ];
 
-/// The plug-in would copy such a table without its rows.
+/// Finds a table of another engine than InnoDB, which the plug-in would copy without its rows.
 const OTHER_ENGINE: &str = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name FROM information_schema.TABLES \
     WHERE ENGINE IN ('MyISAM', 'CSV', 'ARCHIVE') AND TABLE_SCHEMA <> 'mysql' LIMIT 1";
 
-/// On the primary: makes it ready to be copied.
+/// On the primary: makes the server ready to be copied.
 pub fn offer(client: &Client<'_>) -> Result<(), Failure> {
     match client.rows(OTHER_ENGINE)?.first().and_then(|row| row.get("name")) {
         Some(table) => Err(failure(format!(
@@ -40,65 +43,76 @@ pub fn offer(client: &Client<'_>) -> Result<(), Failure> {
 
 /// Installs the plug-in, which is not replicated.
 fn install(client: &Client<'_>) -> Result<(), Failure> {
-    if client
-        .rows("SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone'")?
-        .is_empty()
-    {
+    let plugins =
+        client.rows("SELECT 1 FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'clone'")?;
+    if plugins.is_empty() {
         client.rows("INSTALL PLUGIN clone SONAME 'mysql_clone.so'")?;
     }
     Ok(())
 }
 
-/// On the replica: fetches the copy.
+/// On the replica: starts an empty server, and has it fetch the copy.
 pub fn fetch(reseed: Reseed<'_>, primary: &str) -> Result<(), Failure> {
     let Reseed { context, server } = reseed;
     // Only the server's user can enter this directory, and so reach the socket.
     let scratch = reseed.workspace().scratch();
     let socket = scratch.join("socket");
-    let command = || -> Result<Command, Failure> {
-        let mut command = Tool::command(server, &server.unwrapped()?)?;
-        command.arg(format!("--defaults-file={}", server.config())).args(ISOLATED);
-        command.args(
-            ["datadir", "pid-file", "socket"]
-                .map(|it| format!("--{it}={}", scratch.join(it).display())),
-        );
-        Ok(command)
-    };
-    Tool::spawn(command()?.arg("--initialize-insecure"))?.finish()?;
-    let (begin, mut empty) = (Instant::now(), Tool::spawn(&mut command()?)?);
+
+    Tool::spawn(empty_server_command(reseed, &scratch)?.arg("--initialize-insecure"))?.finish()?;
+    let begin = Instant::now();
+    let mut empty_server = Tool::spawn(&mut empty_server_command(reseed, &scratch)?)?;
+
     let program = server.client("test_user", "test_passwd")?.program;
     let client = Client::new(program, &socket, "root", Some(""), server.timeouts());
     while let Err(error) = client.rows("DO 1") {
-        if !matches!(empty.child.try_wait(), Ok(None)) {
-            return empty.finish().and(Err(error.into()));
+        let is_running = matches!(empty_server.child.try_wait(), Ok(None));
+        if !is_running {
+            empty_server.finish()?;
+            return Err(error.into());
         }
         if begin.elapsed() >= context.timeout() {
             return Err(failure(format!("the temporary server does not answer: {error}")));
         }
         pause(begin);
     }
+
     install(&client)?;
-    client.rows(&statements(reseed, primary))?;
+    client.rows(&clone_statements(reseed, primary))?;
     Ok(())
 }
 
-fn statements(reseed: Reseed<'_>, primary: &str) -> String {
-    let text = |name: &str| quoted(reseed.context.text(name).unwrap_or_default());
-    let port = reseed.context.integer("replication_port");
-    let mut settings = format!("clone_valid_donor_list={}", quoted(&format!("{primary}:{port}")));
-    let needs_tls = reseed.context.is_true("replication_require_ssl");
-    for file in ["ca", "cert", "key"].into_iter().filter(|_| needs_tls) {
-        settings += &format!(
-            ", GLOBAL clone_ssl_{file}={}",
-            text(&format!("replication_master_ssl_{file}"))
-        );
+/// The command of the empty server, whose files are all in `scratch`.
+fn empty_server_command(reseed: Reseed<'_>, scratch: &Path) -> Result<Command, Failure> {
+    let server = reseed.server;
+    let mut command = Tool::command(server, &server.unwrapped()?)?;
+
+    command.arg(format!("--defaults-file={}", server.config())).args(ISOLATED);
+    for option in ["datadir", "pid-file", "socket"] {
+        command.arg(format!("--{option}={}", scratch.join(option).display()));
     }
+    Ok(command)
+}
+
+/// The statements that configure the plug-in, and clone the primary into the workspace.
+fn clone_statements(reseed: Reseed<'_>, primary: &str) -> String {
+    let quoted_parameter = |name: &str| quoted(reseed.context.text(name).unwrap_or_default());
+    let port = reseed.context.integer("replication_port");
+    let needs_tls = reseed.context.is_true("replication_require_ssl");
+
+    let mut settings = format!("clone_valid_donor_list={}", quoted(&format!("{primary}:{port}")));
+    if needs_tls {
+        for file in ["ca", "cert", "key"] {
+            let path = quoted_parameter(&format!("replication_master_ssl_{file}"));
+            settings += &format!(", GLOBAL clone_ssl_{file}={path}");
+        }
+    }
+
     format!(
         "SET NAMES utf8mb4; SET SESSION sql_mode='';\nSET GLOBAL {settings};\n\
          CLONE INSTANCE FROM {}@{}:{port} IDENTIFIED BY {} DATA DIRECTORY={} {}",
-        text("replication_user"),
+        quoted_parameter("replication_user"),
         quoted(primary),
-        text("replication_passwd"),
+        quoted_parameter("replication_passwd"),
         quoted(&reseed.workspace().copy().to_string_lossy()),
         if needs_tls { "REQUIRE SSL" } else { "" }
     )

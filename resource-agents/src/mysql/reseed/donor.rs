@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::backup::Backup;
-use super::channel::Identity;
+use super::channel::{Identity, Outgoing};
 use super::state::{Answer, State};
 use super::{Explain as _, Reseed, clone, workspace};
 use crate::attribute;
@@ -15,30 +15,69 @@ const LINGER: Duration = Duration::from_secs(30);
 
 /// Serves a replica that waits with this certificate.
 pub fn run(reseed: Reseed<'_>, replica: &str, certificate: &str) -> Result<(), Failure> {
-    let Reseed { context, server } = reseed;
-    let name = record::name(context, Answer::SUFFIX);
-    let answer = |answer: Answer| attribute::set(context, &name, &answer.addressed_to(certificate));
-    // It stays open until a failure is published, so that the replica finds the reason.
-    let mut stream = None;
-    let mut serve = || {
+    let mut donor = Donor { reseed, replica, certificate, stream: None };
+    if let Err(failure) = donor.serve() {
+        donor.publish(&Answer::Failed(failure.reason.clone()));
+        return Err(failure);
+    }
+
+    donor.wait_for_reaction();
+    attribute::delete(reseed.context, &donor.attribute());
+    Ok(())
+}
+
+struct Donor<'a> {
+    reseed: Reseed<'a>,
+    /// The replica's node.
+    replica: &'a str,
+    /// The replica's certificate.
+    certificate: &'a str,
+    /// The connection to the replica. It stays open until a failure is published, so that the replica finds the reason
+    /// when the connection closes.
+    stream: Option<Outgoing>,
+}
+
+impl Donor<'_> {
+    /// MariaDB: sends a backup. MySQL: only prepares the server, from which the replica then fetches the copy.
+    fn serve(&mut self) -> Result<(), Failure> {
+        let server = self.reseed.server;
         let identity = Identity::new().explain("cannot make a key")?;
         let ready = Answer::Ready(workspace::size(server.data()), identity.certificate());
+
         if !server.is_mariadb()? {
-            return clone::offer(&server.client("replication_user", "replication_passwd")?)
-                .map(|()| answer(ready));
+            clone::offer(&server.client("replication_user", "replication_passwd")?)?;
+            self.publish(&ready);
+            return Ok(());
         }
-        let (backup, port) = (Backup::new(reseed)?, reseed.port());
-        answer(ready);
-        let opened = identity.connect((replica, port), certificate);
-        backup.send(stream.insert(
-            opened.explain(&format!("cannot connect to port {port} of {replica} (reseed_port)"))?,
-        ))
-    };
-    serve().inspect_err(|failure| answer(Answer::Failed(failure.reason.clone())))?;
-    let (begin, waiting) = (Instant::now(), State::Waiting(certificate.into()));
-    while reseed.states().get(replica) == Some(&waiting) && begin.elapsed() < LINGER {
-        pause(begin);
+
+        let backup = Backup::new(self.reseed)?;
+        let port = self.reseed.port();
+        self.publish(&ready);
+
+        let replica = self.replica;
+        let stream = identity
+            .connect((replica, port), self.certificate)
+            .explain(&format!("cannot connect to port {port} of {replica} (reseed_port)"))?;
+        backup.send(self.stream.insert(stream))
     }
-    attribute::delete(context, &name);
-    Ok(())
+
+    /// Waits for at most [`LINGER`] until the replica has seen the answer, and so stops waiting.
+    fn wait_for_reaction(&self) {
+        let begin = Instant::now();
+        let waiting = State::Waiting(self.certificate.into());
+
+        while self.reseed.states().get(self.replica) == Some(&waiting) && begin.elapsed() < LINGER {
+            pause(begin);
+        }
+    }
+
+    fn publish(&self, answer: &Answer) {
+        let value = answer.addressed_to(self.certificate);
+        attribute::set(self.reseed.context, &self.attribute(), &value);
+    }
+
+    /// The name of the node attribute with the answer.
+    fn attribute(&self) -> String {
+        record::name(self.reseed.context, Answer::SUFFIX)
+    }
 }

@@ -1,10 +1,11 @@
 //! The replica's part of a reseed. Its data stays as it is until the copy is complete.
 
+use std::net::TcpListener;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use super::backup::Backup;
-use super::channel::{self, Identity};
+use super::channel::{self, Identity, Incoming};
 use super::state::{Answer, State};
 use super::{Explain as _, Reseed, clone, failure, workspace};
 use crate::attribute;
@@ -12,9 +13,16 @@ use crate::declare::Failure;
 use crate::mysql::{REPLICATED, log_reset, pause, percent, places, record, space};
 
 /// How long the primary may take to answer, which it does in a monitor, and to connect.
-const ANSWER: Duration = Duration::from_secs(300);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(300);
 /// How often the progress is measured.
-const PROGRESS: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The answer of a primary that is ready to be copied.
+struct Offer {
+    /// The approximate size of its data.
+    bytes: u64,
+    certificate: String,
+}
 
 struct Recipient<'a> {
     reseed: Reseed<'a>,
@@ -26,127 +34,173 @@ struct Recipient<'a> {
 pub fn run(reseed: Reseed<'_>, primary: &str) -> Result<(), Failure> {
     let identity = Identity::new().explain("cannot make a key");
     let result = identity.and_then(|identity| Recipient { reseed, primary, identity }.replace());
+
     if let Err(failure) = reseed.on_files(|workspace| workspace.discard()) {
         crate::warn(&failure.reason);
     }
-    reseed.publish(&match &result {
+
+    let state = match &result {
         Ok(()) => {
-            State::Done(reseed.workspace().kept().pop().unwrap_or_default().display().to_string())
+            let old_files = reseed.workspace().kept().pop().unwrap_or_default();
+            State::Done(old_files.display().to_string())
         }
         Err(failure) => State::Failed(failure.reason.clone()),
-    });
+    };
+    reseed.publish(&state);
     result
 }
 
 impl Recipient<'_> {
+    /// Receives the copy, and restarts the server on it.
     fn replace(&self) -> Result<(), Failure> {
-        let Reseed { server, .. } = self.reseed;
-        self.require_primary()?;
+        let server = self.reseed.server;
+        self.require_same_primary()?;
         if let Some(option) = places::misplaced(&server.options()?) {
             return Err(failure(format!(
                 "the option {option} names another directory than datadir; reseed this server by hand"
             )));
         }
+
         self.reseed.on_files(|workspace| workspace.prepare())?;
         if server.is_mariadb()? {
             self.receive_backup()?;
         } else {
-            let (bytes, _) = self.ask()?;
-            self.with_progress(bytes, || clone::fetch(self.reseed, self.primary))?;
+            let offer = self.request_copy()?;
+            self.with_progress(offer.bytes, || clone::fetch(self.reseed, self.primary))?;
         }
-        self.require_primary()?;
+        self.require_same_primary()?;
+
         self.reseed.withdraw();
         self.reseed.on_files(|workspace| workspace.commit())?;
         self.reseed.start_with(|| server.start(REPLICATED))?;
         log_reset::end_copy(self.reseed.context)
     }
 
-    fn require_primary(&self) -> Result<(), Failure> {
-        match self.reseed.source()? {
-            node if node == self.primary => Ok(()),
-            node => Err(failure(format!("{node} has become the primary meanwhile"))),
+    /// Fails unless the node that is being copied is still the running primary.
+    fn require_same_primary(&self) -> Result<(), Failure> {
+        let node = self.reseed.source()?;
+        if node != self.primary {
+            return Err(failure(format!("{node} has become the primary meanwhile")));
         }
+        Ok(())
     }
 
+    /// MariaDB: waits for the primary to connect, and receives and prepares its backup.
     fn receive_backup(&self) -> Result<(), Failure> {
-        let (backup, port) = (Backup::new(self.reseed)?, self.reseed.port());
+        let backup = Backup::new(self.reseed)?;
+        let port = self.reseed.port();
         let listener = channel::listen(port)
             .explain(&format!("cannot listen on port {port} (reseed_port)"))?;
-        let (bytes, certificate) = self.ask()?;
-        let stream = self.wait(|_| {
-            let (stream, address) = listener.accept().ok()?;
-            let stream = self.identity.accept(stream, &certificate);
-            stream.inspect_err(|error| crate::warn(&format!("refused {address}: {error}"))).ok()
-        })?;
+
+        let offer = self.request_copy()?;
+        let stream = self.poll(|_| self.accept(&listener, &offer.certificate))?;
         drop(listener);
+
         let copy = self.reseed.workspace().copy();
-        let received = self.with_progress(bytes, || backup.receive(stream, &copy));
-        received.or_else(|own| self.answer().and(Err(own)))?;
+        if let Err(failure) = self.with_progress(offer.bytes, || backup.receive(stream, &copy)) {
+            // If the primary has published a failure, its reason takes precedence.
+            self.read_answer()?;
+            return Err(failure);
+        }
         backup.prepare(&copy)
     }
 
-    /// The size of the primary's data and its certificate, once it has answered.
-    fn answer(&self) -> Result<Option<(u64, String)>, Failure> {
+    /// Accepts a pending connection, if there is one and its peer has this certificate.
+    fn accept(&self, listener: &TcpListener, certificate: &str) -> Option<Incoming> {
+        let (stream, address) = listener.accept().ok()?;
+
+        match self.identity.accept(stream, certificate) {
+            Ok(stream) => Some(stream),
+            Err(error) => {
+                crate::warn(&format!("refused {address}: {error}"));
+                None
+            }
+        }
+    }
+
+    /// The primary's offer, once it has answered. Fails if it has answered with a failure.
+    fn read_answer(&self) -> Result<Option<Offer>, Failure> {
         let context = self.reseed.context;
-        let all = attribute::everywhere(context, &record::name(context, Answer::SUFFIX));
-        let found = all.unwrap_or_default().into_iter().find(|(node, _)| node == self.primary);
-        match found.and_then(|(_, text)| Answer::read(&text, &self.identity.certificate())) {
-            Some(Answer::Ready(bytes, certificate)) => Ok(Some((bytes, certificate))),
+        // If the cluster does not answer, the caller asks again.
+        let Ok(answers) = attribute::everywhere(context, &record::name(context, Answer::SUFFIX))
+        else {
+            return Ok(None);
+        };
+        let Some((_, text)) = answers.into_iter().find(|(node, _)| node == self.primary) else {
+            return Ok(None);
+        };
+
+        match Answer::read(&text, &self.identity.certificate()) {
+            Some(Answer::Ready(bytes, certificate)) => Ok(Some(Offer { bytes, certificate })),
             Some(Answer::Failed(reason)) => Err(failure(format!("{}: {reason}", self.primary))),
             None => Ok(None),
         }
     }
 
-    fn wait<T>(&self, step: impl Fn(Option<(u64, String)>) -> Option<T>) -> Result<T, Failure> {
+    /// Calls `attempt` with the primary's offer, if any, until it returns a value. Fails if the primary publishes a
+    /// failure or is replaced, or after [`ANSWER_TIMEOUT`].
+    fn poll<T>(&self, attempt: impl Fn(Option<Offer>) -> Option<T>) -> Result<T, Failure> {
         let begin = Instant::now();
-        while begin.elapsed() < ANSWER {
-            if let Some(result) = step(self.answer()?) {
+        while begin.elapsed() < ANSWER_TIMEOUT {
+            if let Some(result) = attempt(self.read_answer()?) {
                 return Ok(result);
             }
-            self.require_primary()?;
+            self.require_same_primary()?;
             pause(begin);
         }
+
         Err(failure(format!(
             "{} does not answer: it serves another replica, has no monitor, or runs an older release",
             self.primary
         )))
     }
 
-    fn ask(&self) -> Result<(u64, String), Failure> {
+    /// Asks the primary for a copy, waits for its offer, and checks that the copy fits on the disk.
+    fn request_copy(&self) -> Result<Offer, Failure> {
         self.reseed.publish(&State::Waiting(self.identity.certificate()));
-        let (bytes, certificate) = self.wait(|answer| answer)?;
+        let offer = self.poll(|offer| offer)?;
         log_reset::begin_copy(self.reseed.context)?;
 
-        let (data, needed) = (self.reseed.server.data(), bytes.saturating_add(bytes / 10));
-        match space::free(data).filter(|free| *free < needed) {
-            Some(free) => Err(failure(format!(
+        // The size is an estimate, so require 10 % more.
+        let needed = offer.bytes.saturating_add(offer.bytes / 10);
+        let data = self.reseed.server.data();
+        if let Some(free) = space::free(data)
+            && free < needed
+        {
+            return Err(failure(format!(
                 "the copy needs {} MiB beside the old files, but {} has {} MiB free",
                 needed >> 20,
                 data.display(),
                 free >> 20
-            ))),
-            None => Ok((bytes, certificate)),
+            )));
         }
+        Ok(offer)
     }
 
+    /// Runs `copy`, while a thread publishes how much of `total` bytes has arrived.
     fn with_progress(
         &self,
         total: u64,
         copy: impl FnOnce() -> Result<(), Failure>,
     ) -> Result<(), Failure> {
-        let (reseed, (done, wait)) = (self.reseed, mpsc::channel::<()>());
+        let reseed = self.reseed;
         reseed.publish(&State::Copying(percent(0, total)));
+
+        // Dropping `done` ends the thread.
+        let (done, running) = mpsc::channel::<()>();
         std::thread::scope(|scope| {
             scope.spawn(move || {
-                while wait.recv_timeout(PROGRESS) == Err(RecvTimeoutError::Timeout) {
+                while running.recv_timeout(PROGRESS_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                     let received = workspace::size(&reseed.workspace().copy());
                     reseed.publish(&State::Copying(percent(received, total)));
                 }
             });
+
             let result = copy();
             drop(done);
             result
         })?;
+
         reseed.publish(&State::Installing);
         Ok(())
     }

@@ -7,7 +7,8 @@ const RETRY: u64 = 600;
 /// With this many old directories, something keeps breaking the replica, and further ones would fill the disk.
 const MOST_KEPT: usize = 3;
 
-/// The node to copy from, given the cluster's record of the last primary and the nodes whose servers run as the primary.
+/// The node to copy from, given the cluster's record of the last primary and the nodes whose servers run as the
+/// primary.
 ///
 /// # Errors
 /// Why `node` may have the only good copy.
@@ -22,13 +23,15 @@ pub fn source(
             "{node} is the primary or was the last one, so it has the newest data"
         ));
     }
+
     match primary.filter(|primary| primary.is_active() && is_promoted(&primary.node)) {
         Some(primary) => Ok(primary.node),
         None => Err(format!("no primary is running, so {node} may have the only good copy")),
     }
 }
 
-/// Whether a replica that needs a copy takes one by itself, so many seconds after its last failure.
+/// Whether a replica that needs a copy may take one by itself. `since_failure` is the seconds since its last attempt
+/// failed, and `kept` the number of directories with old files.
 pub(super) fn is_automatic_due(since_failure: Option<u64>, kept: usize) -> bool {
     since_failure.is_none_or(|seconds| seconds >= RETRY) && kept < MOST_KEPT
 }

@@ -1,14 +1,17 @@
-//! What the shell, the replica and the primary tell each other, in transient node attributes.
+//! The messages by which the shell, the replica and the primary coordinate a reseed. They are transient node
+//! attributes.
 
 use std::fmt;
 
-/// The longest reason, in characters.
-const REASON: usize = 400;
+/// The most characters of free text in an attribute.
+const MAX_TEXT_LENGTH: usize = 400;
+/// The number of a certificate's characters that identify an attempt.
+const ATTEMPT_ID_LENGTH: usize = 16;
 
 /// The replica's attribute `RESOURCE-reseed`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum State {
-    /// An administrator wants a copy of the primary on this node. The agent writes all other states.
+    /// An administrator has requested a copy from the named primary. The agent writes all other states.
     Requested(String),
     /// The replica checks that it can take a copy.
     Checking,
@@ -20,7 +23,7 @@ pub enum State {
     Installing,
     /// The server runs on the copy, and the old files are in this directory.
     Done(String),
-    /// It has ended for this reason.
+    /// The reseed has failed for this reason.
     Failed(String),
 }
 
@@ -45,7 +48,7 @@ impl State {
         })
     }
 
-    /// What the replica is doing, if it is at work.
+    /// What the replica is doing, if a reseed is in progress.
     pub fn activity(&self) -> Option<&'static str> {
         match self {
             Self::Checking | Self::Waiting(_) => Some("waiting for the primary"),
@@ -74,8 +77,8 @@ impl fmt::Display for State {
             Self::Copying(Some(percent)) => write!(f, "copying {percent}"),
             Self::Copying(None) => f.write_str("copying"),
             Self::Installing => f.write_str("installing"),
-            Self::Done(directory) => write!(f, "done {}", plain(directory)),
-            Self::Failed(reason) => write!(f, "failed {}", plain(reason)),
+            Self::Done(directory) => write!(f, "done {}", sanitized(directory)),
+            Self::Failed(reason) => write!(f, "failed {}", sanitized(reason)),
         }
     }
 }
@@ -97,29 +100,31 @@ impl Answer {
     pub fn addressed_to(&self, replica: &str) -> String {
         match self {
             Self::Ready(bytes, certificate) => {
-                format!("{} {bytes} {certificate}", address(replica))
+                format!("{} {bytes} {certificate}", attempt_id(replica))
             }
-            Self::Failed(reason) => format!("{} failed {}", address(replica), plain(reason)),
+            Self::Failed(reason) => format!("{} failed {}", attempt_id(replica), sanitized(reason)),
         }
     }
 
     /// Parses a value, if it is for the replica with this certificate.
     pub fn read(text: &str, replica: &str) -> Option<Self> {
-        match text.strip_prefix(address(replica))?.strip_prefix(' ')?.split_once(' ')? {
+        let message = text.strip_prefix(attempt_id(replica))?.strip_prefix(' ')?;
+
+        match message.split_once(' ')? {
             ("failed", reason) => Some(Self::Failed(reason.into())),
             (bytes, certificate) => Some(Self::Ready(bytes.parse().ok()?, certificate.into())),
         }
     }
 }
 
-/// A certificate ends with its signature, which differs for every attempt.
-fn address(certificate: &str) -> &str {
-    certificate.get(certificate.len().saturating_sub(16)..).unwrap_or(certificate)
+/// Identifies a replica's attempt by the end of its certificate. That is the signature, which differs every time.
+fn attempt_id(certificate: &str) -> &str {
+    certificate.get(certificate.len().saturating_sub(ATTEMPT_ID_LENGTH)..).unwrap_or(certificate)
 }
 
-/// `attrd_updater` prints a value in one line, between quotes.
-fn plain(text: &str) -> String {
-    text.replace('"', "'").replace(char::is_control, " ").chars().take(REASON).collect()
+/// Makes free text safe for an attribute, whose value `attrd_updater` prints in one line and between double quotes.
+fn sanitized(text: &str) -> String {
+    text.replace('"', "'").replace(char::is_control, " ").chars().take(MAX_TEXT_LENGTH).collect()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStderr, Command, Stdio};
 use std::thread::JoinHandle;
 
 use super::{Explain as _, failure};
@@ -17,7 +17,7 @@ pub struct Tool {
     /// Its process.
     pub child: Child,
     name: String,
-    /// Returns the line that best explains a failure.
+    /// The thread that runs [`forward_messages`].
     messages: Option<JoinHandle<String>>,
 }
 
@@ -33,37 +33,43 @@ impl Tool {
         Ok(command)
     }
 
-    /// Starts it.
+    /// Starts the program.
     pub fn spawn(command: &mut Command) -> Result<Self, Failure> {
         let name = command.get_program().to_string_lossy().into_owned();
         let mut child = command.spawn().explain(&format!("cannot run {name}"))?;
-        let messages = child.stderr.take().map(|output| {
-            std::thread::spawn(move || {
-                let mut telling = String::new();
-                for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
-                    let line = String::from_utf8_lossy(&line);
-                    let _ = writeln!(io::stderr(), "{line}");
-                    // The first error, or else the last line.
-                    if !telling.contains("ERROR") && !line.trim().is_empty() {
-                        telling = excerpt(&line);
-                    }
-                }
-                telling
-            })
-        });
+        let messages =
+            child.stderr.take().map(|stderr| std::thread::spawn(move || forward_messages(stderr)));
         Ok(Self { child, name, messages })
     }
 
-    /// Waits for its success.
+    /// Waits for the program to exit, and fails unless it has succeeded.
     pub fn finish(mut self) -> Result<(), Failure> {
         let status = self.child.wait().explain(&self.name)?;
-        let message = self.messages.take().and_then(|it| it.join().ok()).unwrap_or_default();
+        let message =
+            self.messages.take().and_then(|thread| thread.join().ok()).unwrap_or_default();
+
         if status.success() {
             Ok(())
         } else {
             Err(failure(format!("{} failed ({status}): {message}", self.name)))
         }
     }
+}
+
+/// Copies a program's messages to the worker's log. Returns the line that best explains a failure: the first error, or
+/// else the last line.
+fn forward_messages(stderr: ChildStderr) -> String {
+    let mut explanation = String::new();
+
+    for line in BufReader::new(stderr).split(b'\n').map_while(Result::ok) {
+        let line = String::from_utf8_lossy(&line);
+        let _ = writeln!(io::stderr(), "{line}");
+
+        if !explanation.contains("ERROR") && !line.trim().is_empty() {
+            explanation = excerpt(&line);
+        }
+    }
+    explanation
 }
 
 impl Drop for Tool {

@@ -1,7 +1,7 @@
-//! The background process that makes a copy: the agent's action `serve`. An operation that lasted as long would hold up
-//! the cluster's recoveries.
+//! The background process that makes a copy: the agent's action `serve`. An ordinary action that lasted as long as a
+//! copy would hold up the cluster's recoveries.
 
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use super::state::State;
@@ -12,17 +12,17 @@ use crate::mysql::{AGENT, pause};
 use crate::process;
 use crate::resident::Resident;
 
-/// The variable with the worker's job.
+/// The environment variable with the worker's name and arguments.
 const JOB: &str = "CRM_RESEED";
-/// Its limit for the stop and for the start of a server.
+/// The worker's timeout for the stop and for the start of a server.
 const TIMEOUT: Duration = Duration::from_secs(900);
 
 /// A node's part in a reseed.
 #[derive(Clone, Copy)]
 pub enum Worker {
-    /// Its arguments are the replica and its certificate.
+    /// Sends the copy. Its arguments are the replica's node and certificate.
     Donor,
-    /// Its argument is the primary.
+    /// Receives and installs the copy. Its argument is the primary's node.
     Recipient,
 }
 
@@ -38,30 +38,27 @@ impl Worker {
         Launch::new(context, &format!("mysql-{}-{}", context.resource(), self.name()))
     }
 
-    /// Whether its process exists.
+    /// Whether the worker's process is known to exist.
     pub fn is_running(self, context: &Context) -> bool {
         self.launch(context).is_running().unwrap_or(false)
     }
 
-    /// Starts it, and waits until it has taken the job.
+    /// Starts the worker, and waits until it has taken the job.
     pub fn start(self, context: &Context, arguments: &[&str]) -> Result<(), Failure> {
         self.kill(context)?;
         let resident = Resident::new(context, AGENT.name);
         resident.file("ready").remove()?;
-        let mut command = Launch::command(format!("/proc/{}/exe", std::process::id()));
-        command.args(["agent", crate::PROVIDER, AGENT.name, "serve"]);
-        command.env_clear().envs(context.environment()).current_dir("/");
-        command.env(JOB, format!("{} {}", self.name(), arguments.join(" ")));
-        command.env("OCF_RESKEY_CRM_meta_timeout", TIMEOUT.as_millis().to_string());
-        // Unlike a monitor, it needs each change of an attribute confirmed.
-        command.env("OCF_RESKEY_CRM_meta_interval", "0");
+
+        let mut command = self.command(context, arguments);
         let log = || resident.open_log().map_or_else(|_| Stdio::null(), Stdio::from);
         let mut child = self.launch(context).spawn(command.stdout(log()).stderr(log()))?;
-        // A monitor's process stays, and must not collect zombies.
-        let exit = std::thread::Builder::new().spawn(move || child.wait()).map_err(failure)?;
+
+        // A recurring monitor's process keeps running, so a thread must reap the worker.
+        let reaper = std::thread::Builder::new().spawn(move || child.wait()).map_err(failure)?;
+
         let begin = Instant::now();
         while resident.file("ready").read()?.is_none()
-            && !exit.is_finished()
+            && !reaper.is_finished()
             && begin.elapsed() < context.timeout() / 4
         {
             pause(begin);
@@ -69,7 +66,20 @@ impl Worker {
         Ok(())
     }
 
-    /// Ends it and its programs, but not a server that it has started.
+    /// Runs the executable of this process as the worker.
+    fn command(self, context: &Context, arguments: &[&str]) -> Command {
+        let mut command = Launch::command(format!("/proc/{}/exe", std::process::id()));
+        command.args(["agent", crate::PROVIDER, AGENT.name, "serve"]);
+        command.env_clear().envs(context.environment()).current_dir("/");
+
+        command.env(JOB, format!("{} {}", self.name(), arguments.join(" ")));
+        command.env("OCF_RESKEY_CRM_meta_timeout", TIMEOUT.as_millis().to_string());
+        // Unlike a recurring monitor, the worker needs each change of an attribute confirmed.
+        command.env("OCF_RESKEY_CRM_meta_interval", "0");
+        command
+    }
+
+    /// Kills the worker and its programs, but not a server that it has started.
     pub fn kill(self, context: &Context) -> Result<(), Failure> {
         let launch = self.launch(context);
         process::terminate(
@@ -82,10 +92,11 @@ impl Worker {
     }
 }
 
-/// The process.
+/// The worker's process.
 pub fn serve(reseed: Reseed<'_>) -> Result<(), Failure> {
     let resident = Resident::new(reseed.context, AGENT.name);
     let job = Vec::from_iter(reseed.context.variable(JOB).unwrap_or_default().split(' '));
+
     match job[..] {
         ["donor", replica, certificate] => {
             resident.log(&format!("serving a copy to {replica}"));

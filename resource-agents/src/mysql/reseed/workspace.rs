@@ -1,6 +1,10 @@
 //! The directory for the copy and for the old files. It is inside the data directory, which may be a mount point.
 //!
-//! The copy is renamed at each stage, so that the next start can complete an exchange that was interrupted.
+//! The copy is renamed at each stage, so that the next start can complete an exchange that was interrupted:
+//!
+//! 1. `scratch/copy` is being received.
+//! 2. `ready` is committed. The old files move from the data directory to `leaving`.
+//! 3. `arriving` moves its files into the data directory, after `leaving` has become `old-TIME`.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};
@@ -13,57 +17,79 @@ use crate::mysql::server::WORKSPACE;
 
 /// Holds the copy while it is incomplete, and temporary files.
 const SCRATCH: &str = "scratch";
-/// The copy while the old files move out, and while its own move in.
+/// The committed copy, while the old files move out.
 const READY: &str = "ready";
+/// The committed copy, while its files move in.
 const ARRIVING: &str = "arriving";
-/// The old files during the exchange, and the beginning of their name afterwards.
+/// The old files during the exchange.
 const LEAVING: &str = "leaving";
+/// The prefix of a directory with old files after the exchange.
 const OLD: &str = "old-";
 /// A file of a copy, with the GTID position that its server has yet to be given.
 pub const POSITION: &str = "crm-reseed-position";
 
-/// That of a data directory.
+/// The unit in which the kernel reports the allocated size of a file.
+const BLOCK_BYTES: u64 = 512;
+
+/// The workspace in this data directory.
 pub struct Workspace<'a>(pub &'a Path);
 
 /// Accesses files as the server's user, who could otherwise misdirect root with a symbolic link.
 pub fn as_owner<T>((uid, gid): (Uid, Gid), work: impl FnOnce() -> T) -> T {
-    let before = (setfsgid(gid), setfsuid(uid));
+    let previous_gid = setfsgid(gid);
+    let previous_uid = setfsuid(uid);
+
     let result = work();
-    setfsuid(before.1);
-    setfsgid(before.0);
+
+    setfsuid(previous_uid);
+    setfsgid(previous_gid);
     result
 }
 
-/// About how many bytes a copy of a data directory has: binary and relay logs, which are numbered, do not count.
+/// About how many bytes a copy of a data directory has. Binary and relay logs, and what cannot be read, do not count.
 pub fn size(directory: &Path) -> u64 {
-    let is_log = |path: &Path| {
-        path.extension().is_some_and(|it| it.as_encoded_bytes().iter().all(u8::is_ascii_digit))
-    };
-    let bytes = |entry: fs::DirEntry| match entry.metadata() {
-        Ok(found) if found.is_dir() && entry.file_name() != WORKSPACE => size(&entry.path()),
-        Ok(found) if !is_log(&entry.path()) => found.blocks() * 512,
-        _ => 0,
-    };
-    fs::read_dir(directory).into_iter().flatten().flatten().map(bytes).sum()
+    let Ok(entries) = fs::read_dir(directory) else { return 0 };
+    entries.flatten().map(|entry| entry_size(&entry)).sum()
+}
+
+fn entry_size(entry: &fs::DirEntry) -> u64 {
+    let Ok(metadata) = entry.metadata() else { return 0 };
+
+    if metadata.is_dir() && entry.file_name() != WORKSPACE {
+        size(&entry.path())
+    } else if is_log(&entry.path()) {
+        0
+    } else {
+        metadata.blocks() * BLOCK_BYTES
+    }
+}
+
+/// Binary and relay logs have a number as their extension.
+fn is_log(path: &Path) -> bool {
+    let Some(extension) = path.extension() else { return false };
+    extension.as_encoded_bytes().iter().all(u8::is_ascii_digit)
 }
 
 /// Whether a file belongs to this node rather than to the data: settings, certificates and the package's marks.
 fn stays(name: &str) -> bool {
     let has_suffix = [".cnf", ".pem", ".flag"].iter().any(|suffix| name.ends_with(suffix));
-    [WORKSPACE, "lost+found"].contains(&name) || has_suffix && name != "auto.cnf"
+    [WORKSPACE, "lost+found"].contains(&name) || (has_suffix && name != "auto.cnf")
 }
 
 fn create(directory: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)
 }
 
+/// Moves the entries of a directory, except those that [stay](stays), and syncs both directories.
 fn move_data(from: &Path, to: &Path) -> io::Result<()> {
     for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
         if !stays(&entry.file_name().to_string_lossy()) {
             fs::rename(entry.path(), to.join(entry.file_name()))?;
         }
     }
-    [from, to].into_iter().try_for_each(|directory| File::open(directory)?.sync_all())
+
+    File::open(from)?.sync_all()?;
+    File::open(to)?.sync_all()
 }
 
 impl Workspace<'_> {
@@ -84,25 +110,30 @@ impl Workspace<'_> {
 
     /// Removes an incomplete copy.
     pub fn discard(&self) -> io::Result<()> {
-        match fs::remove_dir_all(self.scratch()) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            // It stays unless it is empty.
-            _ => drop(fs::remove_dir(self.root())),
+        if let Err(error) = fs::remove_dir_all(self.scratch())
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(error);
         }
+
+        // This removes the workspace only if it is empty.
+        let _ = fs::remove_dir(self.root());
         Ok(())
     }
 
     /// Makes an empty [`Self::scratch`].
     pub fn prepare(&self) -> io::Result<()> {
-        self.discard().and_then(|()| create(&self.scratch()))
+        self.discard()?;
+        create(&self.scratch())
     }
 
-    /// Decides that the copy replaces the data.
+    /// Syncs the copy and marks it as complete. From then on, the next start replaces the data with it.
     pub fn commit(&self) -> io::Result<()> {
         nix::unistd::syncfs(File::open(self.copy())?)?;
         self.rename(&self.copy(), READY)
     }
 
+    /// Durably renames a directory to `name` within the workspace.
     fn rename(&self, from: &Path, name: &str) -> io::Result<()> {
         fs::rename(from, self.root().join(name))?;
         File::open(self.root())?.sync_all()
@@ -120,7 +151,10 @@ impl Workspace<'_> {
 
     /// Replaces the data with the committed copy. No server may run.
     pub fn exchange(&self, time: &str) -> io::Result<()> {
-        let [ready, arriving, leaving] = [READY, ARRIVING, LEAVING].map(|it| self.root().join(it));
+        let ready = self.root().join(READY);
+        let arriving = self.root().join(ARRIVING);
+        let leaving = self.root().join(LEAVING);
+
         if ready.exists() {
             create(&leaving)?;
             move_data(self.0, &leaving)?;
@@ -129,6 +163,7 @@ impl Workspace<'_> {
         if leaving.exists() {
             self.rename(&leaving, &format!("{OLD}{time}"))?;
         }
+
         move_data(&arriving, self.0)?;
         fs::remove_dir_all(arriving)
     }
@@ -137,9 +172,10 @@ impl Workspace<'_> {
     pub fn kept(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(self.root()).into_iter().flatten().flatten();
         let old = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(OLD));
-        let mut all: Vec<_> = old.map(|entry| entry.path()).collect();
-        all.sort();
-        all
+
+        let mut directories: Vec<_> = old.map(|entry| entry.path()).collect();
+        directories.sort();
+        directories
     }
 }
 

@@ -1,5 +1,14 @@
+use crm_scalar::gtid::{Position, Surplus};
+
+use super::defects::CANNOT_CONNECT;
+use super::facts::OUT_OF_ORDER;
+use super::history::VALID_SECONDS;
 use super::*;
-use crate::mysql::sessions::Lock;
+use crate::mysql::database::Replica;
+use crate::mysql::defect::Defect;
+use crate::mysql::disclosure;
+use crate::mysql::primary::Primary;
+use crate::mysql::sessions::{Blockage, Lock};
 
 fn at(text: &str) -> Position {
     Position::read(text).unwrap()
@@ -47,7 +56,7 @@ impl Scene {
         self.0.others = published.map(|text| ("n1".to_owned(), at(text))).into_iter().collect();
         self.1.observe(&self.0);
         assert_eq!(History::read(&self.1.to_string()), self.1);
-        self.0.verdict(&self.1, false)
+        self.0.verdict(&self.1, Stage::Routine)
     }
 }
 
@@ -120,13 +129,13 @@ fn a_backup_delays_only_the_last_step_of_a_promotion() {
     let verdict = scene.check("a:1-6", None);
     assert_eq!(verdict.obstacle, None);
     assert!(verdict.problem.unwrap().text.ends_with("session 7 (dump)"));
-    assert!(scene.0.verdict(&scene.1, true).obstacle.is_some());
+    assert!(scene.0.verdict(&scene.1, Stage::Promotion).obstacle.is_some());
 }
 
 #[test]
 fn an_old_observation_proves_nothing() {
     let mut scene = Scene::in_sync();
-    scene.0.now += VALID;
+    scene.0.now += VALID_SECONDS;
     assert!(scene.check("a:1-5", None).obstacle.is_some());
 }
 
@@ -159,7 +168,13 @@ fn what_the_primary_passes_on_from_another_channel_is_no_divergence() {
     // Another replica has received more of both origins.
     scene.0.others.insert("n3".into(), at("a:1-7,f:1-10"));
     assert!(
-        scene.0.verdict(&scene.1, true).obstacle.unwrap().text.starts_with("n3 has transactions")
+        scene
+            .0
+            .verdict(&scene.1, Stage::Promotion)
+            .obstacle
+            .unwrap()
+            .text
+            .starts_with("n3 has transactions")
     );
     assert!(scene.check("a:1-6,f:1-10", None).obstacle.unwrap().to_string().contains("diverged"));
 }
@@ -282,7 +297,7 @@ fn an_empty_server_does_not_replace_a_database_from_before_the_binary_log() {
     let first_start = Facts { primary: None, replica: None, ..scene.0.clone() };
     assert!(
         first_start
-            .verdict(&History::default(), true)
+            .verdict(&History::default(), Stage::Promotion)
             .obstacle
             .unwrap()
             .to_string()

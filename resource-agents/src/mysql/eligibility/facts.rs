@@ -1,0 +1,201 @@
+//! What is known about a read-only instance at one moment, and what follows from comparing the positions.
+//!
+//! The terms are defined in the [parent module](super).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crm_scalar::gtid::{Position, Surplus};
+
+use crate::mysql::database::Replica;
+use crate::mysql::primary::Primary;
+use crate::mysql::sessions::Blockage;
+
+/// The error of MariaDB's applier when it receives a sequence number that this server has already used.
+pub(super) const OUT_OF_ORDER: u32 = 1950;
+
+/// The state of the local server and of the cluster at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// The name of this node.
+    pub node: String,
+    /// The name of the cluster property that holds `primary`.
+    pub property: String,
+    /// The transactions that this server has committed.
+    pub executed: Position,
+    /// This server's replication status, if replication is configured.
+    pub replica: Option<Replica>,
+    /// The client's lock for which the applier waits.
+    pub blockage: Option<Blockage>,
+    /// The last primary, if there has been one.
+    pub primary: Option<Primary>,
+    /// The positions that the other online nodes have published.
+    pub others: BTreeMap<String, Position>,
+    /// The other online nodes that have an application's tables. Empty unless this server has none.
+    pub populated: BTreeSet<String>,
+    /// This server's data is older than a [reset of the primary's binary log](crate::mysql::log_reset).
+    pub is_log_reset: bool,
+    /// The permitted lag, in seconds.
+    pub max_lag: u64,
+    /// Seconds on a monotonic clock.
+    pub now: u64,
+}
+
+/// The transactions that the last primary is known to have.
+struct PrimaryTransactions<'a> {
+    known: Position,
+    /// The primary's ID or UUID. A transaction with this origin came from the primary, even if `known` lacks it.
+    origin: &'a str,
+}
+
+// The transactions on this server.
+impl Facts {
+    /// The transactions that are committed here, or will be without the source's help.
+    pub fn available(&self) -> Position {
+        match &self.replica {
+            Some(replica) if replica.applying => self.executed.union(&replica.received),
+            _ => self.executed.clone(),
+        }
+    }
+
+    /// The transactions that are committed here or are in the relay log, even if the applier has stopped.
+    pub fn stored(&self) -> Position {
+        match &self.replica {
+            Some(replica) => self.executed.union(&replica.received),
+            None => self.executed.clone(),
+        }
+    }
+
+    /// Whether the relay log has transactions that are still being applied.
+    pub fn has_backlog(&self) -> bool {
+        !self.executed.holds(&self.available())
+    }
+
+    /// Describes why and at which position the applier has stopped, if it stopped with an error.
+    pub(super) fn applier_error(&self) -> Option<String> {
+        let error = self.replica.as_ref()?.applier_error.as_ref()?;
+        let position = self.executed.to_string();
+
+        if position.is_empty() {
+            Some(format!("{error} in the first transaction"))
+        } else {
+            Some(format!("{error} after GTID {position}"))
+        }
+    }
+}
+
+// The connection to the primary.
+impl Facts {
+    /// Whether another node has a published position.
+    pub(super) fn is_online(&self, node: &str) -> bool {
+        self.others.contains_key(node)
+    }
+
+    /// The last primary, if it is on another node and accepts writes, or did until it failed.
+    pub(super) fn active_remote_primary(&self) -> Option<&Primary> {
+        self.primary.as_ref().filter(|primary| primary.is_active() && primary.node != self.node)
+    }
+
+    /// This server's replication status, if its configured source is `node`.
+    pub(super) fn replica_of(&self, node: &str) -> Option<&Replica> {
+        self.replica.as_ref().filter(|replica| replica.source == node)
+    }
+
+    /// Whether the receiver is connected to the last primary.
+    pub fn is_connected(&self) -> bool {
+        let Some(primary) = &self.primary else { return false };
+        self.replica_of(&primary.node).is_some_and(|replica| replica.connected)
+    }
+
+    /// The online primary to which this server has yet to be attached.
+    ///
+    /// Replication that the administrator has stopped stays stopped. After a restart (`is_restarted`), the source that
+    /// the server has kept from its previous run does not count as attached.
+    pub fn new_source(&self, is_restarted: bool) -> Option<&str> {
+        let primary = self.active_remote_primary()?;
+        let must_attach = match &self.replica {
+            Some(replica) => is_restarted || replica.source != primary.node,
+            None => self.divergence().is_none(),
+        };
+
+        (must_attach && self.is_online(&primary.node)).then_some(primary.node.as_str())
+    }
+}
+
+// Differences from the primary that replication cannot repair.
+impl Facts {
+    /// Why this server must not replicate from the last primary, if it has diverged.
+    pub fn divergence(&self) -> Option<String> {
+        let primary = self.primary.as_ref()?;
+        if primary.node == self.node {
+            return None;
+        }
+
+        let has_collided = self.has_forked() && !self.errant().is_empty();
+        if !has_collided && !self.has_diverged(&self.executed) {
+            return None;
+        }
+        Some(format!(
+            "this server has diverged: it has transactions that the primary {} never had",
+            primary.node
+        ))
+    }
+
+    /// The transactions that this server has committed and the last primary is known to lack. Without
+    /// `gtid_strict_mode`, MariaDB keeps replicating after such a transaction.
+    pub fn errant(&self) -> Vec<Surplus> {
+        let Some(primary) = self.primary_transactions() else { return Vec::new() };
+        self.executed.surplus(&primary.known, primary.origin, self.has_forked())
+    }
+
+    /// Whether a server at `position` has transactions that the last primary never had.
+    pub(super) fn has_diverged(&self, position: &Position) -> bool {
+        let Some(primary) = self.primary_transactions() else { return false };
+        !primary.known.holds_except(position, primary.origin)
+    }
+
+    /// Whether the applier's error shows that this server and the primary have used the same sequence number.
+    fn has_forked(&self) -> bool {
+        let error = self.replica.as_ref().and_then(|replica| replica.applier_error.as_ref());
+        error.is_some_and(|error| error.number == OUT_OF_ORDER)
+    }
+
+    /// `None` if there is no last primary, or if its record has no origin.
+    fn primary_transactions(&self) -> Option<PrimaryTransactions<'_>> {
+        let primary = self.primary.as_ref()?;
+        let origin = primary.origin.as_deref()?;
+
+        let latest = if primary.node == self.node {
+            &self.executed
+        } else {
+            self.others.get(&primary.node).unwrap_or(&primary.position)
+        };
+        let mut known = primary.position.union(latest);
+
+        // Since it last published its position, the primary may have received transactions of other origins through
+        // another replication channel, and passed them on to this replica.
+        if let Some(replica) = self.replica_of(&primary.node) {
+            known = known.union(&replica.received);
+        }
+        Some(PrimaryTransactions { known, origin })
+    }
+
+    /// The node whose tables this empty server lacks. Replication will not bring them, because they are older than the
+    /// binary log.
+    pub(super) fn node_with_missing_tables(&self) -> Option<&str> {
+        let Some(primary) = &self.primary else {
+            return self.populated.first().map(String::as_str);
+        };
+        if !self.populated.contains(&primary.node) {
+            return None;
+        }
+        let published = self.others.get(&primary.node)?;
+
+        // The positions must be equal. A replica that is behind may yet receive the tables, and one that is ahead of
+        // the published position may have applied the removal of the last table.
+        let is_at_same_position = self.executed.holds(published) && published.holds(&self.executed);
+        let has_applied_everything = is_at_same_position && !self.has_backlog();
+        let has_applier_failed = self.applier_error().is_some();
+
+        (has_applier_failed || has_applied_everything).then_some(primary.node.as_str())
+    }
+}

@@ -179,7 +179,7 @@ pub enum Event {
     Gap,
     /// The node list of this number counts: whoever must know it has it on disk, and no group can
     /// act by an older one any more. It comes at each member by itself, not in the common order.
-    Counts(ListId),
+    ListInForce(ListId),
     /// A member has fallen silent, or is heard again.
     Silence(Silence),
     /// The ring had to stop, for example because its state could not be stored.

@@ -327,7 +327,7 @@ impl Driver {
             GroupInput::Event(event) => self.on_group_event(event),
             GroupInput::Device(report) => {
                 self.parts.observer.on_witness(&report);
-                self.controller.device_says(report);
+                self.controller.set_quorum_device(report);
                 Ok(None)
             }
             GroupInput::Sent => Ok(None),
@@ -356,7 +356,7 @@ impl Driver {
                 self.parts.fetch.on_silence(&silence);
                 Ok(Some(Input::Silence(silence)))
             }
-            Event::Counts(list) => {
+            Event::ListInForce(list) => {
                 // The controller is notified after the write of cluster.conf; see `Completion::NodeListWritten`.
                 self.parts.configuration.list_in_force(list);
                 Ok(None)
@@ -391,7 +391,7 @@ impl Driver {
                 if let Err(why) = outcome {
                     events.membership_failure(&format!("cluster.conf cannot be written: {why}"));
                 }
-                Some(Input::Counts(list))
+                Some(Input::ListInForce(list))
             }
             Completion::NewerNodeList(conf) => {
                 configuration.peer_has_list(conf.list);

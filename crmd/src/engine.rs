@@ -95,7 +95,7 @@ pub trait Engine: Send + Sync {
     /// a quorum that is in doubt for longer.
     fn set_takeover(&self, _takeover: Takeover) {}
 
-    /// Begins a change of the node list. [`Event::Counts`] reports when it is in force.
+    /// Begins a change of the node list. [`Event::ListInForce`] reports when it is in force.
     fn set_nodes(&self, nodes: Nodes);
 
     /// Follows [`Engine::set_nodes`] with the rest of the new configuration, for an engine that publishes it.

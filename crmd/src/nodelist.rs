@@ -14,7 +14,7 @@
 use std::path::{Path, PathBuf};
 
 use crm_messaging::config::{ClusterConf, EngineKind, list_record};
-use crm_messaging::engine::{Nodes, has_agreed_to, list_that_counts};
+use crm_messaging::engine::{Nodes, has_agreed_to, list_in_force_on_disk};
 use crmd_core::controller::Listing;
 use crmd_core::files;
 use crmd_core::nodelist::{Recovery, recovery, with_listing};
@@ -105,7 +105,7 @@ pub fn recover(conf_path: &Path, state_dir: &Path) -> Result<Option<ClusterConf>
     // On Corosync, the pending file itself is this node's agreement.
     let has_agreed =
         current.engine == EngineKind::Corosync || has_agreed_to(state_dir, pending.list);
-    let list_in_force = list_that_counts(state_dir);
+    let list_in_force = list_in_force_on_disk(state_dir);
 
     match recovery(current.list, pending.list, list_in_force, has_agreed) {
         Recovery::Continue => return Ok(Some(pending)),

@@ -146,7 +146,7 @@ impl Executor {
 
     /// Sets the limits of individual nodes: how many operations each may have in flight. [`Limits::node`] still
     /// applies.
-    pub fn set_rooms(&mut self, rooms: BTreeMap<String, usize>) {
+    pub fn set_node_limits(&mut self, rooms: BTreeMap<String, usize>) {
         self.node_limits = rooms;
     }
 
@@ -334,7 +334,7 @@ impl Executor {
     }
 
     /// Whether the transition has ended: no action is in flight, and none can start.
-    pub fn is_over(&self) -> bool {
+    pub fn is_finished(&self) -> bool {
         self.in_flight.is_empty()
             && self.spared.is_empty()
             && self.ready.iter().all(|entry| self.is_prevented_by_abort(entry))
@@ -460,9 +460,9 @@ mod tests {
         assert_eq!(ids(&e, &third), [3]);
         e.finish(third[0], Ending::Done);
         let last = e.start_ready();
-        assert!(!e.is_over());
+        assert!(!e.is_finished());
         e.finish(last[0], Ending::Done);
-        assert!(e.is_over() && e.aborted().is_none());
+        assert!(e.is_finished() && e.aborted().is_none());
         assert_eq!(e.progress(), (4, 4));
     }
 
@@ -472,9 +472,9 @@ mod tests {
         let first = e.start_ready();
         e.finish(first[0], Ending::Failed);
         assert_eq!(e.start_ready(), []);
-        assert!(!e.is_over(), "2 is still in flight");
+        assert!(!e.is_finished(), "2 is still in flight");
         e.finish(first[1], Ending::Done);
-        assert!(e.is_over());
+        assert!(e.is_finished());
         assert_eq!(e.aborted().unwrap().reason, "r1_start_0 failed");
     }
 
@@ -485,12 +485,12 @@ mod tests {
         });
         let (mut started, mut next) = (e.start_ready(), 0);
         while let Some(&ix) = started.get(next) {
-            assert!(!e.is_over());
+            assert!(!e.is_finished());
             e.finish(ix, if next == 1 { second } else { Ending::Discovery });
             started.extend(e.start_ready());
             next += 1;
         }
-        assert!(e.is_over() && e.aborted().is_some());
+        assert!(e.is_finished() && e.aborted().is_some());
         started.len()
     }
 
@@ -514,7 +514,7 @@ mod tests {
         let more = e.start_ready();
         assert_eq!(ids(&e, &more), [3]);
         e.finish(more[0], Ending::Done);
-        assert!(e.is_over());
+        assert!(e.is_finished());
     }
 
     #[test]
@@ -557,7 +557,7 @@ mod tests {
         e.finish(first[1], Ending::Done);
         e.finish(second[0], Ending::Done);
         assert_eq!(e.start_ready(), []);
-        assert!(e.is_over());
+        assert!(e.is_finished());
     }
 
     #[test]
@@ -594,7 +594,7 @@ mod tests {
         e.withhold(|a| a.id.0 == 5);
         e.finish(first[0], Ending::Done);
         assert_eq!(e.start_ready(), []);
-        assert!(e.is_over() && !e.has_work());
+        assert!(e.is_finished() && !e.has_work());
     }
 
     #[test]

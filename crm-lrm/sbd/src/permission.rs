@@ -64,12 +64,12 @@ impl Permission {
     }
 
     /// Records a report from the daemon. A report without quorum cancels the earlier ones at once.
-    pub fn heard(&mut self, now: Duration, quorate: bool) {
+    pub fn record_quorum(&mut self, now: Duration, quorate: bool) {
         self.quorate_at = quorate.then_some(now);
     }
 
     /// Records that the disk with this index was read, and had no fencing request for this node.
-    pub fn read(&mut self, now: Duration, disk: usize) {
+    pub fn record_disk_read(&mut self, now: Duration, disk: usize) {
         if let Some(read_at) = self.disks_read_at.get_mut(disk) {
             *read_at = Some(now);
         }
@@ -166,11 +166,11 @@ mod tests {
     fn silence_resets_the_machine_within_the_bound() {
         let until = Duration::from_secs(60);
         let cluster = reset_at(Permission::new(Duration::ZERO, T, 0, true), until, |p, now| {
-            p.heard(now, true);
+            p.record_quorum(now, true);
         });
         let disks = reset_at(Permission::new(Duration::ZERO, T, 3, false), until, |p, now| {
-            p.read(now, 0);
-            p.read(now, 2);
+            p.record_disk_read(now, 0);
+            p.record_disk_read(now, 2);
         });
         for reset in [cluster, disks] {
             assert!(reset > until + T && reset <= until + T * 9 / 5, "{reset:?}");
@@ -180,25 +180,25 @@ mod tests {
     #[test]
     fn who_loses_quorum_is_not_fed_again_unless_it_comes_back_in_time() {
         let mut permission = Permission::new(Duration::ZERO, T, 0, true);
-        permission.heard(T / 2, true);
+        permission.record_quorum(T / 2, true);
         assert_eq!(permission.verdict(T / 2), Verdict::Feed);
-        permission.heard(T / 2, false);
+        permission.record_quorum(T / 2, false);
         assert_eq!(permission.verdict(T), Verdict::Starve);
-        permission.heard(T * 6 / 5, true);
+        permission.record_quorum(T * 6 / 5, true);
         assert_eq!(permission.verdict(T * 6 / 5), Verdict::Feed);
         // A machine that stood still: its daemon still believes in a quorum that is long gone.
-        permission.heard(T * 4, true);
+        permission.record_quorum(T * 4, true);
         assert_eq!(permission.verdict(T * 4), Verdict::End);
     }
 
     #[test]
     fn a_pause_of_three_seconds_just_before_the_next_feed_is_survived() {
         let mut permission = Permission::new(Duration::ZERO, T, 0, true);
-        permission.heard(Duration::ZERO, true);
+        permission.record_quorum(Duration::ZERO, true);
         let resumed = Permission::interval(T) + Duration::from_millis(3_100);
         assert_eq!(permission.verdict(resumed), Verdict::Starve, "the daemon's report is stale");
         let reported = resumed + Duration::from_millis(100);
-        permission.heard(reported, true);
+        permission.record_quorum(reported, true);
         assert_eq!(permission.verdict(reported), Verdict::Feed);
     }
 
@@ -206,10 +206,10 @@ mod tests {
     fn one_of_three_disks_is_not_enough_but_quorum_is_if_it_counts() {
         for (heeds, expected) in [(false, Verdict::Starve), (true, Verdict::Feed)] {
             let mut permission = Permission::new(Duration::ZERO, T, 3, heeds);
-            permission.read(T / 2, 1);
-            permission.read(T / 2, 7);
+            permission.record_disk_read(T / 2, 1);
+            permission.record_disk_read(T / 2, 7);
             assert_eq!(permission.verdict(T / 2), Verdict::Starve);
-            permission.heard(T / 2, true);
+            permission.record_quorum(T / 2, true);
             assert_eq!(permission.verdict(T / 2), expected);
         }
     }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::{ClusterConf, with_nodes};
-use crate::engine::list_that_counts;
+use crate::engine::list_in_force_on_disk;
 use crate::group::ListId;
 
 /// In the state directory. It has the syntax of cluster.conf.
@@ -25,7 +25,7 @@ pub fn store(conf: &ClusterConf, state: &Path) -> Result<(), String> {
 /// The record is void without the ring's electorate, which is deleted to found the cluster anew.
 fn load(state: &Path) -> Option<ClusterConf> {
     let record = ClusterConf::load(&state.join(FILE)).ok()?;
-    (record.list <= list_that_counts(state)).then_some(record)
+    (record.list <= list_in_force_on_disk(state)).then_some(record)
 }
 
 /// The number of the recorded list.

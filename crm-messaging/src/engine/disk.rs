@@ -106,8 +106,8 @@ pub(super) fn load_electorates(state_dir: &Path) -> Result<Option<Electorates>, 
 }
 
 /// The node list that counts, as far as an earlier start has stored it; see
-/// [`Event::Counts`](crate::group::Event::Counts).
-pub fn list_that_counts(state_dir: &Path) -> ListId {
+/// [`Event::ListInForce`](crate::group::Event::ListInForce).
+pub fn list_in_force_on_disk(state_dir: &Path) -> ListId {
     let known = load_electorates(state_dir).ok().flatten();
     known.and_then(|known| known.in_force).map_or(ListId::default(), |e| e.list)
 }

@@ -38,7 +38,11 @@ pub(super) fn channel(shared: Arc<Shared>) -> (EventSender, Events) {
 fn weight(event: &Event) -> usize {
     match event {
         Event::Message { data, .. } => data.len() + 64,
-        Event::Gap | Event::View(_) | Event::Counts(_) | Event::Silence(_) | Event::Failed(_) => 64,
+        Event::Gap
+        | Event::View(_)
+        | Event::ListInForce(_)
+        | Event::Silence(_)
+        | Event::Failed(_) => 64,
     }
 }
 

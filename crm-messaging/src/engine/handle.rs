@@ -325,7 +325,7 @@ impl Handle {
     }
 
     /// The cluster has another node list. All members are to be told, at about the same time; it
-    /// counts when [`Event::Counts`](crate::group::Event::Counts) says so.
+    /// counts when [`Event::ListInForce`](crate::group::Event::ListInForce) says so.
     pub fn set_nodes(&self, nodes: Nodes) {
         lock(&self.shared.inbox).nodes = Some(nodes);
         self.shared.wake();

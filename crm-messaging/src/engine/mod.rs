@@ -19,7 +19,7 @@ mod sys;
 mod thread;
 mod troubles;
 
-pub use disk::{has_agreed_to, list_that_counts, reserve_ring_numbers, store_ring_number};
+pub use disk::{has_agreed_to, list_in_force_on_disk, reserve_ring_numbers, store_ring_number};
 pub use events::Events;
 pub use handle::Handle;
 pub use settings::{EngineConfig, Nodes, Peer, SettingsError, resolve};

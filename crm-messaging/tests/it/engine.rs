@@ -93,7 +93,7 @@ impl Node {
                 Event::Message { from, data } => out.push((from, data)),
                 Event::Silence(_) => {}
                 Event::Gap => panic!("the ring ends"),
-                Event::Counts(list) => panic!("nobody has changed the node list to {list}"),
+                Event::ListInForce(list) => panic!("nobody has changed the node list to {list}"),
                 Event::View(view) => panic!("the ring changed: {view:?}"),
                 Event::Failed(why) => panic!("{why}"),
             }

@@ -96,7 +96,7 @@ impl Cluster {
     fn has_counted(&self, node: NodeId, list: ListId) -> bool {
         self.events[&node]
             .iter()
-            .any(|(_, event)| matches!(event, Event::Counts(id) if *id == list))
+            .any(|(_, event)| matches!(event, Event::ListInForce(id) if *id == list))
     }
 
     fn random_fault(&mut self, rng: &mut Rng, list: &NodeList) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use crm_api::proto::StateReply;
 use crm_api::trouble::Trouble;
 use crm_messaging::config::ClusterConf;
-use crm_messaging::engine::{Peer, list_that_counts};
+use crm_messaging::engine::{Peer, list_in_force_on_disk};
 use crm_messaging::group::ListId;
 use crm_messaging::proto::peer::Finding;
 use crmd_core::controller::Listing;
@@ -60,7 +60,7 @@ impl Configuration {
         Configuration {
             in_force,
             keys,
-            current_list: list_that_counts(&state_directory),
+            current_list: list_in_force_on_disk(&state_directory),
             state_directory,
             join_services: join_services(peers),
             unwritten_list: None,

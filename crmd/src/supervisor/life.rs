@@ -109,7 +109,7 @@ impl Life {
         let quorate = health.permits_feeding(self.disks.is_some());
         self.has_quorum = quorate;
         if let Some((_, permission)) = &mut self.armed {
-            permission.heard(now, quorate);
+            permission.record_quorum(now, quorate);
         } else if self.is_wanted
             || (health.needs_watchdog(self.disks.is_some()) && self.has_tried_disks())
         {
@@ -182,7 +182,7 @@ impl Life {
     fn was_read(&mut self, now: Duration, disk: usize) {
         self.troubles.remove(&disk);
         if let Some((_, permission)) = &mut self.armed {
-            permission.read(now, disk);
+            permission.record_disk_read(now, disk);
         }
     }
 
@@ -216,10 +216,10 @@ impl Life {
                 let disks = self.settings.devices.len();
                 let heeds = self.settings.heeds_cluster;
                 let mut permission = Permission::new(now, dog.timeout(), disks, heeds);
-                permission.heard(now, quorate);
+                permission.record_quorum(now, quorate);
                 for (disk, times) in &self.times {
                     // It was read just now. To take a slot needs a moment.
-                    permission.read(now + 2 * times.allocate, *disk);
+                    permission.record_disk_read(now + 2 * times.allocate, *disk);
                 }
                 self.armed = Some((dog, permission));
                 let slots = if self.note.exists() { SlotUse::Resume } else { SlotUse::Clear };

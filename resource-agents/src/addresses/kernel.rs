@@ -11,8 +11,8 @@ use super::entry::Entry;
 use crate::declare::{Code, Failure};
 use crate::ipaddr2::announce::Announcer;
 use crate::ipaddr2::netlink::{Link, Netlink, Plan, addition};
-use crate::ipaddr2::network::last_of_network;
-use crate::ipaddr2::{doing, open, promote_secondaries};
+use crate::ipaddr2::network::broadcast_address;
+use crate::ipaddr2::{open, promote_secondaries, with_step};
 
 /// A second batch puts back what the kernel has removed together with a primary address.
 const BATCHES: usize = 2;
@@ -39,7 +39,7 @@ impl Kernel {
         self.links.clear();
         let names: BTreeSet<&str> = entries.iter().map(|entry| &*entry.nic).collect();
         for name in names.into_iter().filter(|name| !name.is_empty()) {
-            let link = doing(self.netlink.link(name), || format!("looking up {name}"))?;
+            let link = with_step(self.netlink.link(name), || format!("looking up {name}"))?;
             self.links.extend(link.map(|link| (name.to_owned(), link)));
         }
         Ok(())
@@ -61,7 +61,8 @@ impl Kernel {
         let mut all = Vec::new();
         for family in [IpAddr::from(Ipv4Addr::UNSPECIFIED), Ipv6Addr::UNSPECIFIED.into()] {
             if entries.iter().any(|entry| entry.ip.is_ipv4() == family.is_ipv4()) {
-                let found = doing(self.netlink.addresses(family), || "listing addresses".into())?;
+                let found =
+                    with_step(self.netlink.addresses(family), || "listing addresses".into())?;
                 all.extend(found.into_iter().filter_map(|it| {
                     let entry = Entry::plain(it.ip, it.prefix, names.get(&it.index)?);
                     Some(Present { entry, is_secondary: it.secondary })
@@ -92,10 +93,13 @@ impl Kernel {
                 return Err(refusal.unwrap_or_else(|| Failure::new(Code::Error, unexplained())));
             }
             self.prepare(&steps);
-            let errors = doing(self.netlink.change_all(&requests), || "changing addresses".into())?;
+            let errors =
+                with_step(self.netlink.change_all(&requests), || "changing addresses".into())?;
             refusal = errors.into_iter().next().and_then(|(at, error)| {
-                doing::<()>(Err(error), || steps.get(at).copied().map(describe).unwrap_or_default())
-                    .err()
+                with_step::<()>(Err(error), || {
+                    steps.get(at).copied().map(describe).unwrap_or_default()
+                })
+                .err()
             });
             added.extend(steps.iter().filter_map(|step| match step {
                 Step::Add(entry) => Some((*entry).clone()),
@@ -108,7 +112,7 @@ impl Kernel {
     /// Switches on the interfaces that are off, as IPaddr2 does at a start.
     pub fn switch_on(&mut self) -> Result<(), Failure> {
         self.links.values().try_for_each(|link| {
-            doing(self.netlink.set_up(link.index), || format!("bringing {} up", link.name))
+            with_step(self.netlink.set_up(link.index), || format!("bringing {} up", link.name))
         })
     }
 
@@ -142,7 +146,7 @@ impl Kernel {
             index: link.index,
             hardware: link.hardware.clone(),
             broadcast: match entry.ip {
-                IpAddr::V4(ip) => entry.broadcast.or(last_of_network(ip, entry.prefix)),
+                IpAddr::V4(ip) => entry.broadcast.or(broadcast_address(ip, entry.prefix)),
                 IpAddr::V6(_) => None,
             },
             label: entry.full_label(),

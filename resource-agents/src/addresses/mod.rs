@@ -9,7 +9,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::declare::{Action, Agent, Code, Context, Failure, Kind, Outcome, Parameter};
-use crate::ipaddr2::{doing, restore};
+use crate::ipaddr2::{restore, with_step};
 
 mod change;
 pub mod entry;
@@ -209,7 +209,9 @@ fn announce_later(context: &Context, entries: &[Entry], rounds: i64) {
     for (name, half) in LISTS.into_iter().zip([first, second]) {
         command.env(format!("OCF_RESKEY_{name}"), half.iter().map(word).collect::<String>());
     }
-    if let Err(failure) = doing(command.spawn(), || "the addresses are not announced".to_owned()) {
+    if let Err(failure) =
+        with_step(command.spawn(), || "the addresses are not announced".to_owned())
+    {
         crate::warn(&failure.reason);
     }
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::entry::Entry;
 use crate::declare::{Context, Failure};
-use crate::ipaddr2::doing;
+use crate::ipaddr2::with_step;
 use crate::state::{self, StateFile};
 
 const PREFIX: &str = "addresses-";
@@ -56,7 +56,7 @@ impl Record {
             let file = File::open(&path).or_else(|_| File::create(&path))?;
             file.lock().map(|()| file)
         };
-        let lock = doing(lock(), || format!("locking {}", path.display()))?;
+        let lock = with_step(lock(), || format!("locking {}", path.display()))?;
         Ok(Self { file: file(context, context.resource()), _lock: lock })
     }
 

@@ -15,7 +15,7 @@ use super::entry::Entry;
 use super::kernel::{self, Kernel};
 use super::record::{self, Record};
 use crate::declare::{Code, Context, Failure, Outcome};
-use crate::ipaddr2::doing;
+use crate::ipaddr2::with_step;
 use crate::resident::{drain, network_events};
 
 const EXTENSION: &str = "watcher";
@@ -33,7 +33,7 @@ pub fn begin(context: &Context, wanted: &[Entry]) -> Result<(), Failure> {
         }
         Ok(())
     };
-    doing(start(), || "starting to watch the addresses".to_owned())
+    with_step(start(), || "starting to watch the addresses".to_owned())
 }
 
 /// Ends the restoration. The process exits at the next change of an address.
@@ -41,18 +41,18 @@ pub fn end(context: &Context) -> Result<(), Failure> {
     let path = record::path(context, EXTENSION);
     match fs::remove_file(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        removed => doing(removed, || format!("removing {}", path.display())),
+        removed => with_step(removed, || format!("removing {}", path.display())),
     }
 }
 
 /// The process.
 pub fn serve(context: &Context, wanted: &[Entry]) -> Outcome {
     let what = || "watching the addresses".to_owned();
-    let own = File::from(doing(io::stdin().as_fd().try_clone_to_owned(), what)?);
-    let (events, mut kernel) = (doing(network_events(), what)?, Kernel::open()?);
+    let own = File::from(with_step(io::stdin().as_fd().try_clone_to_owned(), what)?);
+    let (events, mut kernel) = (with_step(network_events(), what)?, Kernel::open()?);
     loop {
         let record = Record::lock(context)?;
-        let metadata = doing(own.metadata(), what)?;
+        let metadata = with_step(own.metadata(), what)?;
         if !metadata.is_file() || metadata.nlink() == 0 {
             return Ok(Code::Ok);
         }

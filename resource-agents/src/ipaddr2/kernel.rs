@@ -13,7 +13,7 @@ pub fn open() -> Result<Netlink, Failure> {
 }
 
 /// Turns an I/O error into a failure that names the step which was being done, such as "listing routes".
-pub fn doing<T>(result: io::Result<T>, step: impl FnOnce() -> String) -> Result<T, Failure> {
+pub fn with_step<T>(result: io::Result<T>, step: impl FnOnce() -> String) -> Result<T, Failure> {
     result.map_err(|error| {
         let code = match error.kind() {
             io::ErrorKind::PermissionDenied => Code::Permission,
@@ -25,17 +25,17 @@ pub fn doing<T>(result: io::Result<T>, step: impl FnOnce() -> String) -> Result<
 
 /// Returns the interface with this name, if it exists.
 pub fn link_by_name(netlink: &mut Netlink, name: &str) -> Result<Option<Link>, Failure> {
-    doing(netlink.link(name), || format!("looking up {name}"))
+    with_step(netlink.link(name), || format!("looking up {name}"))
 }
 
 /// Returns the interface with this index, if it exists.
 pub fn link_by_index(netlink: &mut Netlink, index: u32) -> Result<Option<Link>, Failure> {
-    doing(netlink.link_by_index(index), || "looking up".to_owned())
+    with_step(netlink.link_by_index(index), || "looking up".to_owned())
 }
 
 /// Returns the kernel's entries for `ip`, on any interface and with any prefix.
 pub fn entries_of(netlink: &mut Netlink, ip: IpAddr) -> Result<Vec<Address>, Failure> {
-    let mut addresses = doing(netlink.addresses(ip), || "listing addresses".to_owned())?;
+    let mut addresses = with_step(netlink.addresses(ip), || "listing addresses".to_owned())?;
     addresses.retain(|address| address.ip == ip);
     Ok(addresses)
 }
@@ -47,8 +47,8 @@ pub fn require_link(context: &Context, netlink: &mut Netlink, index: u32) -> Res
     }
 
     let step = || "looking up the interface".to_owned();
-    let Some(link) = doing(netlink.link_by_index(index), step)? else { return Ok(()) };
-    if !doing(netlink.is_up(&link.name), step)? {
+    let Some(link) = with_step(netlink.link_by_index(index), step)? else { return Ok(()) };
+    if !with_step(netlink.is_up(&link.name), step)? {
         return Err(Failure::new(Code::Error, format!("{} has no link", link.name)));
     }
     Ok(())

@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use super::kernel::{doing, entries_of};
+use super::kernel::{entries_of, with_step};
 use super::netlink::{LOOPBACK, LabelChange, Netlink, Plan, host_prefix};
 use super::wanted::Wanted;
 use crate::declare::{Context, Failure};
@@ -29,7 +29,7 @@ pub fn leave_loopback(context: &Context, netlink: &mut Netlink, ip: IpAddr) -> R
     let Some(address) = on_loopback else { return Ok(()) };
 
     state_file(context, ip).write(&format!("{ip} 32 255.255.255.255 lo\n"))?;
-    doing(netlink.delete_address(address), || format!("taking {ip} from lo"))
+    with_step(netlink.delete_address(address), || format!("taking {ip} from lo"))
 }
 
 /// Reverts [`leave_loopback`], if that has removed the address.
@@ -43,12 +43,12 @@ pub fn return_to_loopback(
         return Ok(());
     }
 
-    let loopback = doing(netlink.link_by_index(LOOPBACK), || "looking up lo".to_owned())?;
+    let loopback = with_step(netlink.link_by_index(LOOPBACK), || "looking up lo".to_owned())?;
     if let Some(loopback) = loopback {
         let plan = Plan::on_loopback(ip, loopback);
         let nodad = false;
         let noprefixroute = false;
-        doing(netlink.add_address(&plan, (nodad, noprefixroute)), || {
+        with_step(netlink.add_address(&plan, (nodad, noprefixroute)), || {
             format!("putting {ip} back on lo")
         })?;
     }

@@ -22,7 +22,7 @@ mod start;
 mod stop;
 mod wanted;
 
-pub use kernel::{doing, open, promote_secondaries};
+pub use kernel::{open, promote_secondaries, with_step};
 pub(crate) use record::has_added;
 use wanted::Wanted;
 

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use nix::sched::{CloneFlags, setns};
 
-use super::kernel::{self, doing};
+use super::kernel::{self, with_step};
 use super::wanted::Wanted;
 use super::{restore, stop};
 use crate::declare::{Code, Context, Failure, Outcome};
@@ -123,7 +123,9 @@ fn run_in_namespace(
     let result = std::thread::scope(|scope| {
         let thread = scope.spawn(|| {
             let entered = setns(namespace, CloneFlags::CLONE_NEWNET).map_err(io::Error::from);
-            doing(entered, || "entering the network namespace that has lost its name".to_owned())?;
+            with_step(entered, || {
+                "entering the network namespace that has lost its name".to_owned()
+            })?;
 
             // The inode number may have been reused for another namespace.
             if current_identity() == identity { work() } else { Ok(()) }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use super::netlink::host_prefix;
 
 /// The broadcast address of a network. A /31 or /32 network has none.
-pub fn last_of_network(ip: Ipv4Addr, prefix: u8) -> Option<Ipv4Addr> {
+pub fn broadcast_address(ip: Ipv4Addr, prefix: u8) -> Option<Ipv4Addr> {
     if prefix >= 31 {
         return None;
     }

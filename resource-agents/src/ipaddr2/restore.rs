@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::socket::{MsgFlags, recv};
 
-use super::kernel::{self, doing};
+use super::kernel::{self, with_step};
 use super::netlink::{Netlink, Plan, is_link_local};
 use super::wanted::Wanted;
 use super::{announce, background};
@@ -45,7 +45,9 @@ fn try_watcher_lock(marker: &Path) -> io::Result<Option<File>> {
 /// Marks the address as belonging on this node, and starts a watcher unless one runs.
 pub fn keep(context: &Context, wanted: &Wanted) -> Result<(), Failure> {
     let marker = own_marker(context, wanted);
-    doing(mark_and_start_watcher(context, &marker), || format!("starting to watch {}", wanted.ip))
+    with_step(mark_and_start_watcher(context, &marker), || {
+        format!("starting to watch {}", wanted.ip)
+    })
 }
 
 fn mark_and_start_watcher(context: &Context, marker: &Path) -> io::Result<()> {
@@ -64,7 +66,7 @@ fn mark_and_start_watcher(context: &Context, marker: &Path) -> io::Result<()> {
 pub fn release(context: &Context, wanted: &Wanted) -> Result<(), Failure> {
     // A watcher that release 0.2 has started uses the name without the interface.
     for path in [own_marker(context, wanted), marker(context, wanted.ip, "")] {
-        doing(remove_marker(&path), || format!("removing {}", path.display()))?;
+        with_step(remove_marker(&path), || format!("removing {}", path.display()))?;
     }
     Ok(())
 }
@@ -83,18 +85,20 @@ pub fn watch(context: &Context, wanted: &Wanted) -> Outcome {
     let step = || format!("watching {}", wanted.ip);
     let path = own_marker(context, wanted);
     let Ok(marker) = File::open(&path) else { return Ok(Code::Ok) };
-    let Some(_watcher_lock) = doing(try_watcher_lock(&path), step)? else { return Ok(Code::Ok) };
+    let Some(_watcher_lock) = with_step(try_watcher_lock(&path), step)? else {
+        return Ok(Code::Ok);
+    };
 
-    let events = doing(network_events(), step)?;
+    let events = with_step(network_events(), step)?;
     let mut netlink = kernel::open()?;
     loop {
-        doing(marker.lock(), step)?;
-        let is_marker_removed = doing(marker.metadata(), step)?.nlink() == 0;
+        with_step(marker.lock(), step)?;
+        let is_marker_removed = with_step(marker.metadata(), step)?.nlink() == 0;
         if is_marker_removed {
             return Ok(Code::Ok);
         }
         let restored = restore_if_missing(context, &mut netlink, wanted)?;
-        doing(marker.unlock(), step)?;
+        with_step(marker.unlock(), step)?;
 
         if let Some(plan) = restored {
             let _ = announce::once(&plan, wanted.packets);

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::kernel::{self, doing, link_by_index, require_link};
+use super::kernel::{self, link_by_index, require_link, with_step};
 use super::netlink::{LabelChange, Netlink, Plan};
 use super::wanted::Wanted;
 use super::{announce, background, lvs, record};
@@ -27,7 +27,9 @@ pub fn start(context: &Context, wanted: &Wanted) -> Outcome {
             record::save_interface(context, wanted, address.index);
             return Ok(Code::Ok);
         }
-        doing(netlink.delete_address(address), || format!("removing the duplicate {}", wanted.ip))?;
+        with_step(netlink.delete_address(address), || {
+            format!("removing the duplicate {}", wanted.ip)
+        })?;
     }
 
     let plan = wanted.plan(&mut netlink)?;
@@ -36,7 +38,7 @@ pub fn start(context: &Context, wanted: &Wanted) -> Outcome {
     }
     if context.is_true("run_arping") {
         let probed = announce::is_claimed_by_another_host(&plan, ARP_PROBE_TIMEOUT);
-        if doing(probed, || format!("asking for {}", plan.ip))? {
+        if with_step(probed, || format!("asking for {}", plan.ip))? {
             return Err(duplicate_failure(plan.ip));
         }
     }
@@ -61,14 +63,14 @@ fn add_address(
     plan: &Plan,
 ) -> Result<(), Failure> {
     let nic = &plan.nic;
-    doing(netlink.set_up(plan.index), || format!("bringing {nic} up"))?;
+    with_step(netlink.set_up(plan.index), || format!("bringing {nic} up"))?;
     require_link(context, netlink, plan.index)?;
 
     record::save_interface(context, wanted, plan.index);
     let nodad = context.is_true("nodad");
     let noprefixroute = context.is_true("noprefixroute");
     let added = netlink.add_address(plan, (nodad, noprefixroute));
-    doing(added, || format!("adding {}/{} to {nic}", plan.ip, plan.prefix))?;
+    with_step(added, || format!("adding {}/{} to {nic}", plan.ip, plan.prefix))?;
 
     if plan.ip.is_ipv6() && !nodad {
         wait_for_dad(netlink, wanted, plan, context.timeout())?;

@@ -2,7 +2,7 @@
 
 use nix::libc;
 
-use super::kernel::{self, doing, entries_of, link_by_name, promote_secondaries};
+use super::kernel::{self, entries_of, link_by_name, promote_secondaries, with_step};
 use super::netlink::{Address, LabelChange, Netlink};
 use super::wanted::Wanted;
 use super::{lvs, record};
@@ -107,7 +107,7 @@ fn remove_address(
     let was_gone =
         deleted.as_ref().is_err_and(|error| error.raw_os_error() == Some(libc::EADDRNOTAVAIL));
     if !was_gone {
-        doing(deleted, || format!("removing {}", wanted.ip))?;
+        with_step(deleted, || format!("removing {}", wanted.ip))?;
     }
 
     lvs::change_label(context, netlink, wanted, LabelChange::Remove);

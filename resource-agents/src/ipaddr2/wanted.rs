@@ -3,9 +3,9 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::announce::Packets;
-use super::kernel::{doing, entries_of, link_by_index, link_by_name};
+use super::kernel::{entries_of, link_by_index, link_by_name, with_step};
 use super::netlink::{Address, Link, Netlink, Plan, host_prefix, is_usable};
-use super::network::{last_of_network, parse_prefix};
+use super::network::{broadcast_address, parse_prefix};
 use crate::declare::{Code, Context, Failure};
 
 /// The longest name of an interface or label, in bytes.
@@ -87,7 +87,7 @@ impl Wanted {
     /// specific connected network that contains the address.
     pub fn plan(&self, netlink: &mut Netlink) -> Result<Plan, Failure> {
         let named_link = self.named_link(netlink)?;
-        let networks = doing(netlink.connected(self.ip), || "listing routes".to_owned())?;
+        let networks = with_step(netlink.connected(self.ip), || "listing routes".to_owned())?;
         let network = networks
             .iter()
             .filter(|network| named_link.as_ref().is_none_or(|link| link.index == network.index))
@@ -138,7 +138,7 @@ impl Wanted {
                 plan.label = self.label_on(&plan.nic)?;
                 plan.broadcast = match self.broadcast {
                     Broadcast::Automatic if network_prefix.is_none() => None,
-                    Broadcast::Automatic | Broadcast::OfNetwork => last_of_network(ip, prefix),
+                    Broadcast::Automatic | Broadcast::OfNetwork => broadcast_address(ip, prefix),
                     Broadcast::None => None,
                     Broadcast::Explicit(address) => Some(address),
                 };

@@ -317,7 +317,7 @@ impl<'a> Service<'a> {
         if self.director_pid().is_some() {
             return Err(generic_failure("the director does not answer"));
         }
-        if run::note_of(&self.run_directory, &self.name).exists() {
+        if run::services_file(&self.run_directory, &self.name).exists() {
             let reason = "the director was killed; its services are still in the kernel";
             return Err(generic_failure(reason));
         }

@@ -106,7 +106,7 @@ impl Outside for Wires {
     }
 
     fn counts(&mut self, list: ListId) {
-        self.events.push(Event::Counts(list));
+        self.events.push(Event::ListInForce(list));
     }
 }
 

@@ -65,10 +65,10 @@ pub fn on_fenced(cx: &Context, target: &FencedNode, out: &mut Outbox) {
 mod tests {
     use super::*;
     use crate::controller::testing::*;
-    use crate::replication::Word;
+    use crate::replication::DownEvidence;
 
     fn confirm(cx: &mut Context, node: NodeId) {
-        output(|out| cx.cib.rule_out(cx.now.mono, node, Word::Operator, out));
+        output(|out| cx.cib.rule_out(cx.now.mono, node, DownEvidence::Operator, out));
     }
 
     fn continues(output: &Output) -> bool {
@@ -96,7 +96,7 @@ mod tests {
                 host: crate::controller::cib::calls::Host::Member(N3),
                 name: "n3".into(),
                 is_off: true,
-                confirmed_down: Some(Word::Operator),
+                confirmed_down: Some(DownEvidence::Operator),
                 is_off_in_view: false,
                 may_keep_running: false,
                 is_dead: true,

@@ -178,7 +178,7 @@ pub enum Input {
         cores: u32,
     },
     /// This node list is in effect and in cluster.conf: no partition can gain quorum by an older one.
-    Counts(ListId),
+    ListInForce(ListId),
     /// Another member's cluster.conf has a newer node list, which took effect while this node was offline.
     News(Box<ClusterConf>),
     /// SIGTERM, or a client's request to stop.

@@ -15,7 +15,7 @@ use crm_messaging::proto::peer::{Commit, Fenced, Hello, Order, Receipt, Result a
 use super::RequestId;
 use super::cib::calls::Host;
 use super::membership::{Branch, Exchange};
-use crate::replication::Word;
+use crate::replication::DownEvidence;
 
 /// Something that concerns another component, grouped by the component that raises it.
 #[derive(Clone, Debug)]
@@ -146,7 +146,7 @@ pub struct FencedNode {
     /// The target has been powered off or reset. A member may have returned since.
     pub is_off: bool,
     /// The evidence that the target is off, if it is a cluster node that has left the view.
-    pub confirmed_down: Option<Word>,
+    pub confirmed_down: Option<DownEvidence>,
     /// The target is off, but still in the view, because the ring has not detected its loss yet.
     pub is_off_in_view: bool,
     /// The device relies on the node to reset itself, which it may not have done.

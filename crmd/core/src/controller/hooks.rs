@@ -8,7 +8,7 @@ use crm_messaging::group::{ListId, NodeId, RingId, View};
 
 use super::Controller;
 use super::context::Context;
-use crate::replication::Word;
+use crate::replication::DownEvidence;
 
 /// Read-only access to a controller.
 pub struct Inspector<'a>(&'a Controller);
@@ -129,7 +129,7 @@ impl Tamper<'_> {
     /// Acts as if an operator had confirmed that a node is off.
     pub fn confirm_off(self, node: NodeId) {
         let cx = &mut self.0.context;
-        cx.cib.rule_out(cx.now.mono, node, Word::Operator, &mut self.0.out);
+        cx.cib.rule_out(cx.now.mono, node, DownEvidence::Operator, &mut self.0.out);
     }
 
     /// Makes it fence ahead of the plan, as it does in a large cluster.

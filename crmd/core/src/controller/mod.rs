@@ -284,7 +284,7 @@ impl Controller {
     }
 
     /// Records the new state of this node's quorum device.
-    pub fn device_says(&mut self, device: QuorumDevice) {
+    pub fn set_quorum_device(&mut self, device: QuorumDevice) {
         self.notices.quorum_device = Some(device);
     }
 

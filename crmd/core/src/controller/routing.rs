@@ -84,7 +84,7 @@ impl Controller {
             Input::Load { percent, cores } => {
                 self.coordination.publish_load(cx, percent, cores, out)
             }
-            Input::Counts(list) => {
+            Input::ListInForce(list) => {
                 self.reconfiguration.on_counted(&mut self.context.lists(), list, out);
             }
             Input::News(conf) => {

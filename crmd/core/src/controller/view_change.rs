@@ -15,7 +15,7 @@ use super::membership::{self, Agreement, Exchange, Held, Introduction, Next};
 use super::replica::Replica;
 use super::roster::removed;
 use super::{Controller, Listing, changes, cib, coordinator, facts, lifecycle, remotes};
-use crate::replication::Word;
+use crate::replication::DownEvidence;
 
 impl Controller {
     /// Ends the previous view, installs the new one, and starts a synchronization if a node has joined.
@@ -89,7 +89,7 @@ impl Controller {
         for (node, departure) in &view.departed {
             // A node that has left cleanly cannot have newer commits, unless it has restarted and is back already.
             if *departure == Departure::Left && !view.members.contains(node) {
-                cx.cib.rule_out(cx.now.mono, *node, Word::Ended, out);
+                cx.cib.rule_out(cx.now.mono, *node, DownEvidence::LeftOrFenced, out);
             }
         }
 

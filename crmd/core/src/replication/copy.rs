@@ -148,7 +148,7 @@ impl Claim {
 
     /// Whether `other` has an acknowledged entry that is missing here. That happens only where the commit rule has been
     /// overruled, for example by an operator or by copying disks.
-    pub fn excludes(&self, other: &Claim) -> bool {
+    pub fn lacks_acknowledged_entry_of(&self, other: &Claim) -> bool {
         let acknowledged = other.mark.acknowledged;
         if acknowledged.index == Index::default() {
             return false;

@@ -42,10 +42,10 @@ impl Electorate {
 
 /// The evidence that an absent node is down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Word {
+pub enum DownEvidence {
     /// The node has left, or a device has fenced it. It is inactive, and after a restart knows only what is on its
     /// disk.
-    Ended,
+    LeftOrFenced,
     /// An operator has decided that the cluster continues without the node, whatever entries it has.
     Operator,
 }
@@ -234,13 +234,13 @@ impl Member {
     }
 
     /// Records that a node outside the view is down. Returns the new mark if an era begins.
-    pub fn exclude(&mut self, node: NodeId, word: Word, mark: &Mark) -> Option<Mark> {
+    pub fn exclude(&mut self, node: NodeId, evidence: DownEvidence, mark: &Mark) -> Option<Mark> {
         let is_member = self.is_in_view(node);
         if !invariant!(node != self.local && !is_member, "{node} is a member, and has not ended") {
             return None;
         }
 
-        if word == Word::Operator {
+        if evidence == DownEvidence::Operator {
             self.given_up.insert(node);
         } else if self.bound.contains(&node) {
             self.excluded.insert(node);

@@ -50,5 +50,5 @@ mod member;
 mod sides;
 
 pub use copy::{Activity, Claim, Digest, Era, Head, Index, Mark, NO_ERA, Parting, best};
-pub use member::{Closed, Electorate, Member, Word};
+pub use member::{Closed, DownEvidence, Electorate, Member};
 pub use sides::{has_to_merge, winner};

@@ -35,7 +35,8 @@ impl Claim {
     fn is_rival_of(&self, other: &Claim) -> bool {
         let is_equal_up_to_branch = self.mark.era == other.mark.era && self.head() == other.head();
         let has_other_branch = is_equal_up_to_branch && self.log.first() != other.log.first();
-        let has_diverged = self.mark.parting != other.mark.parting || other.excludes(self);
+        let has_diverged =
+            self.mark.parting != other.mark.parting || other.lacks_acknowledged_entry_of(self);
 
         !self.is_blank() && (has_diverged || has_other_branch)
     }

@@ -77,7 +77,7 @@ pub fn open(files: &(impl Files + ?Sized)) -> Result<(Replica, Vec<String>), Rec
         files.remove(ACCEPT).map_err(io)?;
     }
     match away::read(files) {
-        Ok(states) => replica.recall(states),
+        Ok(states) => replica.restore_status(states),
         Err(error) => remarks.push(format!(
             "{} cannot be used ({error}): if a daemon restarts just now, what runs on its node is not known here",
             files.place().join(away::FILE).display()
@@ -173,7 +173,7 @@ fn survey(files: &(impl Files + ?Sized)) -> std::io::Result<Survey> {
     };
     let mut damage = if digest == NOTHING { wrong.clone() } else { None };
     match revisions::read(files, replica.chain()) {
-        Ok(revisions) => replica.remember(revisions),
+        Ok(revisions) => replica.restore_revisions(revisions),
         Err(remark) => remarks.push(remark),
     }
     let content = log::read(files)?;

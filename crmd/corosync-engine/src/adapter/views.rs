@@ -272,7 +272,7 @@ impl Adapter {
             ..self.next_view(proposal.number, proposal.nodes(), together)
         };
         self.announce(view, now + lease::delay(proposal));
-        self.events.extend(count.in_effect.map(|list| (Duration::ZERO, Event::Counts(list))));
+        self.events.extend(count.in_effect.map(|list| (Duration::ZERO, Event::ListInForce(list))));
         self.lease = Some(lease);
         self.order = Some(Order::new(proposal.id, proposal.members.keys().copied()));
         self.outbox.restart();

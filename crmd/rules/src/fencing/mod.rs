@@ -136,7 +136,7 @@ pub struct Unfencing {
 
 /// The target of a fencing job, and the members that could run a device.
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
+pub struct FenceRequest<'a> {
     /// The name of the node to be fenced.
     pub target: &'a str,
     /// What the target is to the cluster.
@@ -157,7 +157,7 @@ pub struct Wanted<'a> {
     pub watchdog: Option<Duration>,
 }
 
-impl Wanted<'_> {
+impl FenceRequest<'_> {
     fn is_target(&self, node: &str) -> bool {
         node.eq_ignore_ascii_case(self.target)
     }
@@ -174,18 +174,18 @@ const WAIT_PARAM: &str = "wait";
 /// They are the target's levels if it has a topology, and otherwise each device by itself. Unfencing uses every device
 /// that unfences, whatever the levels, because one that is omitted would keep the node cut off. The executing node asks
 /// the device whether it knows the target.
-pub fn attempts(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Step>> {
-    let mut attempts = attempted_devices(cib, wanted);
+pub fn attempts(cib: &Element, request: &FenceRequest<'_>) -> Vec<Vec<Step>> {
+    let mut attempts = attempted_devices(cib, request);
 
     // The watchdog comes last, because a device is faster and confirms the result.
-    if wanted.action != "on"
-        && let Some(wait) = wanted.watchdog
-        && let Some(executor) = watchdog_executor(wanted)
+    if request.action != "on"
+        && let Some(wait) = request.watchdog
+        && let Some(executor) = watchdog_executor(request)
     {
         attempts.push(vec![Device::watchdog(wait, executor)]);
     }
 
-    attempts.into_iter().map(|devices| steps(devices, wanted.action)).collect()
+    attempts.into_iter().map(|devices| steps(devices, request.action)).collect()
 }
 
 /// Whether two lists of attempts use the same configured devices in the same way.
@@ -216,9 +216,9 @@ fn device_uses(attempts: &[Vec<Step>]) -> Vec<DeviceUse<'_>> {
 }
 
 /// The member that waits for the target's watchdog: the coordinator, or the lowest other node if that is the target.
-fn watchdog_executor(wanted: &Wanted<'_>) -> Option<NodeId> {
-    let others = wanted.members.iter().filter(|(_, name)| !wanted.is_target(name));
-    others.map(|(node, _)| *node).min_by_key(|node| (*node != wanted.local, *node))
+fn watchdog_executor(request: &FenceRequest<'_>) -> Option<NodeId> {
+    let others = request.members.iter().filter(|(_, name)| !request.is_target(name));
+    others.map(|(node, _)| *node).min_by_key(|node| (*node != request.local, *node))
 }
 
 /// How long a device waits for the target's own watchdog; `None` for a device that is a resource.
@@ -259,7 +259,7 @@ pub fn fence_levels(
     is_first: bool,
     now: Moment,
 ) -> Vec<Vec<Device>> {
-    let wanted = Wanted {
+    let request = FenceRequest {
         target,
         kind: TargetKind::Node,
         action,
@@ -270,7 +270,7 @@ pub fn fence_levels(
         now,
         watchdog: None,
     };
-    attempts(cib, &wanted).into_iter().map(required_devices).collect()
+    attempts(cib, &request).into_iter().map(required_devices).collect()
 }
 
 fn required_devices(steps: Vec<Step>) -> Vec<Device> {
@@ -278,10 +278,10 @@ fn required_devices(steps: Vec<Step>) -> Vec<Device> {
 }
 
 /// The configured devices of each attempt, without the target's own watchdog.
-pub fn attempted_devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Device>> {
-    let mut devices = enabled_devices(cib, wanted);
-    let levels = topology(cib, wanted.target);
-    let unfencing = unfencing_devices(&devices, wanted);
+pub fn attempted_devices(cib: &Element, request: &FenceRequest<'_>) -> Vec<Vec<Device>> {
+    let mut devices = enabled_devices(cib, request);
+    let levels = topology(cib, request.target);
+    let unfencing = unfencing_devices(&devices, request);
 
     if !levels.is_empty() {
         return levels
@@ -296,19 +296,19 @@ pub fn attempted_devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Vec<Device>>
     // A device that lists the target is tried first, then one that has to be asked, and last one that lists only
     // others.
     devices.sort_by_key(|device| {
-        (is_for_other_nodes(&device.params, wanted.target), !lists_hosts(&device.params))
+        (is_for_other_nodes(&device.params, request.target), !lists_hosts(&device.params))
     });
     devices.into_iter().map(|device| vec![device]).collect()
 }
 
 /// For the action `on`, all devices that unfence, provided that one of them may know the target. Otherwise none.
-fn unfencing_devices(devices: &[Device], wanted: &Wanted<'_>) -> Vec<Device> {
-    if wanted.action != "on" {
+fn unfencing_devices(devices: &[Device], request: &FenceRequest<'_>) -> Vec<Device> {
+    if request.action != "on" {
         return Vec::new();
     }
 
     let unfencing: Vec<Device> = devices.iter().filter(|device| device.unfences).cloned().collect();
-    if unfencing.iter().all(|device| is_for_other_nodes(&device.params, wanted.target)) {
+    if unfencing.iter().all(|device| is_for_other_nodes(&device.params, request.target)) {
         return Vec::new();
     }
     unfencing
@@ -333,32 +333,32 @@ fn lists_hosts(params: &Params) -> bool {
 }
 
 /// Every device that is not disabled, in the order of the document.
-fn enabled_devices(cib: &Element, wanted: &Wanted<'_>) -> Vec<Device> {
-    let configured = Devices::new(cib, wanted.now);
-    configured.iter().map(|device| prepare(cib, &device, wanted)).collect()
+fn enabled_devices(cib: &Element, request: &FenceRequest<'_>) -> Vec<Device> {
+    let configured = Devices::new(cib, request.now);
+    configured.iter().map(|device| prepare(cib, &device, request)).collect()
 }
 
 /// Determines the executors, parameters and delay that a configured device has for this job.
-fn prepare(cib: &Element, device: &devices::Device<'_>, wanted: &Wanted<'_>) -> Device {
-    let unfences = provides_unfencing(device, wanted);
-    let executors = ranked_executors(cib, device, wanted);
+fn prepare(cib: &Element, device: &devices::Device<'_>, request: &FenceRequest<'_>) -> Device {
+    let unfences = provides_unfencing(device, request);
+    let executors = ranked_executors(cib, device, request);
 
     let preferred = executors.first().map(|executor| executor.name);
-    let params = params_on(device, preferred, wanted);
+    let params = params_on(device, preferred, request);
     let mut elsewhere = BTreeMap::new();
     for executor in &executors {
-        let own_params = params_on(device, Some(executor.name), wanted);
+        let own_params = params_on(device, Some(executor.name), request);
         if own_params != params {
             elsewhere.insert(executor.node, own_params);
         }
     }
 
-    let delay = match wanted.action {
+    let delay = match request.action {
         // Unfencing is not a race, so it needs no delay.
         "on" => Duration::ZERO,
         // The device will decline, and an executor of an earlier release would wait for the delay first.
-        _ if is_for_other_nodes(&params, wanted.target) => Duration::ZERO,
-        _ => delay(&params, wanted.target, wanted.is_first),
+        _ if is_for_other_nodes(&params, request.target) => Duration::ZERO,
+        _ => delay(&params, request.target, request.is_first),
     };
 
     Device {
@@ -372,8 +372,8 @@ fn prepare(cib: &Element, device: &devices::Device<'_>, wanted: &Wanted<'_>) -> 
     }
 }
 
-fn provides_unfencing(device: &devices::Device<'_>, wanted: &Wanted<'_>) -> bool {
-    device.unfences() || wanted.unfencing.automatic.iter().any(|id| id == device.id())
+fn provides_unfencing(device: &devices::Device<'_>, request: &FenceRequest<'_>) -> bool {
+    device.unfences() || request.unfencing.automatic.iter().any(|id| id == device.id())
 }
 
 /// A member that may run a device.
@@ -388,48 +388,52 @@ struct Executor<'a> {
 fn ranked_executors<'a>(
     cib: &Element,
     device: &devices::Device<'_>,
-    wanted: &Wanted<'a>,
+    request: &FenceRequest<'a>,
 ) -> Vec<Executor<'a>> {
-    let mut executors: Vec<Executor<'a>> = wanted
+    let mut executors: Vec<Executor<'a>> = request
         .members
         .iter()
-        .filter(|(_, name)| may_run(device, name, wanted))
+        .filter(|(_, name)| may_run(device, name, request))
         .map(|(&node, name)| Executor { node, name, score: device.preference(name) })
         .filter(|executor| !executor.score.is_forbidden())
         .collect();
 
     // The criteria in order of importance; `false` sorts first.
     executors.sort_by_key(|executor| {
-        let is_target = wanted.is_target(executor.name);
+        let is_target = request.is_target(executor.name);
         let is_avoided = executor.score < Score::ZERO;
         let runs_device = runs_on(cib, executor.node, device.id());
-        let is_local = executor.node == wanted.local;
+        let is_local = executor.node == request.local;
         (!is_target, is_avoided, !runs_device, !is_local, executor.node)
     });
     executors
 }
 
 /// Whether the member with this name may run a device for the job, apart from location constraints.
-fn may_run(device: &devices::Device<'_>, member: &str, wanted: &Wanted<'_>) -> bool {
-    let is_target = wanted.is_target(member);
-    if wanted.action != "on" {
-        return wanted.kind == TargetKind::OnlyMember || !is_target;
+fn may_run(device: &devices::Device<'_>, member: &str, request: &FenceRequest<'_>) -> bool {
+    let is_target = request.is_target(member);
+    if request.action != "on" {
+        return request.kind == TargetKind::OnlyMember || !is_target;
     }
-    if wanted.unfencing.on_target.iter().any(|id| id == device.id()) {
+    if request.unfencing.on_target.iter().any(|id| id == device.id()) {
         return is_target;
     }
 
     // Unfencing must often run on the target itself, for example to register it on a shared disk. Any other device
     // powers on a target that may be off.
-    !is_target || provides_unfencing(device, wanted)
+    !is_target || provides_unfencing(device, request)
 }
 
 /// The parameters of a device on a member.
-fn params_on(device: &devices::Device<'_>, member: Option<&str>, wanted: &Wanted<'_>) -> Params {
+fn params_on(
+    device: &devices::Device<'_>,
+    member: Option<&str>,
+    request: &FenceRequest<'_>,
+) -> Params {
     let mut params = device.params(member);
 
     // A host that is not a node is fenced only by a device that lists it.
-    if wanted.kind == TargetKind::OtherHost && host_check(&params, None) != HostCheck::StaticList {
+    if request.kind == TargetKind::OtherHost && host_check(&params, None) != HostCheck::StaticList {
         params.insert("pcmk_host_check".into(), "dynamic-list".into());
     }
     params

@@ -31,9 +31,9 @@ fn wanted<'a>(
     target: &'a str,
     action: &'a str,
     members: &'a BTreeMap<NodeId, String>,
-) -> Wanted<'a> {
+) -> FenceRequest<'a> {
     static NONE: Unfencing = Unfencing { automatic: Vec::new(), on_target: Vec::new() };
-    Wanted {
+    FenceRequest {
         target,
         kind: TargetKind::Node,
         action,
@@ -120,7 +120,7 @@ fn the_watchdog_of_the_target_is_waited_for_where_no_device_helps() {
     let (cib, members) = (cib("", ""), members());
     let ask = |action| {
         let watchdog = Some(Duration::from_secs(10));
-        attempts(&cib, &Wanted { watchdog, ..wanted("n2", action, &members) })
+        attempts(&cib, &FenceRequest { watchdog, ..wanted("n2", action, &members) })
     };
     let got = ask("reboot");
     let last = &got.last().unwrap()[0];
@@ -288,7 +288,7 @@ fn what_agents_declare_decides_who_unfences_and_with_which_devices() {
             let executors: Vec<u32> = step.device.executors.iter().map(|node| node.0).collect();
             format!("{}{executors:?}", step.device.id)
         };
-        let got = attempts(&cib, &Wanted { unfencing, ..wanted(target, "on", &members) });
+        let got = attempts(&cib, &FenceRequest { unfencing, ..wanted(target, "on", &members) });
         got.iter().map(|steps| steps.iter().map(shown).collect()).collect()
     };
     assert_eq!(ask("n3", &[], &[]), [["a[1]"], ["b[1]"]]);
@@ -300,8 +300,10 @@ fn what_agents_declare_decides_who_unfences_and_with_which_devices() {
 #[test]
 fn a_host_that_is_no_node_must_be_listed_by_the_device() {
     let (cib, members) = (cib("", ""), members());
-    let got =
-        attempts(&cib, &Wanted { kind: TargetKind::OtherHost, ..wanted("x", "off", &members) });
+    let got = attempts(
+        &cib,
+        &FenceRequest { kind: TargetKind::OtherHost, ..wanted("x", "off", &members) },
+    );
     let check = |steps: &Vec<Step>| steps[0].device.params.get("pcmk_host_check").cloned();
     assert_eq!(got.iter().map(check).collect::<Vec<_>>(), [Some("dynamic-list".into()), None]);
 }

@@ -46,7 +46,7 @@ impl Play {
                 let last = job.check.questions[0].route.to.to_string();
                 let dead = self.dead.iter().any(|host| last == format!("10.0.0.{host}:80"));
                 let outcome = if dead { Err("no connection".to_owned()) } else { Ok(0) };
-                let events = self.director.learn(job.target, &outcome, self.now);
+                let events = self.director.record_result(job.target, &outcome, self.now);
                 self.events.extend(events.iter().map(ToString::to_string));
             }
             let wanted = self.director.changes(self.now);
@@ -162,7 +162,7 @@ fn some_checks_are_mere_connections() {
         let job = director.due(now).unwrap();
         kinds.push(job.connect_only);
         let outcome = if round == 4 { Err("x".to_owned()) } else { Ok(0) };
-        director.learn(job.target, &outcome, now);
+        director.record_result(job.target, &outcome, now);
         now = director.next().unwrap();
     }
     assert_eq!(kinds, [false, true, true, false, true, false]);
@@ -207,6 +207,6 @@ fn each_check_has_its_own_schedule_and_runs_once_for_a_group() {
 fn a_check_can_change_the_weight() {
     let mut play = Play::keepalived("virtual_server 10.0.0.1 80 { real_server 10.0.0.11 { } }");
     let job = play.director.due(play.now).unwrap();
-    play.director.learn(job.target, &Ok(9), play.now);
+    play.director.record_result(job.target, &Ok(9), play.now);
     assert_eq!(play.pass(Duration::ZERO).servers(), [(11, 10)]);
 }

@@ -1,7 +1,7 @@
 //! Decides from the results of health checks which real servers get connections, and with which weights.
 //!
 //! This module reads no clock and does no I/O. The caller runs the checks that are [due](Director::due), passes their
-//! results to [`Director::learn`], and writes the resulting [changes](Director::changes) to the kernel.
+//! results to [`Director::record_result`], and writes the resulting [changes](Director::changes) to the kernel.
 //!
 //! - The *fallback server* of a service gets its connections while too few real servers are available.
 //! - In a *slow start*, the weight of a server that has come back grows in steps.
@@ -48,7 +48,7 @@ pub struct Target {
 /// A check that is due.
 #[derive(Clone, Debug)]
 pub struct Job {
-    /// Identifies the check when its result is passed to [`Director::learn`].
+    /// Identifies the check when its result is passed to [`Director::record_result`].
     pub target: Target,
     /// The check to run.
     pub check: Arc<Check>,
@@ -132,7 +132,7 @@ impl Director {
         &self.config
     }
 
-    /// Takes the next check that is due. It is not scheduled again until its result is passed to [`Director::learn`].
+    /// Takes the next check that is due. It is not scheduled again until its result is passed to [`Director::record_result`].
     pub fn due(&mut self, now: Instant) -> Option<Job> {
         let Reverse((due_at, target)) = *self.queue.peek()?;
         if due_at > now {
@@ -161,7 +161,7 @@ impl Director {
 
     /// Records the result of a check, and schedules its next run. The result is an adjustment of the server's weight,
     /// or the reason for the failure.
-    pub fn learn(&mut self, target: Target, outcome: &Weighed, now: Instant) -> Vec<Event> {
+    pub fn record_result(&mut self, target: Target, outcome: &Weighed, now: Instant) -> Vec<Event> {
         let Some(state) = self.check_state(target) else { return Vec::new() };
         let is_first_result = state.health.verdict == Verdict::Unknown;
 
@@ -312,7 +312,7 @@ impl Director {
     }
 
     /// Marks all services as changed, so that the next call of [`Director::changes`] returns them all.
-    pub fn doubt_all(&mut self) {
+    pub fn mark_all_changed(&mut self) {
         self.changed = (0..self.servers.len()).collect();
     }
 

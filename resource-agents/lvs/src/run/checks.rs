@@ -41,7 +41,7 @@ impl<B: Balancer> Running<B> {
         };
         let Some(target) = self.check_targets.remove(&task) else { return };
 
-        let events = self.director.learn(target, &outcome, Instant::now());
+        let events = self.director.record_result(target, &outcome, Instant::now());
         self.report_events(&events);
     }
 

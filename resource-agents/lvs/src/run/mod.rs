@@ -106,7 +106,7 @@ pub fn run(settings: Settings, balancer: impl Balancer) -> Result<(), String> {
 
 /// Whether a director that is not running has left services or a sync daemon in the kernel.
 pub fn has_leftovers(place: &Path, name: &str) -> bool {
-    note_of(place, name).exists() || Claim::of(place, name).exists()
+    services_file(place, name).exists() || Claim::of(place, name).exists()
 }
 
 /// Removes what a killed director has left behind: its sync daemon, its services and its socket.
@@ -114,7 +114,7 @@ pub fn clean(place: &Path, name: &str, mut balancer: impl Balancer) -> Result<()
     // An error is ignored: a spare sync daemon is harmless, whereas a failed stop gets the node fenced.
     let _ = Claim::of(place, name).release(&mut balancer);
 
-    let services_file = note_of(place, name);
+    let services_file = services_file(place, name);
     if services_file.exists() {
         Keeper::open(balancer, services_file)?.set_owned(BTreeSet::new())?;
     }
@@ -124,7 +124,7 @@ pub fn clean(place: &Path, name: &str, mut balancer: impl Balancer) -> Result<()
 }
 
 /// The file in which a director records the services that it has in the kernel.
-pub fn note_of(place: &Path, name: &str) -> PathBuf {
+pub fn services_file(place: &Path, name: &str) -> PathBuf {
     place.join(format!("{name}.services"))
 }
 
@@ -177,7 +177,7 @@ impl<B: Balancer> Running<B> {
             log.write(&note.to_string());
         }
 
-        let keeper = Keeper::open(balancer, note_of(&state_dir, &name))?;
+        let keeper = Keeper::open(balancer, services_file(&state_dir, &name))?;
         let director = Director::new(config, keeper.kernel_table(), Instant::now());
         let config_modified = source.file().and_then(watched_files::modified);
 
@@ -276,7 +276,7 @@ impl<B: Balancer> Running<B> {
         self.ensure_sync_daemon();
 
         match self.keeper.refresh() {
-            Ok(()) => self.director.doubt_all(),
+            Ok(()) => self.director.mark_all_changed(),
             Err(error) => self.log.write_once(&error),
         }
     }
@@ -295,7 +295,7 @@ impl<B: Balancer> Running<B> {
             BTreeSet::new()
         };
         self.keeper.set_owned(owned)?;
-        self.director.doubt_all();
+        self.director.mark_all_changed();
 
         self.ensure_sync_daemon();
         Ok(())

@@ -42,7 +42,7 @@ pub fn compare(configuration: &str, recorded: &str, additional: &str) {
         }
         job.check = Arc::new(check);
         let target = job.target;
-        events.extend(director.learn(target, &block_on(crm_lvs::run::perform(job)), now));
+        events.extend(director.record_result(target, &block_on(crm_lvs::run::perform(job)), now));
     }
     let recorded = std::fs::read_to_string(originals.join(recorded)).unwrap();
     let wanted = table::write(&table::read(&(recorded + additional)).unwrap());

@@ -85,7 +85,7 @@ impl Contract {
                 }
                 (place.count, place.digest) = (place.count + 1, hash((place.digest, message)));
             }
-            Event::Counts(_) | Event::Silence(_) | Event::Failed(_) => {}
+            Event::ListInForce(_) | Event::Silence(_) | Event::Failed(_) => {}
         }
     }
 

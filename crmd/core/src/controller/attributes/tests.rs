@@ -58,7 +58,7 @@ fn only_a_first_value_during_probes_is_not_dampened() {
                 ..Order::default()
             };
             cx.status().update(|status| {
-                record_order(status, &Host::Member(node), name, &order, (false, false, false))
+                record_order(status, &Host::Member(node), name, &order, Default::default())
             });
         }
     }

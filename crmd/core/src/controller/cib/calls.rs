@@ -130,14 +130,22 @@ pub fn is_ignored_failure(result: &OpResult, is_first_run: bool) -> bool {
         && !is_degraded(result)
 }
 
-/// Records an order as pending on `node`, whose name is `name`. The three flags depend on the releases of the members,
-/// and [`history::Order`] describes them.
+/// What the record of an order keeps of the history. It depends on the releases of the members, who must all record an
+/// order in the same way. [`history::Order`] describes each flag.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct KeptHistory {
+    pub monitors: bool,
+    pub promotion: bool,
+    pub role_in_reload: bool,
+}
+
+/// Records an order as pending on `node`, whose name is `name`.
 pub fn record_order(
     status: &mut StatusMut<'_>,
     node: &Host,
     name: &str,
     order: &Order,
-    (keeps_monitors, keeps_promotion, reload_keeps_role): (bool, bool, bool),
+    kept: KeptHistory,
 ) {
     let Some(agent) = order.agent.as_ref().map(agent) else { return };
     let param = |name| order.params.get(name).map(String::as_str);
@@ -161,9 +169,9 @@ pub fn record_order(
         operation_key: &order.operation_key,
         container,
         shutdown_lock: u64::try_from(order.shutdown_lock).unwrap_or(0),
-        keeps_monitors,
-        keeps_promotion,
-        reload_keeps_role,
+        keeps_monitors: kept.monitors,
+        keeps_promotion: kept.promotion,
+        reload_keeps_role: kept.role_in_reload,
     };
 
     status.record_order(node, name, &call, &details);

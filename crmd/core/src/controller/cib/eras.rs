@@ -18,7 +18,7 @@ use crate::controller::events::FencedNode;
 use crate::controller::membership::{Capability, Exchange, Membership, claims};
 use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, Listing};
-use crate::replication::{Electorate, Mark, NO_ERA, Word};
+use crate::replication::{DownEvidence, Electorate, Mark, NO_ERA};
 
 impl Cib {
     /// Ends the era, because a view begins or a member is readmitted to it. `joined` are the members that were not with
@@ -97,7 +97,7 @@ impl Cib {
         for (&node, hello) in &exchange.hellos {
             if let Some(version) = newest_version(hello)
                 && !exchange.resolution.receivers.contains(&node)
-                && !membership.is_unreached(node)
+                && !membership.has_failed_transfer(node)
             {
                 self.stored.insert(node, version);
             } else {
@@ -159,8 +159,14 @@ impl Cib {
     }
 
     /// An absent node cannot have newer commits, because it has left, was fenced or is confirmed as off.
-    pub fn rule_out(&mut self, now: Duration, node: NodeId, word: Word, out: &mut Outbox) {
-        if let Some(mark) = self.protocol.exclude(node, word, &self.replica.mark()) {
+    pub fn rule_out(
+        &mut self,
+        now: Duration,
+        node: NodeId,
+        evidence: DownEvidence,
+        out: &mut Outbox,
+    ) {
+        if let Some(mark) = self.protocol.exclude(node, evidence, &self.replica.mark()) {
             self.store_mark(now, mark, out);
         }
     }
@@ -168,15 +174,15 @@ impl Cib {
     /// A fenced member that is outside the view is ruled out.
     pub fn on_fenced(&mut self, now: Duration, target: &FencedNode, out: &mut Outbox) {
         if let Some(node) = target.member()
-            && let Some(word) = target.confirmed_down
+            && let Some(evidence) = target.confirmed_down
         {
-            self.rule_out(now, node, word, out);
+            self.rule_out(now, node, evidence, out);
         }
     }
 
     /// Whether an operator has just confirmed a node as off, and no other absent node is left unconfirmed.
     pub fn was_last_unconfirmed(&self, target: &FencedNode) -> bool {
-        target.confirmed_down == Some(Word::Operator) && self.absent_nodes().is_empty()
+        target.confirmed_down == Some(DownEvidence::Operator) && self.absent_nodes().is_empty()
     }
 
     /// Opens an era if the previous node list was the obstacle.

@@ -100,7 +100,7 @@ impl Replica {
     }
 
     /// Adds the parts of the status that an earlier daemon has stored.
-    pub fn recall(&mut self, durable: saved::Durable) {
+    pub fn restore_status(&mut self, durable: saved::Durable) {
         StatusMut::new(&mut self.cib).recall(durable);
     }
 
@@ -110,7 +110,7 @@ impl Replica {
     }
 
     /// Adopts the revisions that were on disk, as far as they lead to this document.
-    pub fn remember(&mut self, mut revisions: Revisions) {
+    pub fn restore_revisions(&mut self, mut revisions: Revisions) {
         revisions.back_to(self.chain);
         self.revisions = revisions;
     }
@@ -300,7 +300,7 @@ impl Replica {
     }
 
     /// Whether a document could be committed now.
-    pub fn would_take(&self, new: &Element) -> bool {
+    pub fn would_accept(&self, new: &Element) -> bool {
         check_document(&self.cib, new).is_ok()
     }
 
@@ -592,7 +592,7 @@ mod tests {
         let ours = replica.cib().clone();
         let mut theirs = ours.clone();
         add_primitive("not an ID")(&mut theirs);
-        assert!(!replica.would_take(&theirs));
+        assert!(!replica.would_accept(&theirs));
 
         replica.commit_merged(theirs.clone(), &fresh(), peer::Commit::default(), "n2");
         replica.commit_merged(ours.clone(), &fresh(), peer::Commit::default(), "n2");

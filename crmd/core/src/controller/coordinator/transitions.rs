@@ -332,7 +332,7 @@ impl Transitions {
 
     fn queue_ready_actions(&mut self, round: &mut Round) {
         for transition in self.iter_mut() {
-            transition.executor.set_rooms(round.load_limits.clone());
+            transition.executor.set_node_limits(round.load_limits.clone());
 
             for index in transition.executor.start_ready() {
                 if let Some(action) = transition.executor.graph().get(index).cloned() {
@@ -475,7 +475,7 @@ impl Transitions {
     /// Removes the tails that have finished. Returns whether there were any.
     pub(super) fn drop_finished_tails(&mut self) -> bool {
         let count_before = self.tails.len();
-        self.tails.retain(|tail| !tail.executor.is_over());
+        self.tails.retain(|tail| !tail.executor.is_finished());
         self.tails.len() < count_before
     }
 
@@ -484,7 +484,7 @@ impl Transitions {
     pub(super) fn end_current(&mut self, now: Duration) -> Option<Ended> {
         let current = self.current.as_mut()?;
         let is_drained = current.drain(now);
-        if !is_drained && !current.executor.is_over() {
+        if !is_drained && !current.executor.is_finished() {
             return None;
         }
 
@@ -498,7 +498,7 @@ impl Transitions {
             abort_reason: transition.executor.aborted().map(|abort| abort.reason.clone()),
         };
 
-        if !transition.executor.is_over() {
+        if !transition.executor.is_finished() {
             transition.become_tail();
             self.tails.push(transition);
         }

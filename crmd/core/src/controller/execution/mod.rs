@@ -22,8 +22,8 @@ use super::operations::implementation;
 use super::outbox::Outbox;
 use super::{Effect, Service, recorder};
 use orders::{
-    ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, needs_running_service,
-    operation_of, result_message, service_of,
+    ACTIVATING, Cancelled, cancelled_operation, finds_running, is_probe, needs_running_service,
+    operation_of, result_message, service_of, use_running_service,
 };
 
 /// The timeout of the operation that gives a systemd unit its own settings back.
@@ -100,7 +100,7 @@ impl Execution {
                 self.set_running(&order.resource, Some(service_of(&order)), out);
             }
             "cancel" => {
-                let (action, interval, operation_key) = cancelled_operation(&order);
+                let Cancelled { action, interval, operation_key } = cancelled_operation(&order);
                 out.push(Effect::Cancel { resource: order.resource.clone(), action, interval });
                 self.orders.retain(|_, other| other.operation_key != operation_key);
                 report_done(cx, Order { operation_key, ..order }, out);
@@ -124,7 +124,7 @@ impl Execution {
         if let Some(known) = self.running.get(&order.resource)
             && (probes_inherited || needs_running_service(&order, known))
         {
-            aim_at(&mut order, known);
+            use_running_service(&mut order, known);
         }
 
         if calls::ends_recurring(&order) {
@@ -287,7 +287,7 @@ impl Execution {
         }
 
         let mut probe = order.clone();
-        aim_at(&mut probe, known);
+        use_running_service(&mut probe, known);
         Some(probe)
     }
 

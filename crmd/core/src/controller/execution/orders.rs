@@ -95,7 +95,7 @@ pub fn needs_running_service(order: &Order, known: &Service) -> bool {
 }
 
 /// Replaces the configured agent and parameters in an order by those that its resource runs with.
-pub fn aim_at(order: &mut Order, known: &Service) {
+pub fn use_running_service(order: &mut Order, known: &Service) {
     order.agent = known.agent.clone().or(order.agent.take());
     order.params.retain(|name, _| is_meta(name));
     order.params.extend(known.parameters.iter().map(|(name, value)| (name.clone(), value.clone())));
@@ -162,15 +162,24 @@ fn recorded_parameters(order: &Order, metadata: Option<&Metadata>) -> RecordedPa
     RecordedParameters { force_restart, restart_digest, secure_params, secure_digest }
 }
 
-/// The action, the interval and the history's key of the recurring operation that a `cancel` order cancels.
-pub fn cancelled_operation(order: &Order) -> (String, Duration, String) {
+/// A recurring operation.
+pub struct Cancelled {
+    pub action: String,
+    pub interval: Duration,
+    /// Its key in the history.
+    pub operation_key: String,
+}
+
+/// The recurring operation that a `cancel` order cancels.
+pub fn cancelled_operation(order: &Order) -> Cancelled {
     let action = param_or_empty(order, "CRM_meta_operation");
     let interval_ms = match order.interval_ms {
         0 => meta_number(order, "CRM_meta_interval"),
         interval_ms => interval_ms,
     };
-    let key = history::operation_key(&order.resource, &action, interval_ms);
-    (action, Duration::from_millis(interval_ms), key)
+    let operation_key = history::operation_key(&order.resource, &action, interval_ms);
+
+    Cancelled { action, interval: Duration::from_millis(interval_ms), operation_key }
 }
 
 fn meta_number(order: &Order, name: &str) -> u64 {

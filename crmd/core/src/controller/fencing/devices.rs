@@ -10,7 +10,8 @@ use crm_lrm::FenceDevice;
 use crm_lrm::operation::AgentName;
 use crm_messaging::group::NodeId;
 use crm_rules::fencing::{
-    Device, Params, TargetKind, Unfencing, Wanted, attempted_devices, delay, topology, wait_of,
+    Device, FenceRequest, Params, TargetKind, Unfencing, attempted_devices, delay, topology,
+    wait_of,
 };
 
 use crate::controller::FenceTask;
@@ -68,7 +69,7 @@ fn levels_for_off(cx: &Context, target: &str, members: &BTreeSet<NodeId>) -> Vec
     let coordinator = cx.membership.coordinator().filter(|node| members.contains(node));
     let Some(local) = coordinator.or(members.first().copied()) else { return Vec::new() };
 
-    let wanted = Wanted {
+    let request = FenceRequest {
         target,
         kind: TargetKind::Node,
         action: "off",
@@ -79,7 +80,7 @@ fn levels_for_off(cx: &Context, target: &str, members: &BTreeSet<NodeId>) -> Vec
         now: cx.moment(),
         watchdog: None,
     };
-    attempted_devices(cx.document(), &wanted)
+    attempted_devices(cx.document(), &request)
 }
 
 /// A device with the parameters that apply on this node.

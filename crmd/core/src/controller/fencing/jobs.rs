@@ -10,7 +10,9 @@ use std::time::Duration;
 use crm_api::trouble::Trouble;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{Agent, AskFence, FenceOrder, Fenced, FencingUnderWay};
-use crm_rules::fencing::{Device, Step, TargetKind, Unfencing, Wanted, attempts, use_same_devices};
+use crm_rules::fencing::{
+    Device, FenceRequest, Step, TargetKind, Unfencing, attempts, use_same_devices,
+};
 
 use super::orders::{Order, Orders, Outcome, time_allowed};
 use super::records::new_record;
@@ -277,7 +279,7 @@ impl Job {
             .node_named(&self.target)
             .is_none_or(|target| members.keys().any(|node| *node <= target));
 
-        let wanted = Wanted {
+        let wanted = FenceRequest {
             target: &self.target,
             kind,
             action: &self.action,

@@ -21,7 +21,7 @@ use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::roster::removed::find_node;
 use crate::controller::wire::ring_from_wire;
-use crate::replication::Word;
+use crate::replication::DownEvidence;
 
 /// What became of a delivered record.
 #[derive(Debug)]
@@ -113,7 +113,8 @@ fn write_member(
         status.record_fencing(attempt(fenced));
     });
 
-    let evidence = if fenced.device == OPERATOR { Word::Operator } else { Word::Ended };
+    let evidence =
+        if fenced.device == OPERATOR { DownEvidence::Operator } else { DownEvidence::LeftOrFenced };
     let is_dead = is_off && !fenced.returned && (!is_present || orders.is_same_incarnation(&name));
     Recorded::Node(FencedNode {
         host: Host::Member(node),

@@ -121,7 +121,7 @@ fn revert(
                     conflicts.join(", ")
                 ));
             }
-            if !replica.would_take(&new) {
+            if !replica.would_accept(&new) {
                 // The later commits are invalid without the reverted one.
                 *new.child_or_insert("configuration") = old;
                 command.push_str("; everything is as it was before it");

@@ -171,8 +171,8 @@ impl Membership {
     }
 
     /// Whether a member is excluded because the state could not be transferred to it.
-    pub fn is_unreached(&self, node: NodeId) -> bool {
-        self.transfer.is_unreached(node)
+    pub fn has_failed_transfer(&self, node: NodeId) -> bool {
+        self.transfer.has_failed_transfer(node)
     }
 
     /// Whether some member can receive the state only as a single message.

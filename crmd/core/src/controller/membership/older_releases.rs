@@ -62,7 +62,9 @@ fn lone_rival(claims: &BTreeMap<NodeId, Claim>, newest: NodeId) -> Option<NodeId
 
     let mut rivals = claims.clone();
     rivals.retain(|_, rival| {
-        rival.mark.is_last() && newest_claim.excludes(rival) && has_all_acknowledged(rival, claims)
+        rival.mark.is_last()
+            && newest_claim.lacks_acknowledged_entry_of(rival)
+            && has_all_acknowledged(rival, claims)
     });
     best(&rivals)
 }
@@ -85,7 +87,7 @@ fn active_rival(claims: &BTreeMap<NodeId, Claim>, newest: NodeId) -> Option<Node
     running.retain(|_, claim| claim.preference > 0);
 
     let rival = best(&running)?;
-    claims[&newest].excludes(&claims[&rival]).then_some(rival)
+    claims[&newest].lacks_acknowledged_entry_of(&claims[&rival]).then_some(rival)
 }
 
 /// Whether `other` has commits that conflict with the winner's history, by the rule from before eras.

@@ -160,7 +160,7 @@ impl<'a> Comparison<'a> {
 
         let must_merge = if self.all_release_05 {
             replication::has_to_merge(claims, winner, node)
-        } else if claims[&winner].excludes(&claims[&node]) {
+        } else if claims[&winner].lacks_acknowledged_entry_of(&claims[&node]) {
             return Treatment::Exclude;
         } else {
             claims[&winner].must_merge(&claims[&node])

@@ -368,7 +368,7 @@ impl Membership {
         let has_had_quorum =
             |node: &NodeId| exchange.hellos.get(node).is_some_and(|hello| hello.last_quorate > 0);
         let excluded = exchange.resolution.excluded.iter().copied();
-        excluded.filter(|node| !self.is_unreached(*node) && has_had_quorum(node)).collect()
+        excluded.filter(|node| !self.has_failed_transfer(*node) && has_had_quorum(node)).collect()
     }
 }
 

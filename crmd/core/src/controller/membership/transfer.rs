@@ -108,7 +108,7 @@ impl Transfer {
         !capabilities.without_parts().is_subset(&self.unreached)
     }
 
-    pub(super) fn is_unreached(&self, node: NodeId) -> bool {
+    pub(super) fn has_failed_transfer(&self, node: NodeId) -> bool {
         self.unreached.contains(&node)
     }
 

@@ -59,7 +59,7 @@ fn peer_exclusion_warning(cx: &Context, node: NodeId) -> Trouble {
 /// The warning for a member that is excluded because the CIB is too large to transfer to it.
 fn failed_transfer_warning(cx: &Context, node: NodeId) -> Option<Trouble> {
     let membership = &cx.membership;
-    if !membership.is_unreached(node) || !membership.is_excluded(node) {
+    if !membership.has_failed_transfer(node) || !membership.is_excluded(node) {
         return None;
     }
 

@@ -89,15 +89,16 @@ fn reason_to_refuse(
 
 fn record_pending(cx: &mut StatusWriter<'_>, node: &Host, order: &Order) {
     let name = cx.name_of_host(node);
-    let keeps_monitors = cx.all_support(Capability::UniformStatus);
-    let keeps_promotion = cx.all_support(Capability::Release03);
-    let reload_keeps_role = cx.all_support(Capability::Release04);
+    let kept = calls::KeptHistory {
+        monitors: cx.all_support(Capability::UniformStatus),
+        promotion: cx.all_support(Capability::Release03),
+        role_in_reload: cx.all_support(Capability::Release04),
+    };
     let implementation = implementation::choose(cx, order);
 
     // No two orders have the same key, so this always changes the status.
     cx.change(|status| {
-        let keeps = (keeps_monitors, keeps_promotion, reload_keeps_role);
-        calls::record_order(status, node, &name, order, keeps);
+        calls::record_order(status, node, &name, order, kept);
         if implementation.is_some() {
             status.record_implementation(node, &order.resource, implementation);
         }

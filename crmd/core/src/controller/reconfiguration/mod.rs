@@ -3,7 +3,7 @@
 //! A change is one ordered message with the whole new list. From then on, a commit is acknowledged only when majorities
 //! of the old *and* the new list have it on disk. Once that holds for all earlier commits, the list is passed to the
 //! ring ([`Effect::SetNodes`]). The ring makes sure that no partition can gain quorum by the old list, and reports that
-//! with [`Input::Counts`](super::Input::Counts). The new list is then in effect and in cluster.conf, and the client is
+//! with [`Input::ListInForce`](super::Input::ListInForce). The new list is then in effect and in cluster.conf, and the client is
 //! answered. Each member learns that at its own time, so it announces it, and all members change how they count votes when
 //! the first announcement is delivered.
 //!

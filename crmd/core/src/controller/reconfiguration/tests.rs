@@ -38,7 +38,7 @@ fn members_count_by_a_new_node_list_from_the_same_message_on() {
     for nodes in [2, 4] {
         let (mut members, list) = (controllers(&[]), changed_list(nodes));
         deliver(&mut members, Body::Nodes((&list).into()));
-        let mut sent = handle(&mut members[0], Input::Counts(list.id)).sent().into_iter();
+        let mut sent = handle(&mut members[0], Input::ListInForce(list.id)).sent().into_iter();
         assert_eq!(votes(&members), [3; 3]);
         let announcement = sent.find(|body| matches!(body, Body::Nodes(list) if list.in_effect));
         deliver(&mut members, announcement.unwrap());

@@ -14,8 +14,8 @@ use super::minority::Minority;
 use crate::controller::cib::calls;
 use crate::controller::context::Context;
 use crate::controller::execution::orders::{
-    ACTIVATING, aim_at, cancelled_operation, finds_running, is_probe, needs_running_service,
-    operation_of, result_message, sent, service_of,
+    ACTIVATING, Cancelled, cancelled_operation, finds_running, is_probe, needs_running_service,
+    operation_of, result_message, sent, service_of, use_running_service,
 };
 use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, Service};
@@ -120,7 +120,7 @@ impl Link {
         let resource = order.resource.clone();
         match order.operation.as_str() {
             "cancel" => {
-                let (action, interval, operation_key) = cancelled_operation(&order);
+                let Cancelled { action, interval, operation_key } = cancelled_operation(&order);
                 self.orders.retain(|_, other| other.operation_key != operation_key);
                 self.command(Command::Cancel { resource, action, interval }, out);
                 return out.send(Body::Result(done(cx, &Order { operation_key, ..order })));
@@ -143,7 +143,7 @@ impl Link {
         if let Some(known) = self.running.get(&resource)
             && needs_running_service(&order, known)
         {
-            aim_at(&mut order, known);
+            use_running_service(&mut order, known);
         }
         if calls::ends_recurring(&order) {
             self.forget_recurring(&resource);

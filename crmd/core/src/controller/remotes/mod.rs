@@ -167,7 +167,7 @@ impl Remotes {
                 None => {}
             },
             (operation @ ("cancel" | "delete"), link) => {
-                let key = cancelled_operation(&order).2;
+                let key = cancelled_operation(&order).operation_key;
                 if let Some(link) = link {
                     link.monitor.take_if(|m| operation == "delete" || m.operation_key == key);
                 }

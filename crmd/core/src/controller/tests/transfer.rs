@@ -57,7 +57,7 @@ impl Cluster {
                 Replica::from_disk(cib, stored.map_or(Chain::default(), Replica::chain), links);
             if let Some(disk) = stored {
                 replica.set_mark(disk.mark());
-                replica.remember(disk.revisions().clone());
+                replica.restore_revisions(disk.revisions().clone());
             }
             let mut controller = Controller::new(settings(3, node), replica);
             controller.context.membership.set_transfer_sizes(SIZES);

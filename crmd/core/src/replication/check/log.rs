@@ -203,7 +203,11 @@ impl Model for Cluster {
                     // The record is an ordered message.
                     while self.deliver(member) {}
                     let running = self.running.get_mut(&member).unwrap();
-                    let mark = running.member.exclude(target, Word::Ended, &running.copy.mark);
+                    let mark = running.member.exclude(
+                        target,
+                        DownEvidence::LeftOrFenced,
+                        &running.copy.mark,
+                    );
                     self.begin(member, mark);
                 }
             }
@@ -372,7 +376,10 @@ impl Cluster {
             copies.iter().map(|(n, (copy, excluded))| (*n, copy.claim(excluded))).collect();
         let holder = best(&claims).unwrap();
         for (other, claim) in &claims {
-            assert!(!claims[&holder].excludes(claim), "{other} has what {holder} lacks");
+            assert!(
+                !claims[&holder].lacks_acknowledged_entry_of(claim),
+                "{other} has what {holder} lacks"
+            );
         }
         running.member.compare(&claims);
         running.copy = copies[&holder].0.clone();
@@ -609,7 +616,7 @@ fn what_follows_a_missed_message_is_not_taken() {
 }
 
 /// What a node decides that is alone in a view that may act, after it was with all the others.
-fn alone(nodes: u32, word: Word) -> Option<Closed> {
+fn alone(nodes: u32, evidence: DownEvidence) -> Option<Closed> {
     let me = NodeId(1);
     let all: BTreeMap<NodeId, u32> = (1..=nodes).map(|n| (NodeId(n), 1)).collect();
     let members: BTreeSet<NodeId> = all.keys().copied().collect();
@@ -630,14 +637,17 @@ fn alone(nodes: u32, word: Word) -> Option<Closed> {
     member.enter(&rest, &BTreeSet::new());
     assert_eq!(member.settle(view(2, &rest), &mark), None, "the others may live");
     for other in members.difference(&rest) {
-        member.exclude(*other, word, &mark);
+        member.exclude(*other, evidence, &mark);
     }
     member.closed()
 }
 
 #[test]
 fn one_of_two_goes_on_when_the_other_has_ended_and_one_of_three_does_not() {
-    assert_eq!(alone(2, Word::Ended), None);
-    assert_eq!(alone(3, Word::Ended), Some(Closed::Unsure([2, 3].map(NodeId).into())));
-    assert_eq!(alone(3, Word::Operator), None);
+    assert_eq!(alone(2, DownEvidence::LeftOrFenced), None);
+    assert_eq!(
+        alone(3, DownEvidence::LeftOrFenced),
+        Some(Closed::Unsure([2, 3].map(NodeId).into()))
+    );
+    assert_eq!(alone(3, DownEvidence::Operator), None);
 }

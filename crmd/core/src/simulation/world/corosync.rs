@@ -96,7 +96,9 @@ impl World {
                 }
                 Some(Event::Gap) => RingEffect::Gap,
                 Some(Event::Silence(silence)) => RingEffect::Silence(silence),
-                Some(Event::Counts(list)) => return engine.in_effect.insert(node, list).and(None),
+                Some(Event::ListInForce(list)) => {
+                    return engine.in_effect.insert(node, list).and(None);
+                }
                 Some(Event::Failed(why)) => panic!("the engine of {node} has failed: {why}"),
                 None => RingEffect::Stopped,
             };

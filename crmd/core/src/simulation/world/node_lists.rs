@@ -140,7 +140,7 @@ impl World {
                 let grows = next.nodes.len() > files.conf.nodes.len();
                 self.seen.note(if grows { "node list: grown" } else { "node list: shrunk" });
                 files.conf = next;
-                self.feed(node, Input::Counts(list));
+                self.feed(node, Input::ListInForce(list));
             } else if self.nodes.get(&node).is_some_and(|n| n.quorate) {
                 files.asks_at = self.now + NEWS_AFTER;
             } else if self.now >= files.asks_at {

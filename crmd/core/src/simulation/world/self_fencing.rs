@@ -134,14 +134,14 @@ impl World {
             return true;
         };
         if let Some(health) = health {
-            permission.heard(now, health.permits_feeding(fencing.sbd));
+            permission.record_quorum(now, health.permits_feeding(fencing.sbd));
         }
         if self.now >= *next {
             *next = self.now + supervisors::ms(Permission::interval(timeout));
             if reads && fencing.poisoned.contains(&node) {
                 return false;
             } else if reads {
-                permission.read(now, 0);
+                permission.record_disk_read(now, 0);
             }
             let verdict = permission.verdict(now);
             let has_quorum = health.is_some_and(|health| health.permits_feeding(fencing.sbd));

@@ -205,7 +205,7 @@ impl Versions {
             self.combined(both)
         };
         let is_valid =
-            |new: &Element| replica.would_take(&with_configuration_of(replica.cib(), new));
+            |new: &Element| replica.would_accept(&with_configuration_of(replica.cib(), new));
 
         let both = self.base.as_ref().map(preferring_theirs);
         both.filter(is_valid).unwrap_or_else(|| self.theirs.clone())
@@ -320,7 +320,7 @@ impl Reunion<'_> {
         replica: &Replica,
     ) -> Result<Element, String> {
         let merged = versions.merged()?;
-        if !replica.would_take(&merged) {
+        if !replica.would_accept(&merged) {
             return Err("they do not fit the present configuration".into());
         }
 

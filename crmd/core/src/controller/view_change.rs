@@ -97,7 +97,7 @@ impl Controller {
         self.watchdogs.note_timeouts(cx);
     }
 
-    /// Starts this node's lease if quorum is lost, and ends it if quorum is back.
+    /// In a cluster that relies on leases, starts this node's lease if quorum is lost, and ends it if quorum is back.
     fn update_lease(&mut self, had_quorum: bool, has_quorum: bool) {
         self.step(|controller| {
             let Controller { leases, context, execution, out, .. } = controller;

@@ -350,7 +350,7 @@ impl Coordination {
         self.active.as_mut()?.transitions_mut().start_actions(cx, round, out)
     }
 
-    /// Aborts the current transition if a plan is due, and ends the transitions that have finished.
+    /// Aborts the current transition if a due plan cannot wait any longer, and ends the transitions that have finished.
     pub fn end_transitions(&mut self, cx: &Context, out: &mut Outbox) {
         if let Some(coordinator) = &mut self.active {
             coordinator.end_transitions(cx, &mut self.hold, &mut self.lineage, out);

@@ -100,7 +100,7 @@ fn bounded_xml(cx: &Context, state: NodeState<'_>) -> String {
     }
 }
 
-/// The time since this machine booted, if that is known.
+/// A lower bound on the time since this machine booted, if one is known.
 fn uptime_ms(cx: &Context) -> Option<u64> {
     let now_ms = i64::try_from(cx.now.mono.as_millis()).ok()?;
     let booted_ms = cx.settings().booted_by_ms?;

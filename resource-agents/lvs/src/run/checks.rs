@@ -45,7 +45,8 @@ impl<B: Balancer> Running<B> {
         self.report_events(&events);
     }
 
-    /// Logs the events, and runs the fallback command of a service that has lost its last real server or regained one.
+    /// Logs the events, and runs the fallback command of a service that switches to its fallback server because no real
+    /// server is left, or that switches back.
     pub(super) fn report_events(&mut self, events: &[Event]) {
         for event in events {
             self.log.write(&event.to_string());

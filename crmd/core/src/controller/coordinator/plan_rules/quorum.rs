@@ -58,7 +58,7 @@ pub(super) fn fence_together(cx: &Context, graph: &mut Graph) -> Verdict {
 
 /// The newcomers among the members, if this partition is a frozen minority. They must not take over a resource: the
 /// majority may believe that they are down, and would recover the resource after fencing only the node that ran it
-/// before.
+/// before (against invariant R1).
 fn frozen_newcomers(cx: &Context) -> Vec<NodeId> {
     let is_frozen_minority = !cx.has_quorum() && cx.freezes_without_quorum();
     if !is_frozen_minority {

@@ -108,7 +108,8 @@ impl Replica {
 
     /// Whether clients may depend on this copy, so that `departure` requires another one to take over.
     fn is_serving(&self, departure: Departure<'_>) -> bool {
-        // A current DRBD secondary counts too if it is stopped, because a primary without a disk reads from it.
+        // If the work stops everything on its node, a current DRBD secondary counts too, because a primary without a
+        // disk reads from it.
         let may_feed_primary = matches!(departure, Departure::Nodes(_))
             && self.drbd.as_ref().is_some_and(|status| status.is_current());
 

@@ -14,7 +14,7 @@ pub fn length(log: &Path) -> u64 {
     fs::metadata(log).map_or(0, |file| file.len())
 }
 
-/// The errors that were logged after an offset, as a suffix for a message that begins with a colon. Empty if there are
+/// The errors that were logged after an offset, behind a colon, to be appended to a message. Empty if there are
 /// none.
 pub fn errors_since(log: &Path, offset: u64) -> String {
     let mut tail = Vec::new();

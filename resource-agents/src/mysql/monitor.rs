@@ -2,8 +2,8 @@
 //!
 //! The monitor distinguishes failures from conditions. A *failure* makes the cluster recover the resource. A
 //! *condition* is something that a restart would not repair, such as a refused login or a lagging replica: it is
-//! reported to the administrator, and the monitor succeeds. If the executor does not support conditions, the more
-//! important ones give a degraded result instead, and the others are dropped.
+//! reported to the administrator, and the monitor succeeds. If the executor does not support conditions, those
+//! added with [`Monitor::degrade`] give a degraded result instead, and the others are dropped, whatever their severity.
 
 use crm_scalar::condition::{Condition, REPLICATION_FILTERED, SUPPORTED, Severity};
 

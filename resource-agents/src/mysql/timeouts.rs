@@ -29,8 +29,8 @@ impl Timeouts {
         let whole = Duration::from_secs(context.timeout().mul_f64(WAIT_SHARE).as_secs().max(1));
         let brief = BRIEF.min(whole / 4);
 
-        // A monitor or a notification waits only briefly for a free connection: the next monitor makes up for it, and a
-        // notification holds up the whole cluster.
+        // A recurring monitor or a notification waits only briefly for a free connection: the next monitor makes up for
+        // it, and a notification holds up the whole cluster.
         let is_recurring = !context.is_probe();
         let can_be_skipped = is_recurring || context.meta("notify_type").is_some();
 

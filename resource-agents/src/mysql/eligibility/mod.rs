@@ -1,7 +1,7 @@
 //! Decides whether a read-only instance is healthy and may be promoted. It performs no I/O.
 //!
 //! The rule: an instance may be promoted only if it is known to have what the last primary acknowledged, within
-//! `max_slave_lag`. A check has three steps:
+//! `max_slave_lag`, or if the administrator has chosen it and so accepted the loss. A check has three steps:
 //!
 //! 1. The caller gathers the [`Facts`] from the server and the cluster.
 //! 2. [`History::observe`] notes whether the replica is in sync. A failed primary cannot be compared with any more,

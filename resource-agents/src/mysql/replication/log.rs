@@ -8,7 +8,7 @@ use crate::mysql::binary_log::{BinaryLog, Mark};
 use crate::mysql::{log_reset, record};
 
 impl Replication<'_> {
-    /// The stale nodes. The cluster is asked only once in an action.
+    /// The stale nodes. The cluster's answer is kept until [`Self::declare_others_stale`] changes the list.
     pub(super) fn stale_nodes(&self) -> Result<BTreeSet<String>, Failure> {
         let nodes = match self.stale_nodes.take() {
             Some(known) => known,

@@ -1,7 +1,7 @@
 //! Finds the processes of the resource's server, and distinguishes them from those of a foreign server.
 //!
 //! A *foreign* server uses the resource's PID file, but another data directory. Typically systemd has started it. The
-//! agent neither reports it as running nor stops it, unless it is *hidden*: its directory has the path of the
+//! agent never reports it as running, and stops it only if it is *hidden*: its directory has the path of the
 //! resource's data directory, but lies under the file system that has been mounted there since.
 
 use std::fs;

@@ -1,7 +1,8 @@
 //! `crm drbd-ban-peer`: the common case of DRBD 8.4's `fence-peer` handler, for which every failover waits.
 //!
-//! If a device has fenced the peer and this node's disk is up to date, it places the same constraint as `crm-fence-peer.sh`, which
-//! needs some thirty processes for that. In any other case it fails, and the handler's line continues with that script.
+//! If a fence device has fenced the peer and this node's disk is up to date, the command adds the same constraint as
+//! `crm-fence-peer.sh`, which needs some thirty processes for that. In any other case the command fails, and the
+//! handler falls back to that script. The constraint, or *ban*, allows only this node to be promoted.
 
 use std::io::Write as _;
 use std::process::{Command, ExitCode};
@@ -10,61 +11,80 @@ use crm_core::cib::Element;
 use crm_core::model::ownership::DRBD_CONSTRAINT;
 use crm_core::model::status::fencing::fenced_by_devices;
 
-/// DRBD passes its input in the environment.
+/// Runs the command. It takes no arguments: DRBD passes the resource and the peer in the environment.
 pub fn main(arguments: &[String]) -> ExitCode {
-    let ([], Ok(resource), Ok(peer)) =
-        (arguments, std::env::var("DRBD_RESOURCE"), std::env::var("DRBD_PEER"))
-    else {
+    let resource = std::env::var("DRBD_RESOURCE");
+    let peer = std::env::var("DRBD_PEER");
+    let ([], Ok(resource), Ok(peer)) = (arguments, resource, peer) else {
         let _ = writeln!(std::io::stderr(), "crm drbd-ban-peer is for DRBD's fence-peer handler");
         return ExitCode::FAILURE;
     };
-    ban(&resource, &peer).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+
+    match ban(&resource, &peer) {
+        Some(()) => ExitCode::SUCCESS,
+        None => ExitCode::FAILURE,
+    }
 }
 
+/// Commits the ban. Returns `None` if this is not the common case, or if any step fails.
 fn ban(resource: &str, peer: &str) -> Option<()> {
     let mut access = crm_client::access::open();
-    let (node, cib) = (access.state(None).ok()?.local_node, access.cib().ok()?);
+    let node = access.state(None).ok()?.local_node;
+    let cib = access.cib().ok()?;
     let constraint = constraint(&cib, resource, &node, peer)?;
+
     let output = Command::new("drbdsetup").args(crm_drbd::QUERY).output().ok()?;
     let status = crm_drbd::read_one(&String::from_utf8_lossy(&output.stdout), resource);
-    if !status.currency(false).has_all_data()
-        || status.peers.iter().any(crm_drbd::Peer::is_connected)
-    {
+    let is_up_to_date = status.currency(false).has_all_data();
+    if !is_up_to_date || status.peers.iter().any(crm_drbd::Peer::is_connected) {
         return None;
     }
+
     let mut configuration = cib.child("configuration")?.clone();
     configuration.child_or_insert("constraints").push(constraint);
     access.commit(&cib, &configuration, "crm drbd-ban-peer").ok()
 }
 
-/// It allows only `node` to be promoted.
+/// The ban to add. Returns `None` unless a device has fenced `peer`, a clone manages `resource`, and there is no ban
+/// yet.
 fn constraint(cib: &Element, resource: &str, node: &str, peer: &str) -> Option<Element> {
-    fenced_by_devices(cib).find(|name| *name == peer)?;
-    let names_it = |it: &Element| {
-        it.attr("name") == Some(crm_drbd::PARAMETER) && it.attr("value") == Some(resource)
-    };
-    let all = || cib.child("configuration").into_iter().flat_map(Element::descendants);
-    let clone = all()
-        .find(|it| matches!(it.name(), "clone" | "master") && it.descendants().any(names_it))?
-        .id()?;
+    if !fenced_by_devices(cib).any(|name| name == peer) {
+        return None;
+    }
 
-    let ban = promotion_only_on(node, resource, clone);
-    all().all(|element| element.id() != ban.id()).then_some(ban)
+    let configuration = cib.child("configuration")?;
+    let clone = configuration.descendants().find(|element| is_clone_of(element, resource))?;
+    let ban = promotion_only_on(node, resource, clone.id()?);
+
+    if configuration.descendants().any(|element| element.id() == ban.id()) {
+        return None;
+    }
+    Some(ban)
+}
+
+/// Whether an element is a clone that manages the DRBD resource `resource`.
+fn is_clone_of(element: &Element, resource: &str) -> bool {
+    let names_resource = |pair: &Element| {
+        pair.attr("name") == Some(crm_drbd::PARAMETER) && pair.attr("value") == Some(resource)
+    };
+    matches!(element.name(), "clone" | "master") && element.descendants().any(names_resource)
 }
 
 /// The constraint of DRBD's fence handlers, which its unfence handlers remove after a resynchronization.
 pub(crate) fn promotion_only_on(node: &str, resource: &str, clone: &str) -> Element {
-    let [id, rule, expression] =
-        ["", "rule-", "expr-"].map(|part| format!("{DRBD_CONSTRAINT}-{resource}-{part}{clone}"));
+    let id = format!("{DRBD_CONSTRAINT}-{resource}-{clone}");
+    let rule_id = format!("{DRBD_CONSTRAINT}-{resource}-rule-{clone}");
+    let expression_id = format!("{DRBD_CONSTRAINT}-{resource}-expr-{clone}");
+
     let expression = Element::new("expression")
         .with("attribute", "#uname")
         .with("operation", "ne")
         .with("value", node)
-        .with("id", expression);
+        .with("id", expression_id);
     let rule = Element::new("rule")
         .with("role", "Master")
         .with("score", "-INFINITY")
-        .with("id", rule)
+        .with("id", rule_id)
         .with_child(expression);
     Element::new("rsc_location").with("rsc", clone).with("id", id).with_child(rule)
 }

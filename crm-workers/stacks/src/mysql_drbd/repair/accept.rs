@@ -1,9 +1,13 @@
-//! `repair accept`: starts a service from a copy that may lack the newest data.
+//! `crm repair accept`: starts a service from a copy that may lack the newest data.
+//!
+//! Two things can prevent the promotion of such a copy: the constraint of DRBD's fence handler (the *ban*), and DRBD
+//! itself. The repair bans all other copies instead, and forces the promotion if DRBD would refuse it.
 
 use crm_api::task::drbd::DrbdTask;
 use crm_client::describe::ctime;
 use crm_client::dialog::Dialog;
 use crm_client::failure::Outcome;
+use crm_client::problems::Assessment;
 use crm_client::replicas::{Presence, Replica, Replicated};
 use crm_client::sys::{Hangups, Interrupts};
 use crm_core::cib::Element;
@@ -15,40 +19,24 @@ use crate::mysql_drbd::fence_peer::promotion_only_on;
 use crate::plan::Plan;
 use crate::wait;
 
-/// Starts the service from the copy on `node`, after a question.
+/// Starts the service from the copy on `node`, after a confirmation.
 pub fn accept(
     dialog: &mut dyn Dialog,
     resource_name: &ResourceName<'_>,
     node: Option<&str>,
 ) -> Outcome {
-    // An earlier run may have been killed.
+    // An earlier run may have been killed while it had the clone in maintenance.
     let clone = subject::named(dialog, resource_name)?.clone;
     dialog.commit(&mut |cib| set_maintenance(cib, &clone, false))?;
 
     let data = &subject::find(dialog, resource_name)?;
     let copy = choose(data, node)?;
-    let (name, node, mut plan) = (data.name(), &copy.node, Plan::default());
-    if needs_force(copy) {
-        plan.add(node, subject::task(data, DrbdTask::Accept));
-    }
-    let since =
-        behind_since(dialog, data, copy).map_or(format!("{node} was last connected"), ctime);
-    plan.remarks = vec![
-        format!("The cluster starts the service from the copy of {name} on {node}."),
-        format!("Everything that another node has written to {name} since {since} is LOST."),
-        format!(
-            "If that node returns with its disk, it is not promoted until it has the accepted data; 'crm repair split-brain {name}' does that."
-        ),
-    ];
-    if has(copy, |status| status.currency(copy.is_banned) == Currency::Unconfirmed) {
-        plan.remarks.insert(
-            2,
-            "No such write is known. If the nodes have lost their power together, there is none."
-                .into(),
-        );
-    }
-    subject::confirm(dialog, resource_name, (&plan, data), |now| {
-        choose(now, Some(node)).map(|copy| (copy.is_banned, needs_force(copy)))
+    let name = data.name();
+    let node = &copy.node;
+
+    let plan = plan(dialog, data, copy);
+    subject::confirm(dialog, resource_name, &plan, data, |state| {
+        choose(state, Some(node)).map(|copy| (copy.is_banned, needs_force(copy)))
     })?;
 
     if needs_force(copy) {
@@ -58,16 +46,48 @@ pub fn accept(
     }
 
     subject::clean_up(dialog, data)?;
-    wait::until(dialog, &data.id, |it| {
-        let down = it.services.iter().find(|service| {
-            data.users.contains(&service.name) && service.wanted && !service.is_running()
-        })?;
-        let text =
-            format!("{} is not up: {}", down.name, down.reason.as_deref().unwrap_or_default());
-        Some(Message::error(text).help(format!("'crm why {}' shows the reason", down.name)))
-    })?;
+    wait::until(dialog, &data.id, |assessment| stopped_service_error(assessment, data))?;
     dialog.note(format!("the copy on {node} is accepted, and is the only one; 'crm repair rebuild {name} NODE' creates another"));
     Ok(())
+}
+
+/// The forced promotion if one is needed, and remarks on what is lost.
+fn plan(dialog: &mut dyn Dialog, data: &Replicated, copy: &Replica) -> Plan {
+    let name = data.name();
+    let node = &copy.node;
+
+    let mut plan = Plan::default();
+    if needs_force(copy) {
+        plan.add(node, subject::task(data, DrbdTask::Accept));
+    }
+
+    let since = match behind_since(dialog, data, copy) {
+        Some(time) => ctime(time),
+        None => format!("{node} was last connected"),
+    };
+    plan.remarks.push(format!("The cluster starts the service from the copy of {name} on {node}."));
+    let loss = format!("Everything that another node has written to {name} since {since} is LOST.");
+    plan.remarks.push(loss);
+    if has(copy, |status| status.currency(copy.is_banned) == Currency::Unconfirmed) {
+        let remark =
+            "No such write is known. If the nodes have lost their power together, there is none.";
+        plan.remarks.push(remark.into());
+    }
+    plan.remarks.push(format!(
+        "If that node returns with its disk, it is not promoted until it has the accepted data; 'crm repair split-brain {name}' does that."
+    ));
+    plan
+}
+
+/// An error about the first service on this resource that should run but does not, if there is one.
+fn stopped_service_error(assessment: &Assessment, data: &Replicated) -> Option<Message> {
+    let stopped = assessment.services.iter().find(|service| {
+        data.users.contains(&service.name) && service.wanted && !service.is_running()
+    })?;
+
+    let reason = stopped.reason.as_deref().unwrap_or("");
+    let text = format!("{} is not up: {reason}", stopped.name);
+    Some(Message::error(text).help(format!("'crm why {}' shows the reason", stopped.name)))
 }
 
 /// Whether DRBD itself refuses the promotion, and not only a constraint.
@@ -86,9 +106,13 @@ fn force(dialog: &mut dyn Dialog, data: &Replicated, node: &str, plan: Plan) -> 
     });
     let outcome = prepared.and_then(|()| dialog.wait_idle()).and_then(|()| plan.run(dialog));
 
-    outcome.and(dialog.commit(&mut |cib| set_maintenance(cib, &data.clone, false)))
+    // The maintenance ends even after a failure, and the first error is reported.
+    let maintenance_ended = dialog.commit(&mut |cib| set_maintenance(cib, &data.clone, false));
+    outcome.and(maintenance_ended)
 }
 
+/// Allows only `node` to be promoted, in place of any earlier ban.
+///
 /// DRBD calls no fence handler after a forced promotion, and the abandoned copy still regards itself as the newest.
 fn ban_other_copies(cib: &mut Element, data: &Replicated, node: &str) {
     let ban = promotion_only_on(node, data.name(), &data.clone);
@@ -97,56 +121,86 @@ fn ban_other_copies(cib: &mut Element, data: &Replicated, node: &str) {
     constraints.push(ban);
 }
 
+/// Chooses the copy to accept. Fails if it is unusable, or if another copy has or may have newer data.
 fn choose<'a>(data: &'a Replicated, node: Option<&str>) -> Result<&'a Replica, String> {
-    if let Some(good) = data
-        .copies
-        .iter()
-        .find(|it| it.is_up_to_date() || has(it, |it| it.primary && it.has_good_data()))
-    {
+    if let Some(good) = data.copies.iter().find(|copy| has_newest_data(copy)) {
         return Err(format!(
             "no loss has to be accepted, because {}; 'crm why {}' explains its role",
             data.describe(good),
             data.clone
         ));
     }
-    let is_usable = |copy: &Replica| has(copy, Status::is_complete);
-    let copy = subject::choose(data, node, |it| has(it, |it| !it.disk().is_lost()))?;
-    // An instance that is not assigned although its node is available has failed to start.
-    let may_be_newer = |it: &&Replica| {
-        !it.is_banned
-            && (it.presence == Presence::Resting
-                || it.is_assigned && it.drbd.is_none()
-                || copy.is_banned && is_usable(it))
-    };
-    match data.copies.iter().filter(|it| it.node != copy.node).find(may_be_newer) {
-        Some(other) => Err(format!(
+
+    let chosen = subject::choose(data, node, |copy| has(copy, |status| !status.disk().is_lost()))?;
+
+    let mut others = data.copies.iter().filter(|copy| copy.node != chosen.node);
+    if let Some(other) = others.find(|other| may_be_newer(other, chosen)) {
+        return Err(format!(
             "{} is online, and may have the newer data; let DRBD run and connect there, or power it off",
             other.node
-        )),
-        None if !is_usable(copy) => Err(format!(
-            "{}, and cannot be used; bring the node with the data back, or restore a backup",
-            data.describe(copy)
-        )),
-        None => Ok(copy),
+        ));
     }
+    if !is_usable(chosen) {
+        return Err(format!(
+            "{}, and cannot be used; bring the node with the data back, or restore a backup",
+            data.describe(chosen)
+        ));
+    }
+    Ok(chosen)
 }
 
-/// A node forgets that when it reboots. The handler's constraint was committed before the first write that the copy has missed.
+fn has_newest_data(copy: &Replica) -> bool {
+    copy.is_up_to_date() || has(copy, |status| status.primary && status.has_good_data())
+}
+
+fn is_usable(copy: &Replica) -> bool {
+    has(copy, Status::is_complete)
+}
+
+/// Whether `other` is on an online node, and may have newer data than `chosen`.
+fn may_be_newer(other: &Replica, chosen: &Replica) -> bool {
+    if other.is_banned {
+        return false;
+    }
+
+    // An instance that is not assigned although its node is available has failed to start, so it does not count.
+    let is_about_to_start = other.is_assigned && other.drbd.is_none();
+    other.presence == Presence::Resting
+        || is_about_to_start
+        || (chosen.is_banned && is_usable(other))
+}
+
+/// The time from which the copy may have missed writes, in seconds of the epoch.
+///
+/// A node forgets the time of its disconnection when it reboots, so the time of the ban is considered too: the fence
+/// handler's constraint was committed before the first write that the copy has missed.
 fn behind_since(dialog: &mut dyn Dialog, data: &Replicated, copy: &Replica) -> Option<i64> {
-    let is_added = |object: &String| {
-        copy.is_banned
-            && object.strip_prefix('+').is_some_and(|id| subject::is_handler_ban(data, id))
-    };
-    let revisions =
-        dialog.access().revisions(None).map(|reply| reply.revisions).unwrap_or_default();
-    let banned = revisions
-        .iter()
-        .filter(|it| it.objects.iter().any(is_added))
-        .map(|it| (it.time_ms / 1000).cast_signed())
-        .max();
-    banned.into_iter().chain(copy.drbd.as_ref()?.isolated_since).min()
+    let banned_at = banned_at(dialog, data, copy);
+    let isolated_since = copy.drbd.as_ref()?.isolated_since;
+    [banned_at, isolated_since].into_iter().flatten().min()
 }
 
+/// When the copy was last banned. `None` if it is not banned, or if the configuration history is unreadable or lacks
+/// the ban.
+fn banned_at(dialog: &mut dyn Dialog, data: &Replicated, copy: &Replica) -> Option<i64> {
+    let revisions = dialog.access().revisions(None).ok()?.revisions;
+    if !copy.is_banned {
+        return None;
+    }
+
+    // A revision lists an object that it has added as `+ID`.
+    let is_added_ban = |object: &String| {
+        object.strip_prefix('+').is_some_and(|id| subject::is_handler_ban(data, id))
+    };
+    revisions
+        .iter()
+        .filter(|revision| revision.objects.iter().any(is_added_ban))
+        .map(|revision| (revision.time_ms / 1000).cast_signed())
+        .max()
+}
+
+/// Starts or ends this repair's maintenance of the clone.
+///
 /// The attribute is in a set of its own, so that it is never confused with an administrator's.
 fn set_maintenance(cib: &mut Element, clone: &str, is_on: bool) {
     let resources = cib.at_mut(&["configuration", "resources"]);

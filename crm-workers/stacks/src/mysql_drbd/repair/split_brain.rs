@@ -1,4 +1,6 @@
-//! `repair split-brain`: connects copies again that DRBD has separated.
+//! `crm repair split-brain`: reconnects copies that DRBD has separated.
+//!
+//! If the copies have diverged, DRBD refuses the connection until one of them, the *victim*, discards its changes.
 
 use std::time::Duration;
 
@@ -17,125 +19,200 @@ use crate::plan::{Plan, size};
 
 const CONNECT_WITHIN: Duration = Duration::from_secs(45);
 
-/// Reconnects the copies. If DRBD refuses, it discards the changes of `node` after a question.
+/// Reconnects the copies. If DRBD refuses, discards the changes of the victim (`node`, if given) after a confirmation.
 pub fn split_brain(
     dialog: &mut dyn Dialog,
     resource_name: &ResourceName<'_>,
     node: Option<&str>,
 ) -> Outcome {
     let mut data = subject::find(dialog, resource_name)?;
+
+    // Reject an unknown or offline node before anything is changed.
     if let Some(node) = node {
         subject::choose(&data, Some(node), |_| true)?;
     }
-    if reconnect(dialog, &mut data)? {
-        dialog.note(format!("{} is connected, so nothing has to be discarded", data.name()));
-    } else {
-        discard(dialog, resource_name, &data, victim(&data, node)?)?;
+
+    match reconnect(dialog, &mut data)? {
+        Reconnection::Connected => {
+            dialog.note(format!("{} is connected, so nothing has to be discarded", data.name()));
+        }
+        Reconnection::Refused => discard(dialog, resource_name, &data, victim(&data, node)?)?,
     }
+
     subject::delete_constraints(dialog, |id| {
-        data.copies.iter().any(|copy| id == own_ban(&data, copy))
+        data.copies.iter().any(|copy| id == repair_ban_id(&data, copy))
     })?;
     subject::clean_up(dialog, &data)?;
-    up(&data)
-        .filter(|copy| !copy.is_promoted)
-        .try_for_each(|copy| subject::wait_until_synchronized(dialog, &data, &copy.node))
+
+    for copy in running_copies(&data).filter(|copy| !copy.is_promoted) {
+        subject::wait_until_synchronized(dialog, &data, &copy.node)?;
+    }
+    Ok(())
 }
 
-fn up(data: &Replicated) -> impl Iterator<Item = &Replica> {
-    data.copies.iter().filter(|it| it.drbd.is_some())
+/// The copies on whose nodes DRBD is up.
+fn running_copies(data: &Replicated) -> impl Iterator<Item = &Replica> {
+    data.copies.iter().filter(|copy| copy.drbd.is_some())
 }
 
-fn given_up(data: &Replicated) -> Vec<String> {
-    up(data)
-        .filter(|it| has(it, |it| it.abandoned_peer().is_some()))
-        .map(|it| it.node.clone())
+/// The nodes on which DRBD no longer tries to connect to some peer.
+fn standalone_nodes(data: &Replicated) -> Vec<String> {
+    running_copies(data)
+        .filter(|copy| has(copy, |status| status.abandoned_peer().is_some()))
+        .map(|copy| copy.node.clone())
         .collect()
 }
 
-/// Returns false if DRBD refuses the connection.
-fn reconnect(dialog: &mut dyn Dialog, data: &mut Replicated) -> Result<bool, Failure> {
-    dispatch::on_all::<()>(dialog, &given_up(data), subject::task(data, DrbdTask::Adjust))?;
-    let Some(peers @ 1..) = up(data).count().checked_sub(1) else {
+/// The result of an attempt to connect the copies.
+enum Reconnection {
+    Connected,
+    /// DRBD has dropped the connection again, as it does after a split brain.
+    Refused,
+}
+
+/// Makes DRBD try to connect, and waits for the result. Updates `data` with the state after the attempt.
+fn reconnect(dialog: &mut dyn Dialog, data: &mut Replicated) -> Result<Reconnection, Failure> {
+    dispatch::on_all::<()>(dialog, &standalone_nodes(data), subject::task(data, DrbdTask::Adjust))?;
+
+    let running_count = running_copies(data).count();
+    if running_count < 2 {
         return Err(format!("DRBD must run on both nodes, but {}", subject::states(data)).into());
-    };
-    let is_connected =
-        |it: &Status| it.peers.iter().filter(|it| it.is_connected()).count() >= peers;
+    }
+    let peer_count = running_count - 1;
+
     dialog.note(format!(
         "waiting up to {} s for DRBD to connect; only then does a split brain show",
         CONNECT_WITHIN.as_secs()
     ));
     let outcome = wait_for(dialog, "DRBD to connect", CONNECT_WITHIN, |dialog| {
         subject::refresh(dialog, data)?;
-        let is_accepted = given_up(data).is_empty();
-        Ok((!is_accepted || up(data).all(|it| has(it, is_connected))).then_some(is_accepted))
+        Ok(reconnection_result(data, peer_count))
     });
     outcome.map_err(|failure| {
         advise(failure, "repair the replication link first; nothing was discarded")
     })
 }
 
+/// Returns `None` while DRBD is still trying to connect each copy to `peer_count` peers.
+fn reconnection_result(data: &Replicated, peer_count: usize) -> Option<Reconnection> {
+    if !standalone_nodes(data).is_empty() {
+        return Some(Reconnection::Refused);
+    }
+
+    let is_connected = |status: &Status| {
+        status.peers.iter().filter(|peer| peer.is_connected()).count() >= peer_count
+    };
+    let are_all_connected = running_copies(data).all(|copy| has(copy, is_connected));
+    are_all_connected.then_some(Reconnection::Connected)
+}
+
+/// Chooses the copy whose changes are discarded. Fails unless another copy is usable.
 fn victim<'a>(data: &'a Replicated, node: Option<&str>) -> Result<&'a Replica, String> {
-    // A ban spares the copy that was accepted or has served last, even while the service is down.
+    // If there is a ban, only a banned copy is a candidate. That protects the copy that was accepted or has served
+    // last, even while the service is down.
     let has_ban = data.copies.iter().any(|copy| copy.is_banned);
     let victim = subject::choose(data, node, |copy| {
         (copy.is_banned || !has_ban)
             && has(copy, |status| !status.primary && !status.has_primary_peer())
     })?;
 
-    match up(data).any(|copy| copy.node != victim.node && has(copy, Status::is_complete)) {
-        true => Ok(victim),
-        false => Err(format!(
+    let has_survivor =
+        running_copies(data).any(|copy| copy.node != victim.node && has(copy, Status::is_complete));
+    if !has_survivor {
+        return Err(format!(
             "{} has the only usable copy, so nothing is discarded: {}",
             victim.node,
             subject::states(data)
-        )),
+        ));
     }
+    Ok(victim)
 }
 
-/// `crm resource clear` removes it too.
-fn own_ban(data: &Replicated, victim: &Replica) -> String {
+/// The ID of the constraint with which this repair demotes the victim. `crm resource clear` removes it too.
+fn repair_ban_id(data: &Replicated, victim: &Replica) -> String {
     format!("{}-for-repair", ban_id(&data.clone, &victim.node))
 }
 
+fn is_primary(copy: &Replica) -> bool {
+    has(copy, |status| status.primary)
+}
+
+/// Discards the victim's changes after a confirmation, and reconnects it.
 fn discard(
     dialog: &mut dyn Dialog,
     resource_name: &ResourceName<'_>,
     data: &Replicated,
     victim: &Replica,
 ) -> Outcome {
-    let (name, node, mut plan) = (data.name(), &victim.node, Plan::default());
-    let others = Vec::from_iter(up(data).filter(|it| it.node != *node));
-    plan.add(node, subject::task(data, DrbdTask::DiscardChanges));
-    others.iter().for_each(|it| plan.add(&it.node, subject::task(data, DrbdTask::Adjust)));
-    plan.add(node, subject::task(data, DrbdTask::AwaitPeers));
-    let differences = victim.drbd.iter().flat_map(Status::storage_peers).flat_map(|it| &it.volumes);
-    let amount =
-        size(differences.filter_map(|it| it.out_of_sync_kib).sum::<u64>().saturating_mul(1024));
-    let kept = Vec::from_iter(others.iter().map(|it| &*it.node)).join(", ");
-    plan.remarks.push(format!("What {node} has written to {name} since the split brain is LOST: at most {amount}. The data of {kept} is kept."));
-    let serves = has(victim, |it| it.primary);
-    plan.remarks.push(match serves {
-        true => format!("{node} SERVES THE CLIENTS, so their latest writes are among that. The service is stopped there first."),
-        false => format!("To keep the data of {node} instead, name the other node in the command."),
-    });
-    subject::confirm(dialog, resource_name, (&plan, data), |now| {
-        self::victim(now, Some(node)).map(|it| has(it, |it| it.primary))
+    let name = data.name();
+    let node = &victim.node;
+
+    let plan = discard_plan(data, victim);
+    subject::confirm(dialog, resource_name, &plan, data, |state| {
+        self::victim(state, Some(node)).map(is_primary)
     })?;
-    if serves {
-        let id = own_ban(data, victim);
-        dialog.commit(&mut |cib| {
-            subject::constraints(cib).retain(|it| it.id() != Some(&id));
-            subject::constraints(cib)
-                .push(constraint(&data.clone, node, true, "Master", None).with("id", &id));
-        })?;
-        subject::wait_for(dialog, data, node, |it| !it.is_promoted)?;
+
+    if is_primary(victim) {
+        demote(dialog, data, victim)?;
     }
     plan.run(dialog).map_err(|failure| match failure {
-        Failure::Message(it) => it.help(format!("repeat the command to continue. If 'dmesg' reports unrelated data, run 'crm repair rebuild {name} {node}'")).into(),
+        Failure::Message(message) => {
+            let help = format!("repeat the command to continue. If 'dmesg' reports unrelated data, run 'crm repair rebuild {name} {node}'");
+            message.help(help).into()
+        }
         other => other,
     })?;
-    // The handler's constraint would allow only the node whose changes are gone.
+
+    // If the victim is not banned, the fence handler's constraint allows only the node whose changes are gone.
     subject::delete_constraints(dialog, |id| !victim.is_banned && subject::is_handler_ban(data, id))
+}
+
+fn discard_plan(data: &Replicated, victim: &Replica) -> Plan {
+    let name = data.name();
+    let node = &victim.node;
+    let survivors: Vec<&str> = running_copies(data)
+        .filter(|copy| copy.node != *node)
+        .map(|copy| copy.node.as_str())
+        .collect();
+
+    let mut plan = Plan::default();
+    plan.add(node, subject::task(data, DrbdTask::DiscardChanges));
+    for survivor in &survivors {
+        plan.add(survivor, subject::task(data, DrbdTask::Adjust));
+    }
+    plan.add(node, subject::task(data, DrbdTask::AwaitPeers));
+
+    let amount = size(out_of_sync_bytes(victim));
+    let kept = survivors.join(", ");
+    plan.remarks.push(format!("What {node} has written to {name} since the split brain is LOST: at most {amount}. The data of {kept} is kept."));
+    if is_primary(victim) {
+        plan.remarks.push(format!("{node} SERVES THE CLIENTS, so their latest writes are among that. The service is stopped there first."));
+    } else {
+        plan.remarks.push(format!(
+            "To keep the data of {node} instead, name the other node in the command."
+        ));
+    }
+    plan
+}
+
+/// How much of a copy DRBD has marked as different, summed over all peers and volumes.
+fn out_of_sync_bytes(copy: &Replica) -> u64 {
+    let volumes = copy.drbd.iter().flat_map(Status::storage_peers).flat_map(|peer| &peer.volumes);
+    let kib: u64 = volumes.filter_map(|volume| volume.out_of_sync_kib).sum();
+    kib.saturating_mul(1024)
+}
+
+/// Bans the victim from the promoted role, and waits until the cluster has demoted it.
+fn demote(dialog: &mut dyn Dialog, data: &Replicated, victim: &Replica) -> Outcome {
+    let id = repair_ban_id(data, victim);
+    dialog.commit(&mut |cib| {
+        let ban = constraint(&data.clone, &victim.node, true, "Master", None).with("id", &id);
+        let constraints = subject::constraints(cib);
+        constraints.retain(|existing| existing.id() != Some(&id));
+        constraints.push(ban);
+    })?;
+
+    subject::wait_for(dialog, data, &victim.node, |copy| !copy.is_promoted)
 }
 
 #[cfg(test)]

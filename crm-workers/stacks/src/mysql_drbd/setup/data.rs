@@ -1,4 +1,8 @@
 //! Decides which database the stack will serve, and what happens to the others.
+//!
+//! A database is either on the *volume*, which is the content of the DRBD disks that are kept, or *local*: in the data
+//! directory of a node's own server. `data=keep|replace` decides about the first, and `from=NODE|none` about the
+//! second.
 
 use crm_api::task::database::{DATA, FileSystem, StoredDatabase, VolumeCopy};
 
@@ -11,7 +15,7 @@ use crate::request::Request;
 pub enum Origin<'a> {
     /// The one on the volume.
     Volume,
-    /// A copy of this node's own.
+    /// A copy of this node's local database.
     Node(&'a str, &'a Store),
     /// A new one.
     Empty,
@@ -25,40 +29,43 @@ pub struct Volume<'a> {
 }
 
 impl<'a> Volume<'a> {
+    /// Combines the copies on the `kept` disks. Fails if one is unreadable, or if there is data but no consistent copy.
     pub fn of(resource: &str, kept: &Stores<'a>) -> Result<Volume<'a>, String> {
-        let restart = format!(
+        let how_to_start_over = format!(
             "To destroy the data and begin again, run 'drbdadm down {resource}' and delete /etc/drbd.d/{resource}.res on all nodes, and add erase=true"
         );
         let mut volume = Volume { holders: Vec::new(), file_system: None };
-        let mut partial = None;
+        let mut inconsistent_node = None;
 
         for &(node, store) in kept {
             match &store.copy {
                 None | Some(VolumeCopy::New) => {}
-                Some(VolumeCopy::Inconsistent) => partial = Some(node),
+                Some(VolumeCopy::Inconsistent) => inconsistent_node = Some(node),
                 Some(VolumeCopy::Blank) => volume.holders.push(node),
-                Some(VolumeCopy::Formatted(found)) => {
+                Some(VolumeCopy::Formatted(file_system)) => {
                     volume.holders.push(node);
-                    // An outdated copy may be from before the database was created.
+                    // Prefer a copy with a database: an outdated one may be from before the database was created.
                     if volume.database().is_none() {
-                        volume.file_system = Some(found);
+                        volume.file_system = Some(file_system);
                     }
                 }
                 Some(VolumeCopy::Unreadable(reason)) => {
                     let path = &store.path;
                     return Err(format!(
-                        "{node}: cannot tell what {path} contains: {reason}. {restart}"
+                        "{node}: cannot tell what {path} contains: {reason}. {how_to_start_over}"
                     ));
                 }
             }
         }
 
-        match partial {
-            Some(node) if volume.holders.is_empty() => Err(format!(
-                "the copy of {resource} on {node} is Inconsistent, and no node has a complete one; attach the disk that has it. {restart}"
-            )),
-            _ => Ok(volume),
+        if let Some(node) = inconsistent_node
+            && volume.holders.is_empty()
+        {
+            return Err(format!(
+                "the copy of {resource} on {node} is Inconsistent, and no node has a complete one; attach the disk that has it. {how_to_start_over}"
+            ));
         }
+        Ok(volume)
     }
 
     pub fn database(&self) -> Option<&'a StoredDatabase> {
@@ -66,44 +73,64 @@ impl<'a> Volume<'a> {
     }
 }
 
+/// Decides which database the stack will serve. Fails where the administrator has to choose between databases.
 pub fn origin<'a>(
     request: &Request,
     volume: &Volume<'_>,
     stores: &Stores<'a>,
 ) -> Result<Origin<'a>, String> {
-    let named = match request.get("from") {
-        None | Some("none") => None,
-        Some(from) => {
-            let found = stores.iter().copied().find(|(node, _)| *node == from);
-            Some(found.ok_or_else(|| format!("from: {from} is none of the nodes with a disk"))?)
-        }
-    };
-    let other_file = volume.file_system.and_then(|found| found.other_file.as_ref());
+    let source = requested_source(request, stores)?;
 
-    match (request.get("data"), volume.database(), other_file) {
-        (Some("replace"), ..) | (None, None, None) => {}
-        (_, Some(database), _) => {
-            return check_kept(request, database, stores).map(|()| Origin::Volume);
+    // Unless it is to be replaced, what the volume contains takes precedence over `from`.
+    if request.get("data") != Some("replace") {
+        if let Some(database) = volume.database() {
+            check_kept(request, database, stores)?;
+            return Ok(Origin::Volume);
         }
-        (_, None, Some(name)) => {
+        if let Some(file_system) = volume.file_system
+            && let Some(name) = &file_system.other_file
+        {
             return Err(format!(
                 "the volume has files ({name}), but no database in its directory '{DATA}'; move the database there, or add data=replace to put a new one beside these files"
             ));
         }
-        (Some(_), None, None) => return Err("data=keep: no disk has a database".into()),
+        if request.get("data").is_some() {
+            return Err("data=keep: no disk has a database".into());
+        }
     }
 
-    if let Some((node, store)) = named {
+    if let Some((node, store)) = source {
         check_source(request, node, store)?;
         check_space(store, volume, stores)?;
         return Ok(Origin::Node(node, store));
     }
+
+    // A local database is left behind only with an explicit `from=none`.
     if request.get("from").is_none() {
-        stores.iter().try_for_each(|(node, store)| require_no_database(request, node, store))?;
+        for (node, store) in stores {
+            require_no_database(request, node, store)?;
+        }
     }
     Ok(Origin::Empty)
 }
 
+/// The node that `from` names, and its store.
+fn requested_source<'a>(
+    request: &Request,
+    stores: &Stores<'a>,
+) -> Result<Option<(&'a str, &'a Store)>, String> {
+    let from = match request.get("from") {
+        None | Some("none") => return Ok(None),
+        Some(from) => from,
+    };
+
+    match stores.iter().find(|(node, _)| *node == from) {
+        Some(source) => Ok(Some(*source)),
+        None => Err(format!("from: {from} is none of the nodes with a disk")),
+    }
+}
+
+/// Checks that all stores can serve the volume's database, and that it is not chosen silently over a newer local one.
 fn check_kept(
     request: &Request,
     database: &StoredDatabase,
@@ -122,21 +149,23 @@ fn check_kept(
         }
 
         // After an interrupted setup, clients may have returned to the original.
-        let local = &store.database.local_schemas;
+        let local_schemas = &store.database.local_schemas;
         let may_be_newer = store.server.is_running || database.schemas.is_empty();
-        if !is_decided && !local.is_empty() && may_be_newer {
+        if !is_decided && !local_schemas.is_empty() && may_be_newer {
             return Err(format!(
                 "the volume has a database ({}), and {node} has another in {} ({}) that may be in use; add data=keep to serve the \
                  first, or data=replace from={node} to serve the second",
                 listed(&database.schemas),
                 store.server.directory,
-                listed(local)
+                listed(local_schemas)
             ));
         }
     }
     Ok(())
 }
 
+/// Fails if a running server uses another data directory than the configured one, unless `source` settles which is
+/// meant.
 fn require_known_directory(request: &Request, node: &str, store: &Store) -> Result<(), String> {
     match &store.server.other_directory {
         Some(other) if request.get("source").is_none() => Err(format!(
@@ -161,6 +190,7 @@ fn require_no_database(request: &Request, node: &str, store: &Store) -> Result<(
     ))
 }
 
+/// Checks that the node has a local database that can be copied completely.
 fn check_source(request: &Request, node: &str, store: &Store) -> Result<(), String> {
     require_known_directory(request, node, store)?;
     if store.database.local_bytes.is_none() {
@@ -170,20 +200,27 @@ fn check_source(request: &Request, node: &str, store: &Store) -> Result<(), Stri
         ));
     }
 
-    store.server.external_table.as_ref().map_or(Ok(()), |link| {
-        Err(format!(
+    if let Some(link) = &store.server.external_table {
+        return Err(format!(
             "{node}: {link} refers to a table outside the data directory, which would not be replicated; recreate the table without DATA DIRECTORY"
-        ))
-    })
+        ));
+    }
+    Ok(())
 }
 
+/// Checks that the local database of `source` fits on every disk.
 fn check_space(source: &Store, volume: &Volume<'_>, stores: &Stores<'_>) -> Result<(), String> {
-    let occupied = volume.file_system.filter(|found| found.database.is_some());
-
     for (node, store) in stores {
-        // The file system needs some space for itself.
-        let free = occupied.map_or(store.disk.bytes / 10 * 9, |found| found.free_bytes);
-        if let Some(bytes) = source.database.local_bytes.filter(|bytes| *bytes > free) {
+        let free = match volume.file_system {
+            // A database that is replaced stays on the volume under another name.
+            Some(file_system) if file_system.database.is_some() => file_system.free_bytes,
+            // A tenth is left for the file system's own needs.
+            _ => store.disk.bytes / 10 * 9,
+        };
+
+        if let Some(bytes) = source.database.local_bytes
+            && bytes > free
+        {
             return Err(format!(
                 "the database has {}, which does not fit on {} of {node} ({} free)",
                 size(bytes),
@@ -195,7 +232,7 @@ fn check_space(source: &Store, volume: &Volume<'_>, stores: &Stores<'_>) -> Resu
     Ok(())
 }
 
-/// What happens to each copy and each database.
+/// Remarks for the plan on what happens to each copy and each database.
 pub fn remarks(origin: Origin<'_>, volume: &Volume<'_>, stores: &Stores<'_>) -> Vec<String> {
     let mut remarks = Vec::new();
 
@@ -231,7 +268,9 @@ pub fn remarks(origin: Origin<'_>, volume: &Volume<'_>, stores: &Stores<'_>) -> 
     remarks
 }
 
-/// What is left to do for a new database. MariaDB's root can log in only as the system's root.
+/// The reminder to set a root password for a new MySQL database.
+///
+/// MariaDB needs none, because only the system's root can log in as its root.
 pub fn reminder(origin: Origin<'_>, stores: &Stores<'_>) -> Option<&'static str> {
     let is_mysql = stores.iter().any(|(_, store)| !store.database.is_mariadb);
 
@@ -241,6 +280,7 @@ pub fn reminder(origin: Origin<'_>, stores: &Stores<'_>) -> Option<&'static str>
     )
 }
 
+/// Lists schemas for a message.
 pub fn listed(schemas: &[String]) -> String {
     if schemas.is_empty() { "no schemas".into() } else { schemas.join(", ") }
 }

@@ -1,4 +1,7 @@
-//! Gathers what the plan for MariaDB or MySQL on DRBD depends on.
+//! The setup of MariaDB or MySQL on DRBD: examines the nodes, and returns the plan and the cluster configuration.
+//!
+//! A *store* is a node with a disk, and a *voter* is a diskless node that only counts for DRBD's quorum. This module
+//! gathers the facts, and `decide` derives the plan from them.
 
 mod data;
 mod decide;
@@ -7,7 +10,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-use std::net::ToSocketAddrs as _;
+use std::net::{IpAddr, ToSocketAddrs as _};
 
 use crm_api::task::Task;
 use crm_api::task::database::{DatabaseFacts, DatabaseTask};
@@ -28,39 +31,66 @@ use crate::plan::Plan;
 use crate::request::{Request, require_available};
 use crate::{address, wait};
 
-const PORT: u16 = 3306;
+const MYSQL_PORT: u16 = 3306;
 
+/// Returns the steps that prepare the nodes, and the configuration to commit afterwards.
 pub fn plan(dialog: &mut dyn Dialog, mut request: Request) -> Result<(Plan, Expanded), Failure> {
     request.fill("drbd_resource", request.text("id").to_owned());
     request.fill("nodes", "all");
     layout::require_plain(request.text("directory"))?;
-    let (mut stores, voters) = (request.nodes("nodes")?, request.nodes("diskless")?);
+
+    let mut stores = request.nodes("nodes")?;
+    let voters = request.nodes("diskless")?;
     stores.retain(|node| !voters.contains(node));
-    let (all, it) = ([&stores[..], &voters].concat(), wait::assess(dialog)?);
-    [&stores, &all].into_iter().try_for_each(|nodes| require_available(&it, nodes))?;
-    require_cluster(&it, request.text("drbd_resource"))?;
-    dialog.note(format!("checking {}", all.join(", ")));
-    let nodes = examine(dialog, &request, &all, &stores)?;
+    let drbd_nodes = [&stores[..], &voters].concat();
+
+    let assessment = wait::assess(dialog)?;
+    require_available(&assessment, &stores)?;
+    require_available(&assessment, &drbd_nodes)?;
+    require_cluster(&assessment, request.text("drbd_resource"))?;
+
+    dialog.note(format!("checking {}", drbd_nodes.join(", ")));
+    let nodes = examine(dialog, &request, &drbd_nodes, &stores)?;
     let plan = decide::plan(&mut request, &nodes, jiff::Timestamp::now().as_second())?;
-    address::require_unused(dialog, &request, (&nodes[0].name, &nodes[0].host), PORT)?;
-    let (id, mut made) = (request.text("id"), request.expand()?);
-    let (clone, group) = (format!("{id}-drbd-clone"), format!("{id}-stack"));
-    made.configuration += &format!(
-        "clone {clone} {id}-drbd meta promotable=true promoted-max=1 promoted-node-max=1 clone-max={} clone-node-max=1 notify=true\n\
-         colocation {id}-on-primary inf: {group} {clone}:Promoted\n\
-         order {id}-after-promotion Mandatory: {clone}:promote {group}:start\n{}{}",
-        all.len(),
-        request.confinement(&clone, &all),
-        request.confinement(&group, &stores)
-    );
-    made.configuration.extend(voters.iter().map(|node| {
-        format!("location {id}-only-votes-on-{node} {clone} role=Promoted -inf: {node}\n")
-    }));
-    made.after.extend(plan.reminder.map(|reminder| format!("{reminder}\n")));
-    Ok((plan, made))
+    address::require_unused(dialog, &request, (&nodes[0].name, &nodes[0].host), MYSQL_PORT)?;
+
+    let mut expanded = request.expand()?;
+    expanded.configuration += &clone_and_constraints(&request, &drbd_nodes, &stores, &voters);
+    if let Some(reminder) = plan.reminder {
+        expanded.after += &format!("{reminder}\n");
+    }
+    Ok((plan, expanded))
 }
 
-/// The given values that an existing stack does not have, among those that are not in the cluster's configuration.
+/// The statements that complete the wizard's template: the DRBD clone, and the constraints of the stack.
+fn clone_and_constraints(
+    request: &Request,
+    drbd_nodes: &[String],
+    stores: &[String],
+    voters: &[String],
+) -> String {
+    let id = request.text("id");
+    let clone = format!("{id}-drbd-clone");
+    let group = format!("{id}-stack");
+
+    let mut statements = format!(
+        "clone {clone} {id}-drbd meta promotable=true promoted-max=1 promoted-node-max=1 clone-max={} clone-node-max=1 notify=true\n\
+         colocation {id}-on-primary inf: {group} {clone}:Promoted\n\
+         order {id}-after-promotion Mandatory: {clone}:promote {group}:start\n",
+        drbd_nodes.len()
+    );
+    statements += &request.confinement(&clone, drbd_nodes);
+    statements += &request.confinement(&group, stores);
+    for node in voters {
+        statements +=
+            &format!("location {id}-only-votes-on-{node} {clone} role=Promoted -inf: {node}\n");
+    }
+    statements
+}
+
+/// Describes where the DRBD resource of an existing stack differs from the request.
+///
+/// This covers the values that are not in the cluster's configuration, such as disks and ports.
 pub fn differences(
     dialog: &mut dyn Dialog,
     request: &Request,
@@ -74,8 +104,10 @@ pub fn differences(
         let inspection = Task::Drbd(resource.into(), DrbdTask::Inspect);
         match dispatch::on::<DrbdFacts>(dialog, &member.name, inspection) {
             Ok(facts) => {
-                if let Some(found) = facts.definitions.iter().find(|found| found.name == resource) {
-                    return Ok(decide::differences(request, found)?);
+                let definition =
+                    facts.definitions.iter().find(|definition| definition.name == resource);
+                if let Some(definition) = definition {
+                    return Ok(decide::differences(request, definition)?);
                 }
             }
             Err(error) => failure = error,
@@ -84,40 +116,55 @@ pub fn differences(
     Err(failure)
 }
 
-fn require_cluster(it: &Assessment, resource: &str) -> Result<(), String> {
-    let cluster = &it.cluster;
-    let has_device = cluster.resources.iter().any(|it| &*it.agent.class == "stonith")
-        || !it.problems.iter().any(|it| it.code == Code::NoFenceDevice);
-    if !Properties::in_force(&it.cib).is_fencing_enabled() || !has_device {
+/// Checks that the cluster has fencing, and manages neither this DRBD resource nor a MySQL server yet.
+fn require_cluster(assessment: &Assessment, drbd_resource: &str) -> Result<(), String> {
+    let resources = &assessment.cluster.resources;
+
+    let can_fence = resources.iter().any(|resource| &*resource.agent.class == "stonith")
+        || !assessment.problems.iter().any(|problem| problem.code == Code::NoFenceDevice);
+    if !Properties::in_force(&assessment.cib).is_fencing_enabled() || !can_fence {
         return Err("DRBD needs fencing, or a split brain loses data: define a fence device, set stonith-enabled=true, and run 'crm cluster fence-test'".into());
     }
-    if let Some(user) = it.replicated.iter().find(|it| it.drbd.as_deref() == Some(resource)) {
-        return Err(format!("{} manages the DRBD resource {resource} already", user.id));
+
+    let manager =
+        assessment.replicated.iter().find(|data| data.drbd.as_deref() == Some(drbd_resource));
+    if let Some(manager) = manager {
+        return Err(format!("{} manages the DRBD resource {drbd_resource} already", manager.id));
     }
-    let is_server = |kind: &str| {
-        let name = kind.trim_end_matches(".service");
-        name == "mysqld" || Facts::of(name).manages == Manages::Database(agents::Database::MySql)
-    };
-    match cluster.resources.iter().find(|it| !it.orphan && is_server(&it.agent.kind)) {
-        Some(other) => Err(format!(
+
+    let server =
+        resources.iter().find(|resource| !resource.orphan && is_mysql_server(&resource.agent.kind));
+    if let Some(server) = server {
+        return Err(format!(
             "the cluster has the database server {} already; a second one needs its own port and files, so set it up by hand",
-            other.xml_id
-        )),
-        None => Ok(()),
+            server.xml_id
+        ));
     }
+    Ok(())
 }
 
+/// Whether an agent or a systemd unit of this name runs MariaDB or MySQL.
+fn is_mysql_server(agent_kind: &str) -> bool {
+    let name = agent_kind.trim_end_matches(".service");
+    name == "mysqld" || Facts::of(name).manages == Manages::Database(agents::Database::MySql)
+}
+
+/// The disk that the request names for a node. The value `disk` is one path for all nodes, or a list of `NODE:PATH`.
 fn disk_of(request: &Request, node: &str) -> Result<String, String> {
     let words = request.words("disk");
     let path = match words[..] {
         [path] if path.starts_with('/') => Some(path),
         _ => words.iter().find_map(|word| word.strip_prefix(node)?.strip_prefix(':')),
     };
-    let path = path
-        .ok_or_else(|| format!("disk: expected one absolute path, or a list with {node}:PATH"))?;
-    layout::require_plain(path).map(|()| path.into())
+    let Some(path) = path else {
+        return Err(format!("disk: expected one absolute path, or a list with {node}:PATH"));
+    };
+
+    layout::require_plain(path)?;
+    Ok(path.into())
 }
 
+/// Inspects the disk `path` of a node, and the DRBD volume on it if there is one.
 fn examine_store(
     dialog: &mut dyn Dialog,
     node: &str,
@@ -130,47 +177,55 @@ fn examine_store(
 
     let disk: DiskFacts =
         dispatch::on(dialog, node, Task::Host(HostTask::InspectDisk(path.clone())))?;
-    let inspection = Task::Database(DatabaseTask::InspectCopy(path.clone()));
-    let copy = disk.has_metadata.then(|| dispatch::on(dialog, node, inspection)).transpose()?;
+    let copy = if disk.has_metadata {
+        let inspection = Task::Database(DatabaseTask::InspectCopy(path.clone()));
+        Some(dispatch::on(dialog, node, inspection)?)
+    } else {
+        None
+    };
     Ok(Store { path, disk, copy, database, server })
 }
 
-/// `all` begins with the `stores`, which have a disk.
+/// Gathers the facts of all `drbd_nodes`. That list must begin with the `stores`, in the same order.
 fn examine(
     dialog: &mut dyn Dialog,
     request: &Request,
-    all: &[String],
+    drbd_nodes: &[String],
     stores: &[String],
 ) -> Result<Vec<Node>, Failure> {
-    let (storage, conf) = (decide::storage(request), crm_client::cluster_conf::read_nodes()?);
-    let installations =
-        dispatch::on_all(dialog, all, Task::Drbd(storage.resource.clone(), DrbdTask::Inspect))?;
-    let mut databases =
-        dispatch::on_all(dialog, stores, Task::Database(DatabaseTask::Inspect(storage)))?
-            .into_iter();
+    let storage = decide::storage(request);
+    let cluster_conf = crm_client::cluster_conf::read_nodes()?;
+
+    let inspect_drbd = Task::Drbd(storage.resource.clone(), DrbdTask::Inspect);
+    let installations: Vec<DrbdFacts> = dispatch::on_all(dialog, drbd_nodes, inspect_drbd)?;
+    let inspect_database = Task::Database(DatabaseTask::Inspect(storage));
+    let mut databases = dispatch::on_all(dialog, stores, inspect_database)?.into_iter();
+
     let mut nodes = Vec::new();
-    for (name, drbd) in all.iter().zip(installations) {
-        let mut store = None;
-        if let Some(database) = databases.next() {
-            store = Some(examine_store(dialog, name, disk_of(request, name)?, database)?);
+    for (name, drbd) in drbd_nodes.iter().zip(installations) {
+        // The stores come first, so no database is left for a voter.
+        let store = match databases.next() {
+            Some(database) => Some(examine_store(dialog, name, disk_of(request, name)?, database)?),
+            None => None,
+        };
+
+        let mut ring = Vec::new();
+        for entry in cluster_conf.nodes.iter().filter(|entry| entry.name == *name) {
+            for (_, link_host) in entry.links() {
+                ring.extend(resolve(link_host.as_str()));
+            }
         }
-        let links = conf
-            .nodes
-            .iter()
-            .filter(|node| node.name == *name)
-            .flat_map(|node| node.links().map(|link| link.1));
-        let ring = links
-            .flat_map(|host| (host.as_str(), 0).to_socket_addrs())
-            .flatten()
-            .map(|it| it.ip())
-            .collect();
-        nodes.push(Node {
-            name: name.clone(),
-            host: dispatch::on(dialog, name, Plan::inspection(store.is_some()))?,
-            ring,
-            drbd,
-            store,
-        });
+
+        let host = dispatch::on(dialog, name, Plan::inspection(store.is_some()))?;
+        nodes.push(Node { name: name.clone(), ring, host, drbd, store });
     }
     Ok(nodes)
+}
+
+/// The addresses of a host. A name that cannot be resolved has none.
+fn resolve(host: &str) -> Vec<IpAddr> {
+    match (host, 0).to_socket_addrs() {
+        Ok(addresses) => addresses.map(|address| address.ip()).collect(),
+        Err(_) => Vec::new(),
+    }
 }

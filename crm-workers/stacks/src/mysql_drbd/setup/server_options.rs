@@ -1,4 +1,7 @@
 //! Chooses the server's options so that everything that a crash recovery needs is on the volume.
+//!
+//! A *place* is a server option that names a file or directory with such data. The *reference* store is the one whose
+//! configuration the others must match: the node whose database is moved in, or else the first.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -17,16 +20,18 @@ pub fn choose(
     origin: Origin<'_>,
     stores: &Stores<'_>,
 ) -> Result<Vec<String>, String> {
-    // Existing accounts may have host names.
-    let names = if matches!(origin, Origin::Empty) { " --skip-name-resolve" } else { "" };
-    let any = if request.parsed::<IpAddr>("ip")?.is_ipv6() { "::" } else { "0.0.0.0" };
-    request.fill("options", format!("--bind-address={any}{names}"));
+    let defaults = default_options(request, origin)?;
+    request.fill("options", defaults);
 
-    let (first, model) = match origin {
-        Origin::Node(node, store) => check_original(node, store).map(|()| (node, store))?,
+    let (reference_node, reference) = match origin {
+        Origin::Node(node, store) => {
+            check_original(node, store)?;
+            (node, store)
+        }
         Origin::Volume | Origin::Empty => stores[0],
     };
-    let mut remarks = relocate_binary_log(request, model);
+
+    let mut remarks = relocate_binary_log(request, reference);
     if matches!(origin, Origin::Volume) && !remarks.is_empty() {
         remarks.push(format!(
             "No binary log is copied. If the database on the volume has written its log elsewhere, first copy that from the last active \
@@ -34,26 +39,29 @@ pub fn choose(
         ));
     }
 
-    let chosen = effective(request, model);
+    // Every node must find the files in the same places on the volume.
+    let chosen = effective(request, reference);
     let expected = places::summary(&chosen);
     for (node, store) in stores {
         let options = effective(request, store);
         check_places(request, origin, node, &options)?;
 
-        let found = places::summary(&options);
-        if found != expected {
+        let actual = places::summary(&options);
+        if actual != expected {
             return Err(format!(
-                "the server has {found} on {node}, but {expected} on {first}, so it could not recover after a failover; make their configurations equal"
+                "the server has {actual} on {node}, but {expected} on {reference_node}, so it could not recover after a failover; make their configurations equal"
             ));
         }
     }
 
     // A crash recovery rolls back what the binary log lacks, and MariaDB does not flush that log by default.
-    if has_binary_log(&chosen, model) && chosen.value("sync-binlog").is_none() {
+    if has_binary_log(&chosen, reference) && chosen.value("sync-binlog").is_none() {
         request.append("options", "--sync-binlog=1");
     }
     for (node, store) in stores {
-        remarks.extend(durability(node, &effective(request, store), store));
+        if let Some(warning) = durability_warning(node, &effective(request, store), store) {
+            remarks.push(warning);
+        }
     }
 
     // Local clients read the socket from the same configuration.
@@ -63,14 +71,27 @@ pub fn choose(
     Ok(remarks)
 }
 
+/// The options if the administrator has given none: listen on all addresses of the service address's family.
+fn default_options(request: &Request, origin: Origin<'_>) -> Result<String, String> {
+    let wildcard = if request.parsed::<IpAddr>("ip")?.is_ipv6() { "::" } else { "0.0.0.0" };
+    let mut options = format!("--bind-address={wildcard}");
+
+    // The accounts of an existing database may have host names, which the server has to resolve.
+    if matches!(origin, Origin::Empty) {
+        options += " --skip-name-resolve";
+    }
+    Ok(options)
+}
+
 /// The options with which the cluster would start the server on a node.
 fn effective(request: &Request, store: &Store) -> Options {
     let data = format!("--datadir={}/{DATA}", request.text("directory"));
     Options(store.server.configured.clone()).then(&data).then(request.text("options"))
 }
 
-fn relocate_binary_log(request: &mut Request, model: &Store) -> Vec<String> {
-    let options = effective(request, model);
+/// Adds options that move a binary log from outside the volume into the data directory. Returns a remark for each move.
+fn relocate_binary_log(request: &mut Request, reference: &Store) -> Vec<String> {
+    let options = effective(request, reference);
     let mut remarks = Vec::new();
 
     for place in places::all(&options) {
@@ -89,23 +110,27 @@ fn relocate_binary_log(request: &mut Request, model: &Store) -> Vec<String> {
     }
 
     // MySQL would name the log after the host.
-    if options.value("log-bin") == Some("") && !model.database.is_mariadb {
+    if options.value("log-bin") == Some("") && !reference.database.is_mariadb {
         request.append("options", "--log-bin=binlog");
     }
     remarks
 }
 
-/// The copy of a database consists of its data directory and its binary log.
+/// Checks that a database that is moved in has no files besides those that are copied: its data directory and binary
+/// log.
 fn check_original(node: &str, store: &Store) -> Result<(), String> {
     let options = Options(store.server.in_use.clone());
     let is_left_behind = |place: &Place<'_>| {
         place.content != Content::BinaryLog && !place.directory.starts_with(&store.server.directory)
     };
 
-    let found = places::all(&options).into_iter().find(is_left_behind);
-    found.map_or(Ok(()), |place| Err(refusal(node, &place, "names files that would not be copied")))
+    match places::all(&options).into_iter().find(is_left_behind) {
+        Some(place) => Err(refusal(node, &place, "names files that would not be copied")),
+        None => Ok(()),
+    }
 }
 
+/// Checks that all places in a node's `options` are on the volume, and will exist there.
 fn check_places(
     request: &Request,
     origin: Origin<'_>,
@@ -120,10 +145,12 @@ fn check_places(
 
     for place in places::all(options) {
         let is_outside = !place.directory.starts_with(volume);
-        // A new data directory has no subdirectories, and gets its name only when it is complete.
+        // A new data directory has no subdirectories. It also has a temporary name while the server initializes it, so
+        // an absolute path into it does not exist yet.
         let is_absolute = place.content == Content::Engine
             && place.option != "datadir"
             && place.value.starts_with('/');
+
         let reason = match origin {
             Origin::Volume if is_outside => {
                 return Err(format!(
@@ -159,14 +186,18 @@ fn has_binary_log(options: &Options, store: &Store) -> bool {
 }
 
 /// A warning if the administrator has chosen not to flush every commit.
-fn durability(node: &str, options: &Options, store: &Store) -> Option<String> {
-    let setting =
-        match (options.value("innodb-flush-log-at-trx-commit"), options.value("sync-binlog")) {
-            (Some(value @ ("0" | "2")), _) => format!("innodb_flush_log_at_trx_commit={value}"),
-            (_, Some(value)) if value != "1" && has_binary_log(options, store) => {
-                format!("sync_binlog={value}")
-            }
-            _ => return None,
-        };
+fn durability_warning(node: &str, options: &Options, store: &Store) -> Option<String> {
+    let setting = if let Some(value @ ("0" | "2")) = options.value("innodb-flush-log-at-trx-commit")
+    {
+        format!("innodb_flush_log_at_trx_commit={value}")
+    } else if let Some(value) = options.value("sync-binlog")
+        && value != "1"
+        && has_binary_log(options, store)
+    {
+        format!("sync_binlog={value}")
+    } else {
+        return None;
+    };
+
     Some(format!("With {setting}, a power loss of {node} can LOSE acknowledged rows; set it to 1."))
 }

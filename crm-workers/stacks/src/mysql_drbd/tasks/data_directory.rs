@@ -13,6 +13,7 @@ use crate::machine::program::{about, run};
 
 /// The name of the data directory while it is being filled.
 pub(super) const INCOMPLETE: &str = "data.incomplete";
+/// The directories that are not schemas of the user.
 const OWN_SCHEMAS: [&str; 4] = ["mysql", "performance_schema", "sys", "lost+found"];
 const MAX_SCHEMAS: usize = 5;
 
@@ -31,7 +32,7 @@ pub(super) fn names(directory: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Some of the schemas, without the server's own.
+/// The first [`MAX_SCHEMAS`] schemas in a data directory, without the server's own.
 pub(super) fn schemas(data: &Path) -> Result<Vec<String>> {
     let is_schema = |name: &String| {
         !OWN_SCHEMAS.contains(&name.as_str())
@@ -43,7 +44,10 @@ pub(super) fn schemas(data: &Path) -> Result<Vec<String>> {
 
 /// The files in the data directory and in its schemas, and those of the binary log.
 pub(super) fn files(data: &Path, options: &Options) -> Result<Vec<PathBuf>> {
-    let mut files = BinaryLog::read(data, options)?.map(|log| log.files).unwrap_or_default();
+    let mut files = match BinaryLog::read(data, options)? {
+        Some(log) => log.files,
+        None => Vec::new(),
+    };
     for path in names(data)?.iter().map(|name| data.join(name)) {
         if path.is_dir() {
             files.extend(names(&path)?.iter().map(|name| path.join(name)));
@@ -57,11 +61,12 @@ pub(super) fn files(data: &Path, options: &Options) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Fills a directory that gets its name only when it is complete. An existing one is renamed only if the plan says so.
+/// Builds the volume's data directory: `fill` writes to [`INCOMPLETE`], which is renamed once it is complete and on
+/// disk. An existing data directory is an error, unless `storage.set_aside` has a new name for it.
 pub(super) fn build(storage: &Storage, fill: impl FnOnce(&Path) -> Result) -> Result {
     let root = Path::new(&storage.directory);
     let data = root.join(DATA);
-    let new = root.join(INCOMPLETE);
+    let incomplete = root.join(INCOMPLETE);
     if storage.set_aside.is_none() && data.try_exists().map_err(about(&data))? {
         return Err(format!(
             "{} has a database that the plan did not expect; it was not changed",
@@ -69,17 +74,17 @@ pub(super) fn build(storage: &Storage, fill: impl FnOnce(&Path) -> Result) -> Re
         ));
     }
 
-    if new.exists() {
-        fs::remove_dir_all(&new).map_err(about(&new))?;
+    if incomplete.exists() {
+        fs::remove_dir_all(&incomplete).map_err(about(&incomplete))?;
     }
-    fs::DirBuilder::new().mode(0o750).create(&new).map_err(about(&new))?;
-    fill(&new)?;
-    run("sync", &["--file-system", &new.to_string_lossy()])?;
+    fs::DirBuilder::new().mode(0o750).create(&incomplete).map_err(about(&incomplete))?;
+    fill(&incomplete)?;
+    run("sync", &["--file-system", &incomplete.to_string_lossy()])?;
 
     if let Some(name) = &storage.set_aside {
         fs::rename(&data, root.join(name)).map_err(about(&data))?;
     }
-    fs::rename(&new, &data).map_err(about(&data))
+    fs::rename(&incomplete, &data).map_err(about(&data))
 }
 
 /// Copies the database of a stopped server with these options. The copy has the binary log in its data directory.
@@ -88,8 +93,8 @@ pub(super) fn copy(source: &Path, options: &Options, target: &Path) -> Result {
     let _ = fs::remove_dir(target.join("lost+found"));
 
     let Some(log) = BinaryLog::read(source, options)? else { return Ok(()) };
-    let all = log.files.iter().chain([&log.index]).chain(&log.state);
-    for file in all.filter(|file| file.parent() != Some(source)) {
+    let log_files = log.files.iter().chain([&log.index]).chain(&log.state);
+    for file in log_files.filter(|file| file.parent() != Some(source)) {
         copy_into(file, target)?;
     }
 
@@ -100,14 +105,16 @@ pub(super) fn copy(source: &Path, options: &Options, target: &Path) -> Result {
     fs::write(&index, lines.concat()).map_err(about(&index))
 }
 
-/// Follows symbolic links, because their targets would not be replicated.
+/// Copies `source` into a directory. Symbolic links are followed, because their targets would not be replicated.
 fn copy_into(source: &Path, directory: &Path) -> Result {
     let source = source.to_string_lossy();
     run("cp", &["--archive", "--dereference", "--", &source, &directory.to_string_lossy()])
         .map(drop)
 }
 
+/// The paths of a server's binary log.
 struct BinaryLog {
+    /// The file that lists the log files.
     index: PathBuf,
     files: Vec<PathBuf>,
     /// MariaDB saves its GTID position there at a shutdown.
@@ -115,10 +122,11 @@ struct BinaryLog {
 }
 
 impl BinaryLog {
-    /// None if the options name no path for it, or if the server has not written it yet.
+    /// Reads the log's index. `None` if the options name no path for the log, or if the server has not written it yet.
     fn read(data: &Path, options: &Options) -> Result<Option<BinaryLog>> {
         let base = options.path("log-bin").map(|name| data.join(name));
-        let index = match (options.path("log-bin-index").map(|name| data.join(name)), &base) {
+        let configured_index = options.path("log-bin-index").map(|name| data.join(name));
+        let index = match (configured_index, &base) {
             (Some(index), _) if index.extension().is_some() => index,
             (Some(index), _) => index.with_extension("index"),
             (None, Some(base)) => base.with_extension("index"),
@@ -129,6 +137,7 @@ impl BinaryLog {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             listing => listing.map_err(about(&index))?,
         };
+
         // The index still lists files that were deleted by hand.
         let files = listing.lines().map(|line| data.join(line)).filter(|file| file.is_file());
         let state = base.map(|base| base.with_extension("state")).filter(|file| file.is_file());

@@ -14,11 +14,13 @@ use super::{data_directory, volume};
 use crate::machine::Result;
 use crate::machine::program::{about, find, run};
 
+/// The names of the server's program, and of MariaDB's installer, in order of preference.
 const SERVERS: [&str; 2] = ["mariadbd", "mysqld"];
 const INSTALLERS: [&str; 2] = ["mariadb-install-db", "mysql_install_db"];
 /// The options that a plan depends on, besides those that name a place for data.
 const FURTHER_OPTIONS: [&str; 3] = ["socket", "sync-binlog", "innodb-flush-log-at-trx-commit"];
 
+/// Runs a task. Returns the result of a query, or null after a change.
 pub fn perform(task: DatabaseTask) -> Result<Value> {
     match task {
         DatabaseTask::Inspect(storage) => return Ok(json!(inspect(&storage)?)),
@@ -30,18 +32,21 @@ pub fn perform(task: DatabaseTask) -> Result<Value> {
     Ok(Value::Null)
 }
 
+/// The first of a program's names under which it is installed.
 fn installed(names: [&'static str; 2]) -> Result<&'static str> {
     names.into_iter().find(|name| find(name).is_some()).ok_or_else(|| {
         format!("{} is missing; install the package mariadb-server or mysql-server", names[0])
     })
 }
 
-/// Without the local data.
-fn server() -> Result<DatabaseFacts> {
+/// The facts about the installed server program and its user. Those about the local data have their defaults.
+fn server_facts() -> Result<DatabaseFacts> {
     let banner = run(installed(SERVERS)?, &["--no-defaults", "--version"])?;
+    // The version follows the word "Ver". Without that word, the series is empty.
     let version =
         banner.split_whitespace().skip_while(|word| *word != "Ver").nth(1).unwrap_or_default();
     let user = User::from_name("mysql").ok().flatten().ok_or("there is no user mysql")?;
+
     Ok(DatabaseFacts {
         is_mariadb: banner.contains("MariaDB"),
         series: Vec::from_iter(version.split('.').take(2)).join("."),
@@ -50,8 +55,9 @@ fn server() -> Result<DatabaseFacts> {
     })
 }
 
+/// Checks that this node can mount the volume and run the server, and examines its local database.
 fn inspect(Storage { fstype, directory, config, local, .. }: &Storage) -> Result<DatabaseFacts> {
-    let mut facts = server()?;
+    let mut facts = server_facts()?;
     find(&format!("mkfs.{fstype}")).ok_or_else(|| format!("mkfs.{fstype} is not installed"))?;
     fs::metadata(config).map_err(about(config))?;
     if !data_directory::names(Path::new(directory))?.is_empty() {
@@ -65,14 +71,21 @@ fn inspect(Storage { fstype, directory, config, local, .. }: &Storage) -> Result
     facts.local_schemas = data_directory::schemas(data)?;
     if data.join("mysql").is_dir() {
         let files = data_directory::files(data, &Options(server.in_use.clone()))?;
-        let link = files.iter().find(|file| file.extension().is_some_and(|end| end == "isl"));
+
+        // InnoDB keeps an .isl file for a table that is stored outside the data directory.
+        let link =
+            files.iter().find(|file| file.extension().is_some_and(|extension| extension == "isl"));
         server.external_table = link.map(|file| file.display().to_string());
-        facts.local_bytes =
-            Some(files.iter().filter_map(|file| Some(file.metadata().ok()?.len())).sum());
+
+        let sizes =
+            files.iter().filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len());
+        facts.local_bytes = Some(sizes.sum());
     }
     Ok(DatabaseFacts { server: Some(server), ..facts })
 }
 
+/// Describes the server of the local data directory, running or not.
+///
 /// `local` is the data directory that the administrator has named, or empty.
 fn local_server(config: &str, local: &str) -> Result<LocalServer> {
     let program = SERVERS.into_iter().find_map(find).ok_or("the server is not installed")?;
@@ -81,19 +94,22 @@ fn local_server(config: &str, local: &str) -> Result<LocalServer> {
         if local.is_empty() { places::data_directory(&configured) } else { Path::new(local) };
 
     let running = RunningServer::all()?;
-    let own = running.iter().find(|server| is_same(&server.data, data));
-    let other = running.first().filter(|_| own.is_none());
+    let own = running.iter().find(|server| is_same_file(&server.data, data));
+    let other = if own.is_none() { running.first() } else { None };
 
-    let arguments = Options(own.map(|server| server.arguments.clone()).unwrap_or_default());
-    let in_use = Options::read(&program, arguments.path("defaults-file").unwrap_or(config))?
+    // A running server's command line adds to the configuration file, and may name another file.
+    let arguments = match own {
+        Some(server) => Options(server.arguments.clone()),
+        None => Options(String::new()),
+    };
+    let config_in_use = arguments.path("defaults-file").unwrap_or(config);
+    let in_use = Options::read(&program, config_in_use)?
         .then(&arguments.0)
         .then(&format!("--datadir={}", data.display()));
 
-    let relevant =
-        |options: &Options| options.only(places::option_names().chain(FURTHER_OPTIONS)).0;
     Ok(LocalServer {
-        configured: relevant(&configured),
-        in_use: relevant(&in_use),
+        configured: relevant_options(&configured),
+        in_use: relevant_options(&in_use),
         directory: data.display().to_string(),
         is_running: own.is_some(),
         other_directory: other.map(|server| server.data.display().to_string()),
@@ -101,6 +117,12 @@ fn local_server(config: &str, local: &str) -> Result<LocalServer> {
     })
 }
 
+/// The options that a plan depends on.
+fn relevant_options(options: &Options) -> String {
+    options.only(places::option_names().chain(FURTHER_OPTIONS)).0
+}
+
+/// A server process on this machine.
 struct RunningServer {
     pid: u32,
     /// A server's working directory is its data directory.
@@ -117,49 +139,60 @@ impl RunningServer {
     /// None for another program, and for a server in a container, whose paths mean something else here.
     fn read(pid: u32) -> Option<RunningServer> {
         let process = PathBuf::from(format!("/proc/{pid}"));
-        fs::read_to_string(process.join("comm"))
-            .ok()
-            .filter(|name| SERVERS.contains(&name.trim()))?;
+        let name = fs::read_to_string(process.join("comm")).ok()?;
+        if !SERVERS.contains(&name.trim()) {
+            return None;
+        }
 
         let link = process.join("cwd");
-        let data = fs::read_link(&link).ok().filter(|data| is_same(data, &link))?;
-        let line = fs::read(process.join("cmdline")).ok()?;
-        let arguments =
-            Vec::from_iter(line.split(|byte| *byte == 0).skip(1).map(String::from_utf8_lossy));
+        let data = fs::read_link(&link).ok()?;
+        if !is_same_file(&data, &link) {
+            return None;
+        }
+
+        let command_line = fs::read(process.join("cmdline")).ok()?;
+        let arguments = Vec::from_iter(
+            command_line.split(|byte| *byte == 0).skip(1).map(String::from_utf8_lossy),
+        );
         Some(RunningServer { pid, data, arguments: arguments.join(" ") })
     }
 }
 
-fn is_same(one: &Path, other: &Path) -> bool {
-    let inode = |path: &Path| path.metadata().ok().map(|found| (found.dev(), found.ino()));
-    inode(one).is_some_and(|found| Some(found) == inode(other))
+/// Whether both paths exist, and lead to the same inode.
+fn is_same_file(left: &Path, right: &Path) -> bool {
+    let Ok(left) = left.metadata() else { return false };
+    let Ok(right) = right.metadata() else { return false };
+    left.dev() == right.dev() && left.ino() == right.ino()
 }
 
+/// Creates an empty database on the mounted volume.
 fn initialize(storage: &Storage) -> Result {
-    let DatabaseFacts { is_mariadb, owner: (user, group), .. } = server()?;
-    let (programs, mode): (_, &[&str]) = match is_mariadb {
-        true => (INSTALLERS, &["--skip-test-db", "--skip-name-resolve"]),
-        false => (SERVERS, &["--initialize-insecure"]),
+    let DatabaseFacts { is_mariadb, owner: (user, group), .. } = server_facts()?;
+    let (programs, initialize_options): (_, &[&str]) = if is_mariadb {
+        (INSTALLERS, &["--skip-test-db", "--skip-name-resolve"])
+    } else {
+        (SERVERS, &["--initialize-insecure"])
     };
     let paths = Options(storage.options.clone()).only(places::option_names());
 
-    data_directory::build(storage, |new| {
-        std::os::unix::fs::chown(new, Some(user), Some(group)).map_err(about(new))?;
+    data_directory::build(storage, |target| {
+        std::os::unix::fs::chown(target, Some(user), Some(group)).map_err(about(target))?;
 
         let config = format!("--defaults-file={}", storage.config);
-        let datadir = format!("--datadir={}", new.display());
+        let datadir = format!("--datadir={}", target.display());
         let mut arguments = vec![config.as_str()];
         arguments.extend(paths.0.split_whitespace());
         arguments.extend([&datadir, "--user=mysql", "--skip-log-bin"]);
-        arguments.extend(mode);
+        arguments.extend(initialize_options);
         run(installed(programs)?, &arguments).map(drop)
     })
 }
 
+/// Copies the local database, whose server must be stopped, to the mounted volume.
 fn move_in(storage: &Storage) -> Result {
     let source = Path::new(&storage.local);
-    if let Some(server) = RunningServer::all()?.iter().find(|server| is_same(&server.data, source))
-    {
+    let running = RunningServer::all()?;
+    if let Some(server) = running.iter().find(|server| is_same_file(&server.data, source)) {
         return Err(format!(
             "a server still uses {} (process {}); stop it",
             storage.local, server.pid
@@ -167,5 +200,5 @@ fn move_in(storage: &Storage) -> Result {
     }
 
     let options = Options(storage.options.clone());
-    data_directory::build(storage, |new| data_directory::copy(source, &options, new))
+    data_directory::build(storage, |target| data_directory::copy(source, &options, target))
 }

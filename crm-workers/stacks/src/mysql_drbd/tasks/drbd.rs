@@ -1,4 +1,4 @@
-//! The tasks that concern a DRBD resource on this machine.
+//! The tasks that concern a DRBD resource on this machine. Throughout, `name` is the name of that resource.
 
 use std::fs;
 use std::path::Path;
@@ -18,9 +18,11 @@ const DIRECTORY: &str = "/etc/drbd.d";
 const HANDLERS: &str = "/usr/lib/drbd";
 /// Where the handlers look for commands.
 const KERNEL_PATH: [&str; 4] = ["/sbin", "/usr/sbin", "/bin", "/usr/bin"];
+/// How long DRBD may take to reach an awaited state.
 const TIMEOUT: Duration = Duration::from_secs(45);
 const POLL: Duration = Duration::from_millis(250);
 
+/// Runs a task. Returns the result of a query, or null after a change.
 pub fn perform(name: &str, task: DrbdTask) -> Result<Value> {
     match task {
         DrbdTask::Inspect => return Ok(json!(inspect(name)?)),
@@ -28,18 +30,18 @@ pub fn perform(name: &str, task: DrbdTask) -> Result<Value> {
         DrbdTask::Define { file, text } => define(name, Path::new(&file), &text)?,
         DrbdTask::Detach => detach(name)?,
         DrbdTask::CreateMetadata => create_metadata(name)?,
-        DrbdTask::Adjust => load_module().and_then(|()| adm(&["adjust"], name)).map(drop)?,
+        DrbdTask::Adjust => adjust(name)?,
         DrbdTask::AwaitPeers => await_peers(name)?,
         DrbdTask::SkipFirstSync => first_sync::skip(name)?,
         DrbdTask::StartFirstSync => first_sync::start(name)?,
         DrbdTask::DiscardChanges => discard_changes(name)?,
         DrbdTask::Accept => accept(name)?,
-        DrbdTask::Down if status(name)?.is_up() => drop(adm(&["down"], name)?),
-        DrbdTask::Down => {}
+        DrbdTask::Down => down(name)?,
     }
     Ok(Value::Null)
 }
 
+/// Runs `drbdadm` for one resource or volume. Refuses a name that it would take for all resources, or for an option.
 pub fn adm(arguments: &[&str], name: &str) -> Result<String> {
     if name == "all" || name.starts_with('-') {
         return Err(format!("'{name}' cannot be the name of a DRBD resource"));
@@ -47,6 +49,7 @@ pub fn adm(arguments: &[&str], name: &str) -> Result<String> {
     run("drbdadm", &[arguments, &[name]].concat())
 }
 
+/// Makes the resource secondary on this node.
 pub fn demote(resource: &str) -> Result {
     // udev examines a device that has changed, and keeps it open meanwhile.
     let _ = run("udevadm", &["settle", "--timeout=10"]);
@@ -54,9 +57,11 @@ pub fn demote(resource: &str) -> Result {
 }
 
 pub fn host_name() -> Result<String> {
-    Ok(nix::unistd::gethostname().map_err(|error| error.to_string())?.to_string_lossy().into())
+    let name = nix::unistd::gethostname().map_err(|error| error.to_string())?;
+    Ok(name.to_string_lossy().into())
 }
 
+/// All resources in DRBD's configuration.
 fn definitions() -> Result<Vec<Definition>> {
     find("drbdadm").ok_or("DRBD's tools are missing; install the package drbd-utils")?;
     Ok(definition::read(&run("drbdadm", &["dump"])?))
@@ -65,40 +70,60 @@ fn definitions() -> Result<Vec<Definition>> {
 fn definition(name: &str) -> Result<Definition> {
     definitions()?
         .into_iter()
-        .find(|it| it.name == name)
+        .find(|resource| resource.name == name)
         .ok_or_else(|| format!("/etc/drbd.conf does not include a resource {name}"))
 }
 
-/// The resource that has this backing device here, under any of its names.
+/// The resource that has this backing device on this node, under any of the device's names.
 pub fn user_of(path: &str) -> Result<Option<String>> {
-    let (host, Ok(device)) = (host_name()?, fs::canonicalize(path)) else { return Ok(None) };
-    let is_it = |disk: &String| fs::canonicalize(disk).is_ok_and(|it| it == device);
-    Ok(definitions()?
-        .into_iter()
-        .find(|it| it.host(&host).is_some_and(|host| host.disks.iter().any(is_it)))
-        .map(|it| it.name))
+    let host_name = host_name()?;
+    let Ok(device) = fs::canonicalize(path) else { return Ok(None) };
+
+    for resource in definitions()? {
+        let Some(host) = resource.host(&host_name) else { continue };
+        let mut disks = host.disks.iter().filter_map(|disk| fs::canonicalize(disk).ok());
+        if disks.any(|disk| disk == device) {
+            return Ok(Some(resource.name));
+        }
+    }
+    Ok(None)
 }
 
 fn inspect(name: &str) -> Result<DrbdFacts> {
     let definitions = definitions()?;
-    let module = fs::read_to_string(MODULE).or_else(|_| run("modinfo", &["-F", "version", "drbd"]));
-    let [version, ..] = crm_drbd::version(&module.unwrap_or_default()).ok_or(
+
+    // The version of the loaded module, or else of the installed one.
+    let version_text =
+        fs::read_to_string(MODULE).or_else(|_| run("modinfo", &["-F", "version", "drbd"]));
+    let [major_version, ..] = version_text.ok().and_then(|text| crm_drbd::version(&text)).ok_or(
         "the running kernel has no module drbd; install the kernel's extra modules, or drbd-dkms",
     )?;
-    let own = definitions.iter().find(|it| it.name == name);
-    let file = own.map_or_else(|| format!("{DIRECTORY}/{name}.res"), |it| it.file.clone());
+
+    let file = match definitions.iter().find(|resource| resource.name == name) {
+        Some(resource) => resource.file.clone(),
+        None => format!("{DIRECTORY}/{name}.res"),
+    };
+    let has_handlers = Path::new(HANDLERS).join("crm-fence-peer.sh").exists();
+    let has_links =
+        KERNEL_PATH.iter().any(|directory| Path::new(directory).join("cibadmin").exists());
+
     Ok(DrbdFacts {
-        version,
-        handlers: Path::new(HANDLERS).join("crm-fence-peer.sh").exists().then(|| HANDLERS.into()),
-        has_links: KERNEL_PATH
-            .iter()
-            .any(|directory| Path::new(directory).join("cibadmin").exists()),
-        text: fs::read(file).ok().map(|bytes| String::from_utf8_lossy(&bytes).into()),
-        common: fs::read(COMMON_FILE).ok().map(|bytes| String::from_utf8_lossy(&bytes).into()),
+        version: major_version,
+        handlers: has_handlers.then(|| HANDLERS.into()),
+        has_links,
+        text: read_text(&file),
+        common: read_text(COMMON_FILE),
         definitions,
     })
 }
 
+/// A file's content, with invalid UTF-8 replaced. `None` if it cannot be read.
+fn read_text(path: &str) -> Option<String> {
+    let bytes = fs::read(path).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into())
+}
+
+/// The resource's state in the kernel. Without the module, no resource is up.
 pub fn status(name: &str) -> Result<Status> {
     let text = if Path::new(MODULE).exists() {
         run("drbdsetup", &crm_drbd::QUERY)?
@@ -108,11 +133,11 @@ pub fn status(name: &str) -> Result<Status> {
     Ok(crm_drbd::read_one(&text, name))
 }
 
-/// Returns whether that has happened in time.
+/// Polls the resource's status until `is_done` holds. Returns false if it does not within [`TIMEOUT`].
 pub fn wait_until(name: &str, is_done: impl Fn(&Status) -> bool) -> Result<bool> {
-    let begin = Instant::now();
+    let started = Instant::now();
     while !is_done(&status(name)?) {
-        if begin.elapsed() >= TIMEOUT {
+        if started.elapsed() >= TIMEOUT {
             return Ok(false);
         }
         std::thread::sleep(POLL);
@@ -120,15 +145,31 @@ pub fn wait_until(name: &str, is_done: impl Fn(&Status) -> bool) -> Result<bool>
     Ok(true)
 }
 
-fn load_module() -> Result {
-    if !Path::new(MODULE).exists() {
-        let options = run("drbdadm", &["sh-mod-parms"])?;
-        run("modprobe", &Vec::from_iter(["drbd"].into_iter().chain(options.split_whitespace())))?;
+/// Applies the configuration to the running resource, and brings it up if it is down.
+fn adjust(name: &str) -> Result {
+    load_module()?;
+    adm(&["adjust"], name).map(drop)
+}
+
+fn down(name: &str) -> Result {
+    if status(name)?.is_up() {
+        adm(&["down"], name)?;
     }
     Ok(())
 }
 
-/// An invalid file would make `drbdadm` fail for every resource.
+fn load_module() -> Result {
+    if !Path::new(MODULE).exists() {
+        let options = run("drbdadm", &["sh-mod-parms"])?;
+        let mut arguments = vec!["drbd"];
+        arguments.extend(options.split_whitespace());
+        run("modprobe", &arguments)?;
+    }
+    Ok(())
+}
+
+/// Writes the resource's file. If `drbdadm` does not find the resource afterwards, the file is rolled back, because
+/// an invalid file would make `drbdadm` fail for every resource.
 fn define(name: &str, file: &Path, text: &str) -> Result {
     if file.parent() != Some(Path::new(DIRECTORY)) {
         return Err(format!(
@@ -136,47 +177,63 @@ fn define(name: &str, file: &Path, text: &str) -> Result {
             file.display()
         ));
     }
-    let before = fs::read(file).ok();
+
+    let old_content = fs::read(file).ok();
     replace(file, text.as_bytes(), true).map_err(about(file))?;
     let Err(error) = definition(name) else { return Ok(()) };
-    before
-        .map_or_else(|| fs::remove_file(file), |old| replace(file, &old, true))
-        .map_err(about(file))?;
+
+    let rolled_back = match old_content {
+        Some(content) => replace(file, &content, true),
+        None => fs::remove_file(file),
+    };
+    rolled_back.map_err(about(file))?;
     Err(error)
 }
 
+/// Detaches the backing disks. Refused if the resource is primary here, unless its disk is lost already.
 fn detach(name: &str) -> Result {
-    let is_detached = |status: &Status| status.disks().all(|disk| disk == Disk::Diskless);
     let status = status(name)?;
     if status.primary && !status.disk().is_lost() {
         return Err(format!("{name} has become primary here, so its disk stays"));
     }
-    for volume in status.volumes.iter().filter(|it| it.disk != Disk::Diskless) {
+
+    for volume in status.volumes.iter().filter(|volume| volume.disk != Disk::Diskless) {
         adm(&["detach"], &format!("{name}/{}", volume.number))?;
     }
-    wait_until(name, is_detached)?
-        .then_some(())
-        .ok_or_else(|| format!("the disk of {name} is still attached; see 'dmesg'"))
+
+    let is_detached = |status: &Status| status.disks().all(|disk| disk == Disk::Diskless);
+    if !wait_until(name, is_detached)? {
+        return Err(format!("the disk of {name} is still attached; see 'dmesg'"));
+    }
+    Ok(())
 }
 
+/// Writes new DRBD metadata, provided that all of this node's backing disks are blank.
 fn create_metadata(name: &str) -> Result {
-    for path in definition(name)?.host(&host_name()?).iter().flat_map(|host| &host.disks) {
-        if !(disk::signatures(path)?.is_empty() && disk::begins_blank(path)?) {
-            return Err(format!("{path} has data, and was not changed"));
+    let resource = definition(name)?;
+    if let Some(host) = resource.host(&host_name()?) {
+        for path in &host.disks {
+            let is_blank = disk::signatures(path)?.is_empty() && disk::begins_blank(path)?;
+            if !is_blank {
+                return Err(format!("{path} has data, and was not changed"));
+            }
         }
     }
+
     load_module()?;
     adm(&["create-md", "--force"], name).map(drop)
 }
 
+/// Waits until all peers are connected, and the states of their disks are known.
 fn await_peers(name: &str) -> Result {
     let is_known = |peer: &Peer| peer.is_connected() && peer.disk() != Disk::DUnknown;
     if wait_until(name, |status| status.is_up() && status.peers.iter().all(is_known))? {
         return Ok(());
     }
-    let addresses = Vec::from_iter(
-        definition(name)?.hosts.iter().filter_map(|it| Some(it.address?.to_string())),
-    );
+
+    let hosts = definition(name)?.hosts;
+    let addresses: Vec<String> =
+        hosts.iter().filter_map(|host| host.address).map(|address| address.to_string()).collect();
     Err(format!(
         "DRBD has not connected within {} s. The firewalls must allow TCP to {}; 'dmesg' shows other reasons",
         TIMEOUT.as_secs(),
@@ -184,22 +241,26 @@ fn await_peers(name: &str) -> Result {
     ))
 }
 
+/// Resolves a split brain at this node's expense: reconnects, and lets the peer overwrite the local changes.
 fn discard_changes(name: &str) -> Result {
     let status = status(name)?;
     if status.primary {
         return Err(format!("{name} is primary here, so nothing was discarded"));
     }
+
     if status.peers.iter().any(|peer| peer.connection != crm_drbd::Connection::StandAlone) {
         adm(&["disconnect"], name)?;
     }
     adm(&["connect", "--discard-my-data"], name).map(drop)
 }
 
+/// Declares this node's copy up to date, by a forced promotion and a demotion. The copy must be complete.
 fn accept(name: &str) -> Result {
     let status = status(name)?;
     if !status.is_complete() {
         return Err(format!("the copy of {name} has become {}", status.disk()));
     }
+
     adm(&["primary", "--force"], name)?;
     adm(&["secondary"], name).map(drop)
 }

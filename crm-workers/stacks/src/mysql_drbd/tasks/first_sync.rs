@@ -5,7 +5,7 @@ use crm_drbd::{Disk, Status};
 use super::drbd::{adm, demote, status, wait_until};
 use crate::machine::Result;
 
-/// Declares the copies equal.
+/// Declares the copies of a new resource equal, so that no full synchronization is needed.
 pub(super) fn skip(name: &str) -> Result {
     // The wizard of release 0.4 also sends this task for a resource that has data.
     if is_new(&status(name)?) {
@@ -27,13 +27,15 @@ pub(super) fn start(name: &str) -> Result {
     await_good_data(name)
 }
 
+/// Whether no copy has data yet: this node's disk and those of all its storage peers are inconsistent.
 fn is_new(status: &Status) -> bool {
     status.disk() == Disk::Inconsistent
         && status.storage_peers().all(|peer| peer.disk() == Disk::Inconsistent)
 }
 
 fn await_good_data(name: &str) -> Result {
-    wait_until(name, Status::has_good_data)?
-        .then_some(())
-        .ok_or_else(|| format!("no copy of {name} is up to date; see 'drbdadm status {name}'"))
+    if !wait_until(name, Status::has_good_data)? {
+        return Err(format!("no copy of {name} is up to date; see 'drbdadm status {name}'"));
+    }
+    Ok(())
 }

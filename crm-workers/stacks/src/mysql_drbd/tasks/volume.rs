@@ -21,41 +21,51 @@ const READ_ONLY: [(&str, &str); 2] = [("ext4", "noload"), ("xfs", "norecovery,no
 pub(super) fn inspect(path: &str) -> Result<VolumeCopy> {
     let signatures = disk::signatures(path)?;
     let is_consistent = disk::is_consistent_copy(path)?;
-    let known =
-        READ_ONLY.into_iter().find(|(name, _)| signatures.iter().any(|found| found == name));
+    let is_blank = disk::begins_blank(path)?;
+    if !is_consistent {
+        return Ok(if is_blank { VolumeCopy::New } else { VolumeCopy::Inconsistent });
+    }
+    if is_blank {
+        return Ok(VolumeCopy::Blank);
+    }
 
-    Ok(match (disk::begins_blank(path)?, is_consistent, known) {
-        (true, false, _) => VolumeCopy::New,
-        (false, false, _) => VolumeCopy::Inconsistent,
-        (true, true, _) => VolumeCopy::Blank,
-        (false, true, None) => VolumeCopy::Unreadable("it has neither ext4 nor XFS".into()),
-        (false, true, Some((fstype, options))) => look_into(path, fstype, options)
-            .map_or_else(VolumeCopy::Unreadable, VolumeCopy::Formatted),
-    })
+    let supported = READ_ONLY
+        .into_iter()
+        .find(|(fstype, _)| signatures.iter().any(|signature| signature == fstype));
+    let Some((fstype, options)) = supported else {
+        return Ok(VolumeCopy::Unreadable("it has neither ext4 nor XFS".into()));
+    };
+    match mount_and_describe(path, fstype, options) {
+        Ok(file_system) => Ok(VolumeCopy::Formatted(file_system)),
+        Err(reason) => Ok(VolumeCopy::Unreadable(reason)),
+    }
 }
 
-/// A read-only loop device rules out writes, and also works while DRBD has claimed the disk.
-fn look_into(path: &str, fstype: &str, options: &str) -> Result<FileSystem> {
+/// Describes the file system on a backing device. It is mounted through a read-only loop device, which rules out
+/// writes, and also works while DRBD has claimed the disk.
+fn mount_and_describe(path: &str, fstype: &str, options: &str) -> Result<FileSystem> {
     let temporary = tempfile::tempdir().map_err(about(std::env::temp_dir()))?;
     let root = temporary.path();
     let options = format!("loop,ro,nosuid,nodev,noexec,{options}");
 
     make_mounts_private()?;
     run("mount", &["-n", "-t", fstype, "-o", &options, path, &root.to_string_lossy()])?;
-    let found = describe(root, fstype);
+    let description = describe(root, fstype);
     umount(root).map_err(|errno| about(root)(errno.into()))?;
-    found
+    description
 }
 
+/// Describes the file system that is mounted at `root`.
 fn describe(root: &Path, fstype: &str) -> Result<FileSystem> {
     let names = data_directory::names(root)?;
     let data = root.join(DATA);
 
     let mut database = None;
     if names.iter().any(|name| name == DATA) {
-        let system = fs::metadata(data.join("mysql")).map_err(about(format!("{DATA}/mysql")))?;
+        let system_schema =
+            fs::metadata(data.join("mysql")).map_err(about(format!("{DATA}/mysql")))?;
         let schemas = data_directory::schemas(&data)?;
-        database = Some(StoredDatabase { schemas, owner: system.uid() });
+        database = Some(StoredDatabase { schemas, owner: system_schema.uid() });
     }
 
     let space = statvfs(root).map_err(|errno| about(root)(errno.into()))?;
@@ -68,38 +78,42 @@ fn describe(root: &Path, fstype: &str) -> Result<FileSystem> {
     })
 }
 
+/// Creates the file system on the DRBD device, provided that the device is blank.
 pub(super) fn format(Storage { fstype, resource, .. }: &Storage) -> Result {
     as_primary(resource, |device| {
-        let found = disk::signatures(device)?;
+        let signatures = disk::signatures(device)?;
         // The wizard of release 0.4 also sends this task for a volume that is formatted.
-        if found.contains(fstype) {
+        if signatures.contains(fstype) {
             return Ok(());
         }
-        if !found.is_empty() || !disk::begins_blank(device)? {
+        if !signatures.is_empty() || !disk::begins_blank(device)? {
             return Err(format!("{device} has data, and was not formatted"));
         }
 
         // DRBD may turn the discarding of all blocks into writing them.
-        let keep_blocks = if fstype == "xfs" { "-K" } else { "-Enodiscard" };
-        run(&format!("mkfs.{fstype}"), &["-q", keep_blocks, device]).map(drop)
+        let no_discard = if fstype == "xfs" { "-K" } else { "-Enodiscard" };
+        run(&format!("mkfs.{fstype}"), &["-q", no_discard, device]).map(drop)
     })
 }
 
 /// Mounts the volume at its directory for the duration of `work`.
 pub(super) fn mounted(storage: &Storage, work: fn(&Storage) -> Result) -> Result {
     let directory = Path::new(&storage.directory);
-    let failed = |errno: nix::Error| about(directory)(errno.into());
+    let mount_error = |errno: nix::Error| about(directory)(errno.into());
     run("install", &["-d", "-m755", "--", &storage.directory])?;
 
     as_primary(&storage.resource, |device| {
         make_mounts_private()?;
         mount(Some(device), directory, Some(&*storage.fstype), MsFlags::empty(), None::<&str>)
-            .map_err(failed)?;
-        work(storage).and(umount(directory).map_err(failed))
+            .map_err(mount_error)?;
+
+        let outcome = work(storage);
+        let unmounted = umount(directory).map_err(mount_error);
+        outcome.and(unmounted)
     })
 }
 
-/// Later mounts end with this process.
+/// Enters a new mount namespace, so that later mounts disappear when this process exits.
 fn make_mounts_private() -> Result {
     let none = None::<&str>;
     unshare(CloneFlags::CLONE_NEWNS)
@@ -107,8 +121,12 @@ fn make_mounts_private() -> Result {
         .map_err(|errno| format!("cannot create a mount namespace: {errno}"))
 }
 
+/// Promotes the resource, calls `work` with its DRBD device, and demotes it again even if `work` has failed.
 fn as_primary(resource: &str, work: impl FnOnce(&str) -> Result) -> Result {
     let device = adm(&["sh-dev"], resource)?;
     adm(&["primary"], resource)?;
-    work(&device).and(demote(resource))
+
+    let outcome = work(&device);
+    let demoted = demote(resource);
+    outcome.and(demoted)
 }

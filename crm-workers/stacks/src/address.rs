@@ -1,4 +1,4 @@
-//! Checks the address that clients will use.
+//! Checks the service address, which clients will use, against the nodes' networks.
 
 use std::net::IpAddr;
 
@@ -10,31 +10,41 @@ use crm_client::failure::Outcome;
 use crate::dispatch;
 use crate::request::Request;
 
-/// The interface on which a node will have the address.
+/// The interface on which `node` will have the service address.
 pub fn interface<'a>(
     request: &'a Request,
     node: &str,
     host: &'a HostFacts,
 ) -> Result<&'a str, String> {
     let ip: IpAddr = request.parsed("ip")?;
-    // A real server has it on the loopback interface.
-    let mut own = host.addresses.iter().filter(|it| it.interface != "lo");
-    if own.clone().any(|it| it.ip == ip) {
+
+    // The loopback interface does not count, because a real server has the service address there.
+    let mut addresses = host.addresses.iter().filter(|address| address.interface != "lo");
+    if addresses.clone().any(|address| address.ip == ip) {
         return Err(format!(
             "{node} has the address {ip} already; the service needs one of its own"
         ));
     }
-    let (nic, has_mask) = (request.get("nic"), request.get("netmask").is_some());
-    let found = own.find(|it| {
-        nic.map_or(it.is_near(ip), |nic| it.interface == nic && (has_mask || it.is_near(ip)))
+
+    let nic = request.get("nic");
+    let has_mask = request.get("netmask").is_some();
+    let matching = addresses.find(|address| match nic {
+        Some(nic) => address.interface == nic && (has_mask || address.is_near(ip)),
+        None => address.is_near(ip),
     });
-    found.map(|it| &*it.interface).ok_or_else(|| match nic {
-        Some(nic) if has_mask => format!("{node} has no interface {nic} with an address"),
-        _ => format!("{node} has no matching interface in the network of {ip}; correct the address, or add nic=INTERFACE and netmask=LENGTH"),
-    })
+    if let Some(address) = matching {
+        return Ok(&address.interface);
+    }
+
+    match nic {
+        Some(nic) if has_mask => Err(format!("{node} has no interface {nic} with an address")),
+        _ => Err(format!(
+            "{node} has no matching interface in the network of {ip}; correct the address, or add nic=INTERFACE and netmask=LENGTH"
+        )),
+    }
 }
 
-/// Refuses an address that another host in the nodes' own network has.
+/// Refuses the service address if another host in the network of `node` answers at it. `-F` skips the check.
 pub fn require_unused(
     dialog: &mut dyn Dialog,
     request: &Request,
@@ -42,13 +52,19 @@ pub fn require_unused(
     port: u16,
 ) -> Outcome {
     let ip: IpAddr = request.parsed("ip")?;
-    let is_neighbor = host.addresses.iter().any(|it| it.is_near(ip))
-        && host.addresses.iter().all(|it| it.ip != ip);
-    if is_neighbor
-        && !dialog.is_forced()
-        && dispatch::on(dialog, node, Task::Host(HostTask::IsAnswered((ip, port).into())))?
-    {
-        return Err(format!("another host answers at {ip}; 'ip neighbor show {ip}' on {node} shows which (-F continues anyway)").into());
+    let is_neighbor = host.addresses.iter().any(|address| address.is_near(ip))
+        && host.addresses.iter().all(|address| address.ip != ip);
+    if !is_neighbor || dialog.is_forced() {
+        return Ok(());
+    }
+
+    let probe = Task::Host(HostTask::IsAnswered((ip, port).into()));
+    let is_answered: bool = dispatch::on(dialog, node, probe)?;
+    if is_answered {
+        let text = format!(
+            "another host answers at {ip}; 'ip neighbor show {ip}' on {node} shows which (-F continues anyway)"
+        );
+        return Err(text.into());
     }
     Ok(())
 }

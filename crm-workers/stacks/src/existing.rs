@@ -1,12 +1,12 @@
-//! Compares the values of a repeated wizard with the stack that the cluster has.
+//! Compares the values given to a wizard with the stack of the same name that the cluster already has.
 
 use std::collections::BTreeSet;
 
 use crm_language::configuration::Configuration;
 
-use crate::request::Request;
+use crate::request::{Attribute, Request};
 
-/// Parameters that may have more words than the wizard was given: further ports, and the options that the wizard adds.
+/// Parameters whose configured value may have more words than requested: further ports, or options the wizard adds.
 const EXTENSIBLE: [&str; 2] = ["virtual", "additional_parameters"];
 
 /// A sentence for each given value that the configuration does not have. Defaults are not compared.
@@ -16,40 +16,44 @@ pub fn differences(
 ) -> Result<Vec<String>, String> {
     let mut differences = Vec::new();
 
-    for (resource, name, wanted) in request.given_attributes() {
+    for Attribute { resource, name, value: wanted } in request.given_attributes() {
         let sets = ["instance_attributes", "meta_attributes"];
         match sets.into_iter().find_map(|set| configuration.value(&resource, set, &name)) {
-            Some(found) if satisfies(&name, found, &wanted) => {}
-            Some(found) => {
-                differences.push(format!("{resource} has {name}=\"{found}\", not \"{wanted}\""));
+            Some(configured) if satisfies(&name, configured, &wanted) => {}
+            Some(configured) => {
+                differences
+                    .push(format!("{resource} has {name}=\"{configured}\", not \"{wanted}\""));
             }
             None => differences.push(format!("{resource} lacks {name}=\"{wanted}\"")),
         }
     }
 
     if request.given("directors").is_some() {
+        // The directors are the members from which no constraint bans the address.
         let is_allowed = |node: &&String| {
-            configuration.find(&format!("{}-ip-not-on-{node}", request.text("id"))).is_none()
+            let ban = format!("{}-ip-not-on-{node}", request.text("id"));
+            configuration.find(&ban).is_none()
         };
-        let found: Vec<String> = request.members.iter().filter(is_allowed).cloned().collect();
-        if found != request.nodes("directors")? {
-            differences.push(format!("its directors are {}", found.join(", ")));
+        let directors: Vec<String> = request.members.iter().filter(is_allowed).cloned().collect();
+        if directors != request.nodes("directors")? {
+            differences.push(format!("its directors are {}", directors.join(", ")));
         }
     }
     Ok(differences)
 }
 
-fn satisfies(name: &str, found: &str, wanted: &str) -> bool {
-    // The wizard puts brackets around an IPv6 address before a port.
-    let words = |text: &str| -> BTreeSet<String> {
-        text.split_whitespace().map(|word| word.replace(['[', ']'], "")).collect()
-    };
-
+/// Whether the configured value of the attribute `name` has the wanted words, in any order.
+fn satisfies(name: &str, configured: &str, wanted: &str) -> bool {
     if EXTENSIBLE.contains(&name) {
-        words(found).is_superset(&words(wanted))
+        words(configured).is_superset(&words(wanted))
     } else {
-        words(found) == words(wanted)
+        words(configured) == words(wanted)
     }
+}
+
+/// The words of a value, without the brackets that the wizard puts around an IPv6 address before a port.
+fn words(value: &str) -> BTreeSet<String> {
+    value.split_whitespace().map(|word| word.replace(['[', ']'], "")).collect()
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::dispatch;
 const DRBD_UNIT: &str = "drbd.service";
 const DATABASE_SOCKET: &str = "mariadb.socket";
 
-/// See the module's description.
+/// The steps of a setup or a repair in their order, and the notes that are shown with them.
 #[derive(Debug, Default)]
 pub struct Plan {
     /// What the administrator should know, one sentence each.
@@ -23,35 +23,51 @@ pub struct Plan {
     pub reminder: Option<&'static str>,
     /// Why clients may not be served although everything runs.
     pub doubt: Option<String>,
-    steps: Vec<(Vec<String>, Task)>,
+    steps: Vec<Step>,
+}
+
+/// A task, and the nodes that run it at the same time.
+#[derive(Debug)]
+struct Step {
+    nodes: Vec<String>,
+    task: Task,
 }
 
 impl Plan {
-    /// Adds a task. Nodes that get the same one in a row run it together.
+    /// Adds a task for a node. If the last step has the same task, the node joins that step.
     pub fn add(&mut self, node: &str, task: Task) {
         match self.steps.last_mut() {
-            Some((nodes, last)) if *last == task => nodes.push(node.into()),
-            _ => self.steps.push((vec![node.into()], task)),
+            Some(last) if last.task == task => last.nodes.push(node.into()),
+            _ => self.steps.push(Step { nodes: vec![node.into()], task }),
         }
     }
 
-    /// The task for the facts that [`take_over_units`](Plan::take_over_units) needs.
+    /// The task that collects the facts that [`take_over_units`](Plan::take_over_units) needs.
     pub fn inspection(has_database: bool) -> Task {
-        let units = DATABASE_UNITS.into_iter().chain([DATABASE_SOCKET]).filter(|_| has_database);
-        Task::Host(HostTask::Inspect(units.chain([DRBD_UNIT]).map(Into::into).collect()))
+        let mut units = Vec::new();
+        if has_database {
+            units.extend(DATABASE_UNITS);
+            units.push(DATABASE_SOCKET);
+        }
+        units.push(DRBD_UNIT);
+
+        Task::Host(HostTask::Inspect(units.into_iter().map(Into::into).collect()))
     }
 
-    /// Disables and stops the distribution's units. That of DRBD is not stopped, which would take all resources down.
+    /// Adds the steps that disable and stop the distribution's systemd units. DRBD's unit is only disabled, because
+    /// stopping it would take all DRBD resources down.
     pub fn take_over_units(&mut self, hosts: &[(&str, &HostFacts)]) {
-        for (node, facts) in hosts.iter().filter(|(_, facts)| !facts.enabled_units.is_empty()) {
-            self.add(node, Task::Host(HostTask::DisableUnits(facts.enabled_units.clone())));
-        }
         for (node, facts) in hosts {
-            let active = Vec::from_iter(
-                facts.active_units.iter().filter(|unit| *unit != DRBD_UNIT).cloned(),
-            );
-            if !active.is_empty() {
-                self.add(node, Task::Host(HostTask::StopUnits(active)));
+            if !facts.enabled_units.is_empty() {
+                self.add(node, Task::Host(HostTask::DisableUnits(facts.enabled_units.clone())));
+            }
+        }
+
+        for (node, facts) in hosts {
+            let mut units = facts.active_units.clone();
+            units.retain(|unit| unit != DRBD_UNIT);
+            if !units.is_empty() {
+                self.add(node, Task::Host(HostTask::StopUnits(units)));
             }
         }
     }
@@ -87,57 +103,64 @@ impl Plan {
         }
     }
 
-    /// Prints it, without disturbing output that is meant for a program.
+    /// Prints the plan, without disturbing output that is meant for a program.
     pub fn show(&self, dialog: &mut dyn Dialog) {
         dialog.note(self.to_string().trim_end().to_owned());
     }
 
-    /// Prints it, and asks.
+    /// Prints the plan, and asks for confirmation.
     ///
     /// # Errors
     /// The answer is no.
     pub fn confirm(&self, dialog: &mut dyn Dialog) -> Outcome {
         self.show(dialog);
-        let refusal = || {
-            Message::error("not done without a confirmation")
-                .help("to confirm in a script, use 'crm -y'")
-                .into()
-        };
-        dialog.ask("Continue").then_some(()).ok_or_else(refusal)
+        if dialog.ask("Continue") {
+            return Ok(());
+        }
+
+        let refusal = Message::error("not done without a confirmation")
+            .help("to confirm in a script, use 'crm -y'");
+        Err(refusal.into())
     }
 
-    /// Carries it out.
+    /// Runs the steps in order.
     ///
     /// # Errors
-    /// The first task that has failed.
+    /// A step has failed. The later ones are not run.
     pub fn run(self, dialog: &mut dyn Dialog) -> Outcome {
-        let outcome = self
-            .steps
-            .into_iter()
-            .try_for_each(|(nodes, task)| dispatch::on_all::<()>(dialog, &nodes, task).map(drop));
-        outcome.map_err(|failure| {
-            crm_client::failure::advise(
-                failure,
-                "remove the cause, and repeat the command to continue",
-            )
-        })
+        for step in self.steps {
+            if let Err(failure) = dispatch::on_all::<()>(dialog, &step.nodes, step.task) {
+                let advice = "remove the cause, and repeat the command to continue";
+                return Err(crm_client::failure::advise(failure, advice));
+            }
+        }
+        Ok(())
     }
 }
 
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "the plan:")?;
-        for (number, (nodes, change)) in
-            (1..).zip(self.steps.iter().filter_map(|(nodes, task)| Some((nodes, task.change()?))))
-        {
-            writeln!(f, "{number:3}. {}: {change}", nodes.join(", "))?;
+
+        // Only the steps that change a node are listed.
+        let mut number = 0;
+        for step in &self.steps {
+            let Some(change) = step.task.change() else { continue };
+            number += 1;
+            writeln!(f, "{number:3}. {}: {change}", step.nodes.join(", "))?;
         }
-        let mut remarks = self.remarks.iter().map(String::as_str).chain(self.reminder);
-        remarks.try_for_each(|remark| writeln!(f, "  {remark}"))
+
+        for remark in &self.remarks {
+            writeln!(f, "  {remark}")?;
+        }
+        if let Some(reminder) = self.reminder {
+            writeln!(f, "  {reminder}")?;
+        }
+        Ok(())
     }
 }
 
-/// A size for a message.
+/// Formats a number of bytes for a message.
 pub fn size(bytes: u64) -> String {
     indicatif::HumanBytes(bytes).to_string()
 }

@@ -1,6 +1,7 @@
 //! The wizards that build a whole stack: they examine the nodes, plan tasks for them, and wait for the service.
 //!
-//! They keep no record. A plan follows from what the nodes and their disks contain, so the same command continues after an interruption.
+//! Each extends the *plain* wizard of the same name, which only configures resources. They keep no record. A plan
+//! follows from what the nodes and their disks contain, so the same command continues after an interruption.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +17,39 @@ use crate::plan::Plan;
 use crate::request::Request;
 use crate::{dispatch, existing, mysql_drbd, vip_ipvs};
 
+/// Examines the nodes, and returns the plan for them and the stack's configuration.
 type Planner = fn(&mut dyn Dialog, Request) -> Result<(Plan, Expanded), Failure>;
 
-/// Each has the name of the plain wizard that it extends, and the end of the ID of its promotable primitive.
-const STACKS: [(&str, &str, &str, Planner); 2] = [
-    ("mysql-drbd", "drbd", include_str!("mysql_drbd/mysql-drbd.wizard"), mysql_drbd::setup::plan),
-    ("vip-ipvs", "director", include_str!("vip_ipvs/vip-ipvs.wizard"), vip_ipvs::plan),
+/// A row of [`STACKS`].
+struct Definition {
+    /// The name of the plain wizard that the stack extends.
+    name: &'static str,
+    /// The end of the ID of its promotable primitive.
+    promotable_suffix: &'static str,
+    wizard_text: &'static str,
+    planner: Planner,
+}
+
+const STACKS: [Definition; 2] = [
+    Definition {
+        name: "mysql-drbd",
+        promotable_suffix: "drbd",
+        wizard_text: include_str!("mysql_drbd/mysql-drbd.wizard"),
+        planner: mysql_drbd::setup::plan,
+    },
+    Definition {
+        name: "vip-ipvs",
+        promotable_suffix: "director",
+        wizard_text: include_str!("vip_ipvs/vip-ipvs.wizard"),
+        planner: vip_ipvs::plan,
+    },
 ];
 
 /// The complete form of a wizard.
 pub struct Stack {
     /// Its parameters and statements.
     pub wizard: Wizard,
-    promotable: &'static str,
+    promotable_suffix: &'static str,
     planner: Planner,
 }
 
@@ -36,23 +57,28 @@ pub struct Stack {
 pub struct Setup {
     /// A resource of each of its services: the address, and the promotable primitive.
     pub resources: [String; 2],
-    /// None if the cluster has it already.
+    /// The plan and the configuration to add. `None` if the cluster has the stack already.
     pub work: Option<(Plan, Expanded)>,
 }
 
 impl Stack {
-    /// The stack that extends a wizard.
+    /// The stack that extends a plain wizard, if there is one.
     pub fn of(plain: &Wizard) -> Option<Stack> {
-        let (name, promotable, text, planner) =
-            STACKS.into_iter().find(|(name, ..)| *name == plain.name)?;
-        Some(Stack { wizard: wizard::read(name, text).ok()?, promotable, planner })
+        let definition = STACKS.into_iter().find(|definition| definition.name == plain.name)?;
+        Some(Stack {
+            wizard: wizard::read(definition.name, definition.wizard_text).ok()?,
+            promotable_suffix: definition.promotable_suffix,
+            planner: definition.planner,
+        })
     }
 
-    /// The same, if there is a value for a parameter that only the stack has.
+    /// The stack that extends a plain wizard, if `values` sets a parameter that only the stack has.
     pub fn chosen(plain: &Wizard, values: &BTreeMap<String, String>) -> Option<Stack> {
-        let has = |wizard: &Wizard, name| wizard.parameters.iter().any(|it| &it.name == name);
-        Stack::of(plain)
-            .filter(|stack| values.keys().any(|name| has(&stack.wizard, name) && !has(plain, name)))
+        let stack = Stack::of(plain)?;
+        let is_chosen = values
+            .keys()
+            .any(|name| has_parameter(&stack.wizard, name) && !has_parameter(plain, name));
+        is_chosen.then_some(stack)
     }
 
     /// Examines the cluster and its nodes, and changes nothing.
@@ -68,11 +94,13 @@ impl Stack {
         if !dialog.access().is_live() {
             return Err("with these parameters the wizard prepares the nodes, so it needs the running cluster, not a file or a shadow".into());
         }
-        request.members =
-            dialog.quorate_state()?.members.into_iter().map(|member| member.name).collect();
-        let (address, configuration) =
-            (format!("{}-ip", request.text("id")), Configuration::new(&dialog.access().cib()?));
-        let promotable = format!("{}-{}", request.text("id"), self.promotable);
+
+        let members = dialog.quorate_state()?.members;
+        request.members = members.into_iter().map(|member| member.name).collect();
+        let configuration = Configuration::new(&dialog.access().cib()?);
+        let address = format!("{}-ip", request.text("id"));
+        let promotable = format!("{}-{}", request.text("id"), self.promotable_suffix);
+
         let work = match configuration.value(&address, "instance_attributes", "ip") {
             None => Some((self.planner)(dialog, request)?),
             Some(ip) if ip == request.text("ip") && configuration.find(&promotable).is_some() => {
@@ -81,11 +109,8 @@ impl Stack {
             }
             Some(ip) => {
                 let help = "change it with 'crm configure edit', or give the new stack another name with id=NAME";
-                return Err(Message::error(format!(
-                    "{address} exists already, with the address {ip}"
-                ))
-                .help(help)
-                .into());
+                let text = format!("{address} exists already, with the address {ip}");
+                return Err(Message::error(text).help(help).into());
             }
         };
         Ok(Setup { resources: [address, promotable], work })
@@ -118,22 +143,37 @@ fn require_same_values(
     Err(Message::error(text).help(help).into())
 }
 
-/// For the plain wizard, which expects DRBD to be configured.
+fn has_parameter(wizard: &Wizard, name: &str) -> bool {
+    wizard.parameters.iter().any(|parameter| parameter.name == name)
+}
+
+/// Warns of each online node that lacks the DRBD resource, which the plain wizard `mysql-drbd` expects to exist.
 pub fn warn_of_missing_drbd(
     dialog: &mut dyn Dialog,
     wizard: &str,
     values: &BTreeMap<String, String>,
 ) {
-    let Some(name) = values.get(crm_drbd::PARAMETER).filter(|_| wizard == "mysql-drbd") else {
+    if wizard != "mysql-drbd" {
         return;
-    };
-    let members = dialog.access().state(None).map(|state| state.members).unwrap_or_default();
-    for node in members.into_iter().filter(|member| member.online).map(|member| member.name) {
-        match dispatch::on::<DrbdFacts>(dialog, &node, Task::Drbd(name.clone(), DrbdTask::Inspect)) {
-            Ok(facts) if facts.definitions.iter().any(|it| it.name == *name) => {}
-            Err(Failure::Message(error)) => dialog.warn(format!("the DRBD resource {name} cannot be checked on {}", error.text)),
-            _ => dialog.warn(format!("DRBD has no resource {name} on {node}, so the stack cannot run there; with disk=PATH the wizard creates it")),
-        }
+    }
+    let Some(name) = values.get(crm_drbd::PARAMETER) else { return };
+    let Ok(state) = dialog.access().state(None) else { return };
+
+    for member in state.members.into_iter().filter(|member| member.online) {
+        let node = member.name;
+        let inspection = Task::Drbd(name.clone(), DrbdTask::Inspect);
+        let warning = match dispatch::on::<DrbdFacts>(dialog, &node, inspection) {
+            Ok(facts) if facts.definitions.iter().any(|resource| resource.name == *name) => {
+                continue;
+            }
+            Err(Failure::Message(error)) => {
+                format!("the DRBD resource {name} cannot be checked on {}", error.text)
+            }
+            _ => format!(
+                "DRBD has no resource {name} on {node}, so the stack cannot run there; with disk=PATH the wizard creates it"
+            ),
+        };
+        dialog.warn(warning);
     }
 }
 

@@ -14,11 +14,12 @@ use crate::wait;
 /// clients yet may be tested, because each move interrupts it.
 ///
 /// # Errors
-/// It has not come up on one of the two nodes. No constraint is left behind.
+/// The stack has not come up on one of the two nodes. No constraint is left behind.
 pub fn test(dialog: &mut dyn Dialog, resources: &[String], promotable: &str) -> Outcome {
     let assessment = wait::assess(dialog)?;
-    let nodes = promoted_on(&assessment, promotable).zip(takeover_node(&assessment, promotable));
-    let Some((home, target)) = nodes else {
+    let home = promoted_on(&assessment, promotable);
+    let target = takeover_node(&assessment, promotable);
+    let (Some(home), Some(target)) = (home, target) else {
         let text = format!("the switchover cannot be tested: no node can take {promotable} over");
         let help = format!("'crm why {promotable}' shows the reason. The stack stays configured");
         return Err(Message::error(text).help(help).into());
@@ -28,13 +29,14 @@ pub fn test(dialog: &mut dyn Dialog, resources: &[String], promotable: &str) -> 
     let _signals = (Hangups::ignored(), Interrupts::noted(false));
     let moved = [&target, &home].into_iter().try_for_each(|node| {
         dialog.note(format!("testing the switchover to {node}"));
-        move_to(dialog, resources, promotable, node).map_err(|failure| failed(failure, node))
+        move_to(dialog, resources, promotable, node)
+            .map_err(|failure| name_failed_test(failure, node))
     });
 
     let cleared = apply(dialog, &Action::Clear { resource: promotable.into(), node: None });
     moved.and(cleared)?;
 
-    // The status learns of the test a few seconds later. If it does not, the final report says so.
+    // The test is recorded in the status a few seconds later. If it is not, the final report shows that.
     let _ = wait::until(dialog, promotable, |assessment| {
         let service = wait::untested(assessment, resources)?;
         Some(Message::error(format!("the test of {} is not recorded yet", service.name)))
@@ -53,24 +55,31 @@ fn takeover_node(assessment: &Assessment, promotable: &str) -> Option<String> {
     service.evidence.takeover_nodes.first().cloned()
 }
 
+/// Moves the promoted role to `node`, and waits until the stack is up and protected there.
 fn move_to(dialog: &mut dyn Dialog, resources: &[String], promotable: &str, node: &str) -> Outcome {
-    let resource = promotable.into();
-    apply(
-        dialog,
-        &Action::Move { resource, node: Some(node.into()), lifetime: None, wait: false },
-    )?;
+    let action = Action::Move {
+        resource: promotable.into(),
+        node: Some(node.into()),
+        lifetime: None,
+        wait: false,
+    };
+    apply(dialog, &action)?;
 
     wait::until(dialog, promotable, |assessment| {
-        wait::lack_of_protection(assessment, resources).or_else(|| {
-            let has_arrived = promoted_on(assessment, promotable).as_deref() == Some(node);
-            let text = format!("{promotable} is not promoted on {node}");
-            let help = format!("'crm why {promotable} {node}' shows the reason");
-            (!has_arrived).then(|| Message::error(text).help(help))
-        })
+        if let Some(reason) = wait::lack_of_protection(assessment, resources) {
+            return Some(reason);
+        }
+        if promoted_on(assessment, promotable).as_deref() == Some(node) {
+            return None;
+        }
+
+        let text = format!("{promotable} is not promoted on {node}");
+        let help = format!("'crm why {promotable} {node}' shows the reason");
+        Some(Message::error(text).help(help))
     })
 }
 
-/// The messages of the action are dropped: they are about a constraint that does not stay.
+/// Applies an action. Its messages are dropped, because they are about a temporary constraint.
 fn apply(dialog: &mut dyn Dialog, action: &Action) -> Outcome {
     let terms = dialog.begin_action();
 
@@ -78,7 +87,8 @@ fn apply(dialog: &mut dyn Dialog, action: &Action) -> Outcome {
     Ok(())
 }
 
-fn failed(failure: Failure, node: &str) -> Failure {
+/// Adds to a failure's message which switchover it belongs to.
+fn name_failed_test(failure: Failure, node: &str) -> Failure {
     let Failure::Message(mut message) = failure else { return failure };
 
     message.text = format!("the test of the switchover to {node} has failed: {}", message.text);

@@ -1,4 +1,6 @@
-//! Waits for the end of a setup or a repair, and shows how it goes.
+//! Waits for the result of a setup or a repair, and reports the progress.
+//!
+//! A service is *protected* if another node could take it over.
 
 use std::time::{Duration, Instant};
 
@@ -9,86 +11,111 @@ use crm_client::service::{Service, Serving};
 use crm_language::message::Message;
 
 const POLL: Duration = Duration::from_secs(1);
+/// The shortest time between two progress notes.
 const NOTE_PERIOD: Duration = Duration::from_secs(10);
 /// How long the cluster may be idle, with no copy catching up, before the wait fails.
-const PATIENCE: Duration = Duration::from_secs(45);
-/// For the prediction in a large cluster.
-const BUDGET: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
+/// How long the prediction of failovers may take, which matters in a large cluster.
+const PREDICTION_BUDGET: Duration = Duration::from_secs(10);
 /// A node that has just started a stack may be too busy to answer in time.
 const READINESS_ATTEMPTS: usize = 6;
 /// A request would otherwise queue behind the checks that the previous one has started.
 const READINESS_PAUSE: Duration = Duration::from_secs(10);
 
-/// The current state.
+/// Assesses the cluster's current state.
 ///
 /// # Errors
-/// It cannot be read.
+/// The state cannot be read.
 pub fn assess(dialog: &mut dyn Dialog) -> Result<Assessment, Failure> {
     let cib = dialog.access().cib()?;
-    Ok(problems::assess_within(&cib, dialog.access(), BUDGET)?)
+    Ok(problems::assess_within(&cib, dialog.access(), PREDICTION_BUDGET)?)
 }
 
-/// Waits until the cluster is idle and `missing` finds nothing, for as long as the cluster acts or the data of `resource` is copied.
+/// Waits until the cluster is idle and `missing` returns `None`. The wait does not time out while the cluster acts
+/// or the data of `resource` is being resynchronized.
 ///
 /// # Errors
-/// What is still missing.
+/// What is still missing at the timeout, or an interruption.
 pub fn until(
     dialog: &mut dyn Dialog,
     resource: &str,
     missing: impl Fn(&Assessment) -> Option<Message>,
 ) -> Outcome {
-    let (mut hopeful, mut noted) = (Instant::now(), None::<(Instant, String)>);
+    let mut last_progress = Instant::now();
+    let mut last_note: Option<Note> = None;
     loop {
         std::thread::sleep(POLL);
         let state = dialog.access().state(None)?;
-        let it = assess(dialog)?;
-        let mut data = it.replicated.iter().filter(|data| data.users.contains(resource));
-        let resync = data.find_map(|data| {
-            Some(data.describe(data.copies.iter().find(|copy| copy.resync.is_some())?))
-        });
-        let Some(message) =
-            missing(&it).or((!state.idle).then(|| Message::error("the cluster is busy")))
-        else {
-            return Ok(());
+        let assessment = assess(dialog)?;
+        let resync = describe_resync(&assessment, resource);
+        let reason = match missing(&assessment) {
+            Some(reason) => reason,
+            None if state.idle => return Ok(()),
+            None => Message::error("the cluster is busy"),
         };
-        // A paused resynchronization may be waiting for that of another resource.
-        let mut copies = it.replicated.iter().flat_map(|data| &data.copies);
-        let is_copying = copies.any(|copy| copy.resync.is_some() && !copy.is_paused());
-        if resync.is_some() && is_copying || state.quorate && !state.idle {
-            hopeful = Instant::now();
+
+        // Any running resynchronization counts: a paused one may be waiting for that of another resource.
+        let is_resyncing = resync.is_some() && is_any_resync_running(&assessment);
+        let is_acting = state.quorate && !state.idle;
+        if is_resyncing || is_acting {
+            last_progress = Instant::now();
         }
+
         if crm_client::sys::interrupted() {
-            return Err(Message::error("the wait was interrupted")
-                .help("the cluster continues; 'crm status' shows the progress")
-                .into());
+            let help = "the cluster continues; 'crm status' shows the progress";
+            return Err(Message::error("the wait was interrupted").help(help).into());
         }
-        if hopeful.elapsed() >= PATIENCE {
-            return Err(message.into());
+        if last_progress.elapsed() >= IDLE_TIMEOUT {
+            return Err(reason.into());
         }
-        // While the cluster acts, the reasons change too quickly to be of use.
-        let text = resync.unwrap_or(if state.idle {
-            message.text
-        } else {
-            "the cluster is starting or stopping resources".into()
-        });
-        if noted.as_ref().is_none_or(|(time, last)| time.elapsed() >= NOTE_PERIOD && *last != text)
-        {
+
+        let text = match resync {
+            Some(description) => description,
+            None if state.idle => reason.text,
+            // While the cluster acts, the reasons change too quickly to be of use.
+            None => "the cluster is starting or stopping resources".into(),
+        };
+        let is_note_due = last_note
+            .as_ref()
+            .is_none_or(|note| note.printed_at.elapsed() >= NOTE_PERIOD && note.text != text);
+        if is_note_due {
             dialog.note(format!("waiting: {text}"));
-            noted = Some((Instant::now(), text));
+            last_note = Some(Note { printed_at: Instant::now(), text });
         }
     }
 }
 
-/// The first warning about one of these services, or worse. A failure says more than its consequences.
-pub fn problem<'a>(it: &'a Assessment, services: &[&Service]) -> Option<&'a Problem> {
-    let is_ours = |problem: &&Problem| {
-        problem.subject.as_ref().is_some_and(|name| services.iter().any(|it| it.has_part(name)))
-    };
-    it.problems
+/// A progress note that has been printed.
+struct Note {
+    printed_at: Instant,
+    text: String,
+}
+
+/// Describes the first resynchronization, running or paused, of the data that `resource` uses.
+fn describe_resync(assessment: &Assessment, resource: &str) -> Option<String> {
+    for data in assessment.replicated.iter().filter(|data| data.users.contains(resource)) {
+        if let Some(copy) = data.copies.iter().find(|copy| copy.resync.is_some()) {
+            return Some(data.describe(copy));
+        }
+    }
+    None
+}
+
+fn is_any_resync_running(assessment: &Assessment) -> bool {
+    let mut copies = assessment.replicated.iter().flat_map(|data| &data.copies);
+    copies.any(|copy| copy.resync.is_some() && !copy.is_paused())
+}
+
+/// The first problem of these services that is a warning or worse. A failed operation is preferred, because it
+/// explains more than its consequences do.
+pub fn problem<'a>(assessment: &'a Assessment, services: &[&Service]) -> Option<&'a Problem> {
+    let is_ours = |id: &str| services.iter().any(|service| service.has_part(id));
+    assessment
+        .problems
         .iter()
-        .filter(|it| it.severity > Severity::Notice)
-        .filter(is_ours)
-        .min_by_key(|it| it.code != Code::OperationFailed)
+        .filter(|problem| problem.severity > Severity::Notice)
+        .filter(|problem| problem.subject.as_deref().is_some_and(is_ours))
+        .min_by_key(|problem| problem.code != Code::OperationFailed)
 }
 
 /// The services of a stack.
@@ -126,7 +153,7 @@ pub fn untested<'a>(assessment: &'a Assessment, resources: &[String]) -> Option<
 /// served even then.
 ///
 /// # Errors
-/// They are not, and nothing is about to change that; a node could not be checked; or the test has failed.
+/// The services are not up and protected in time, a node could not be checked, or the test has failed.
 pub fn for_protection(
     dialog: &mut dyn Dialog,
     resources: &[String],
@@ -137,24 +164,34 @@ pub fn for_protection(
     let missing = |assessment: &Assessment| lack_of_protection(assessment, resources);
 
     until(dialog, main, missing)?;
-    // What the other nodes lack shows only beside one that runs the service.
+    // What the other nodes lack shows only in comparison with a node that runs the service.
     let unchecked = renew_readiness(dialog)?;
     until(dialog, main, missing)?;
 
     test(dialog)?;
     until(dialog, main, missing)?;
 
-    let it = assess(dialog)?;
-    let mut services = services(&it, resources);
-    services.sort_by_key(|it| &it.name);
-    if let Some(problem) = problem(&it, &services) {
+    report_protection(dialog, resources, &unchecked, doubt)
+}
+
+/// Prints the final report. `unchecked` has the reasons why nodes have not repeated their readiness checks.
+fn report_protection(
+    dialog: &mut dyn Dialog,
+    resources: &[String],
+    unchecked: &[String],
+    doubt: Option<&str>,
+) -> Outcome {
+    let assessment = assess(dialog)?;
+    let mut services = services(&assessment, resources);
+    services.sort_by_key(|service| &service.name);
+    if let Some(problem) = problem(&assessment, &services) {
         dialog.say(&Message::warning(&problem.text).help(&problem.help));
     }
 
     let names = Vec::from_iter(services.iter().map(|service| &*service.name)).join(", ");
     let test_command =
-        untested(&it, resources).and_then(|service| service.evidence.test_command.as_ref());
-    let report = match (conclusion(&names, &unchecked, doubt)?, test_command) {
+        untested(&assessment, resources).and_then(|service| service.evidence.test_command.as_ref());
+    let report = match (conclusion(&names, unchecked, doubt)?, test_command) {
         (Some(warning), _) => warning,
         (None, Some(command)) => Message::info(format!("up, failover untested: {names}"))
             .help(format!("'{command}' tests it, and interrupts the service")),
@@ -183,7 +220,7 @@ fn conclusion(
     }))
 }
 
-/// Has all nodes repeat their readiness checks. Returns why some have not, if so.
+/// Has all nodes repeat their readiness checks. Returns the reasons why some have not.
 fn renew_readiness(dialog: &mut dyn Dialog) -> Result<Vec<String>, Failure> {
     let assessment = assess(dialog)?;
 

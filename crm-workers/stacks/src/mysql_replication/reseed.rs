@@ -1,4 +1,7 @@
-//! `repair reseed`: replaces the data of a MariaDB or MySQL replica. The agent does the work; this asks, and follows it.
+//! `repair reseed`: replaces the data of a MariaDB or MySQL replica with a copy from the primary.
+//!
+//! The agent makes the copy. This command asks for confirmation, writes a request to a transient attribute of the
+//! replica's node, and follows the [`State`] that the agent writes to the same attribute.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +21,7 @@ use crate::wait;
 
 const POLL: Duration = Duration::from_millis(500);
 /// How long the replica's monitor may take to find the request, and later to report that the server replicates.
-const REACTION: Duration = Duration::from_secs(120);
+const MONITOR_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The instance that is reseeded.
 struct Replica {
@@ -27,62 +30,57 @@ struct Replica {
     node: String,
 }
 
-/// Replaces the data of `resource` on `node` after a question, and waits until that instance can be promoted.
+/// Replaces the data of `resource` on `node` after a confirmation, and waits until that instance can be promoted.
 pub fn reseed(dialog: &mut dyn Dialog, resource: &str, node: &str) -> Outcome {
     if !dialog.access().is_live() {
         return Err(AccessError::NeedsCluster("a reseed").into());
     }
-    let (cib, view) = look(dialog)?;
+    let cib = dialog.access().cib()?;
+    let view = overview::take(dialog.access(), &cib)?;
     let replica = Replica::find(&cib, &view, resource, node)?;
-    if replica.state(dialog)?.is_none_or(|state| state.activity().is_none()) {
+
+    // A reseed that is under way is only followed.
+    let is_under_way = replica.state(dialog)?.is_some_and(|state| state.activity().is_some());
+    if !is_under_way {
         replica.request(dialog, &cib, &view)?;
     }
-    let kept = replica.follow_copy(dialog)?;
+
+    let old_files = replica.follow_copy(dialog)?;
     let Replica { primitive, node, .. } = &replica;
     dialog.note(format!(
-        "the old files are in {kept} on {node}; delete them when you no longer need them"
+        "the old files are in {old_files} on {node}; delete them when you no longer need them"
     ));
+
     replica.follow_replication(dialog)?;
     dialog.note(format!("{primitive} on {node} replicates, and can be promoted"));
     Ok(())
 }
 
+/// Sleeps until the next poll. Fails if the user has interrupted the command.
 fn pause() -> Outcome {
     std::thread::sleep(POLL);
-    match crm_client::sys::interrupted() {
-        true => {
-            Err("interrupted; the reseed continues, and 'crm status' shows its progress".into())
-        }
-        false => Ok(()),
+    if crm_client::sys::interrupted() {
+        return Err("interrupted; the reseed continues, and 'crm status' shows its progress".into());
     }
+    Ok(())
 }
 
-fn look(dialog: &mut dyn Dialog) -> Result<(Element, Overview), Failure> {
-    let cib = dialog.access().cib()?;
-    let view = overview::take(dialog.access(), &cib)?;
-    Ok((cib, view))
-}
-
+/// The value of a node's transient attribute. An empty value counts as none.
 fn attribute(dialog: &mut dyn Dialog, name: &str, node: &str) -> Result<Option<String>, Failure> {
-    let found = dialog.access().transient(name)?.into_iter().find(|it| it.node == node);
-    Ok(found.map(|it| it.value).filter(|value| !value.is_empty()))
+    let entry = dialog.access().transient(name)?.into_iter().find(|entry| entry.node == node);
+    Ok(entry.map(|entry| entry.value).filter(|value| !value.is_empty()))
 }
 
 impl Replica {
-    /// `id` is the primitive or its clone.
+    /// Finds the instance on `node`, which must be available. `id` names the primitive or its clone.
     fn find(cib: &Element, view: &Overview, id: &str, node: &str) -> Result<Self, String> {
-        let configured = cib.at(&["configuration", "resources"]);
-        let found = view.resources.iter().filter(|row| row.promotable).find_map(|row| {
-            let is_wanted = |it: &&Element| {
-                it.attr("type") == Some("mysql") && (row.name == id || it.id() == Some(id))
-            };
-            let primitive = configured?.find_id(&row.name)?.descendants().find(is_wanted)?.id()?;
-            Some(Self { primitive: primitive.into(), clone: row.name.clone(), node: node.into() })
-        });
-        let found =
-            found.ok_or_else(|| format!("{id} is not a promotable clone of ocf:crm:mysql"))?;
+        let mut clones = view.resources.iter().filter(|row| row.promotable);
+        let replica = clones
+            .find_map(|clone| Self::in_clone(cib, &clone.name, id, node))
+            .ok_or_else(|| format!("{id} is not a promotable clone of ocf:crm:mysql"))?;
+
         match view.nodes.iter().find(|row| row.name == node) {
-            Some(row) if row.available => Ok(found),
+            Some(row) if row.available => Ok(replica),
             Some(row) => Err(format!(
                 "{node} must be online and able to run {id}, but its state is: {}",
                 row.state
@@ -91,16 +89,29 @@ impl Replica {
         }
     }
 
-    fn instance(&self, view: &Overview, node: &str) -> Option<InstanceState> {
-        let row = view.resources.iter().find(|row| row.name == self.clone)?;
-        row.instances.iter().find(|it| it.node == node).map(|it| it.state)
+    /// The instance on `node` of the `mysql` primitive in `clone`, if `id` names that primitive or the clone.
+    fn in_clone(cib: &Element, clone: &str, id: &str, node: &str) -> Option<Self> {
+        let clone_element = cib.at(&["configuration", "resources"])?.find_id(clone)?;
+        let primitive = clone_element.descendants().find(|element| {
+            element.attr("type") == Some("mysql") && (clone == id || element.id() == Some(id))
+        })?;
+
+        Some(Self { primitive: primitive.id()?.into(), clone: clone.into(), node: node.into() })
     }
 
+    /// The state of the clone's instance on `node`, if it has one there.
+    fn instance_state(&self, view: &Overview, node: &str) -> Option<InstanceState> {
+        let row = view.resources.iter().find(|row| row.name == self.clone)?;
+        row.instances.iter().find(|instance| instance.node == node).map(|instance| instance.state)
+    }
+
+    /// The state of the reseed, from the node's attribute.
     fn state(&self, dialog: &mut dyn Dialog) -> Result<Option<State>, Failure> {
         let text = attribute(dialog, &State::attribute(&self.primitive), &self.node)?;
         Ok(text.as_deref().and_then(State::read))
     }
 
+    /// Writes the node's attribute. `None` deletes it.
     fn set_state(&self, dialog: &mut dyn Dialog, state: Option<State>) -> Outcome {
         Ok(dialog.access().update_attribute(&AttributeUpdate {
             node: self.node.clone(),
@@ -111,25 +122,32 @@ impl Replica {
         })?)
     }
 
-    /// The agent repeats the checks, because the answer may take long.
+    /// Checks that a reseed is possible, asks for confirmation, and requests it. The agent repeats the checks,
+    /// because the user may take long to answer.
     fn request(&self, dialog: &mut dyn Dialog, cib: &Element, view: &Overview) -> Outcome {
         let Self { primitive, node, .. } = self;
-        let name = format!("{primitive}-primary");
-        let record = Properties::in_force(cib).text(&name);
-        let is_promoted = |node: &str| self.instance(view, node) == Some(InstanceState::Promoted);
-        if record.is_none() && view.nodes.iter().any(|row| is_promoted(&row.name)) {
-            return Err(format!("{primitive} is not reseeded: the property {name} is missing, which ocf:crm:mysql sets at a promotion").into());
+        let property = format!("{primitive}-primary");
+        let recorded_primary = Properties::in_force(cib).text(&property);
+        let is_promoted =
+            |node: &str| self.instance_state(view, node) == Some(InstanceState::Promoted);
+        if recorded_primary.is_none() && view.nodes.iter().any(|row| is_promoted(&row.name)) {
+            let text = format!(
+                "{primitive} is not reseeded: the property {property} is missing, which ocf:crm:mysql sets at a promotion"
+            );
+            return Err(text.into());
         }
-        let primary = reseed::source(node, record, is_promoted)
+
+        let primary = reseed::source(node, recorded_primary, is_promoted)
             .map_err(|reason| format!("{primitive} is not reseeded: {reason}"))?;
-        let is_running = self.instance(view, node) == Some(InstanceState::Unpromoted);
+        let is_running = self.instance_state(view, node) == Some(InstanceState::Unpromoted);
 
         self.warn_of_loss(dialog, &primary)?;
-        if !dialog
-            .ask(&format!("Replace the data of {primitive} on {node} with a copy from {primary}"))
-        {
+        let question =
+            format!("Replace the data of {primitive} on {node} with a copy from {primary}");
+        if !dialog.ask(&question) {
             return Err("reseed: not done without a confirmation (-F or -y)".into());
         }
+
         self.set_state(dialog, Some(State::Requested(primary)))?;
         if !is_running {
             // A failed start keeps the instance off the node. The next start finds the request.
@@ -144,20 +162,22 @@ impl Replica {
         Ok(())
     }
 
-    /// The resource, and this instance of it.
+    /// The replication state of the resource, and of this instance.
     fn assess(
         &self,
         dialog: &mut dyn Dialog,
     ) -> Result<Option<(Replicated, replicas::Replica)>, Failure> {
-        let all = wait::assess(dialog)?.replicated;
+        let replicated = wait::assess(dialog)?.replicated;
+        let Some(data) = replicated.into_iter().find(|data| data.id == self.primitive) else {
+            return Ok(None);
+        };
 
-        Ok(all.into_iter().find(|data| data.id == self.primitive).and_then(|data| {
-            let copy = data.copies.iter().find(|copy| copy.node == self.node)?.clone();
-            Some((data, copy))
-        }))
+        let copy = data.copies.iter().find(|copy| copy.node == self.node).cloned();
+        Ok(copy.map(|copy| (data, copy)))
     }
 
-    /// Nothing proves that no row is lost: the replica may be written to after its last monitor, or without its binary log.
+    /// Warns that changes which only the replica has will be lost. There is a warning even without known errant
+    /// transactions: the replica may be written to after its last monitor, or without its binary log.
     fn warn_of_loss(&self, dialog: &mut dyn Dialog, primary: &str) -> Outcome {
         let node = &self.node;
         let mut errant = self.assess(dialog)?.map_or(Vec::new(), |(_, copy)| copy.conditions);
@@ -179,41 +199,49 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns the directory with the old files.
+    /// Shows the progress until the agent has copied the data. Returns the directory with the old files.
     fn follow_copy(&self, dialog: &mut dyn Dialog) -> Result<String, Failure> {
         let Self { primitive, node, .. } = self;
         let progress = dialog.progress(format!("waiting for the monitor on {node}"));
-        let (begin, mut printed) = (Instant::now(), None);
+        let started = Instant::now();
+        let mut last_printed = None;
+
         loop {
             let state = match self.state(dialog)? {
-                Some(State::Done(kept)) => return Ok(kept),
+                Some(State::Done(old_files)) => return Ok(old_files),
                 Some(State::Failed(reason)) => {
-                    let error = Message::error(format!(
-                        "the reseed of {primitive} on {node} has failed: {reason}"
-                    ));
-                    return Err(error
-                        .help("/var/log/crm/mysql.log on both nodes has the details")
-                        .into());
+                    let text = format!("the reseed of {primitive} on {node} has failed: {reason}");
+                    let help = "/var/log/crm/mysql.log on both nodes has the details";
+                    return Err(Message::error(text).help(help).into());
                 }
-                Some(State::Requested(_)) if begin.elapsed() >= REACTION => {
+                Some(State::Requested(_)) if started.elapsed() >= MONITOR_TIMEOUT => {
                     self.set_state(dialog, None)?;
-                    let error = Message::error(format!(
-                        "{node} has not begun the reseed, so the request is withdrawn"
-                    ));
-                    return Err(error.help(format!("it needs this release, and must run and monitor {primitive}; see 'crm why {primitive}'")).into());
+                    let text =
+                        format!("{node} has not begun the reseed, so the request is withdrawn");
+                    let help = format!(
+                        "it needs this release, and must run and monitor {primitive}; see 'crm why {primitive}'"
+                    );
+                    return Err(Message::error(text).help(help).into());
                 }
-                state => state.ok_or_else(|| {
-                    format!("{node} has left the cluster; repeat the command when it is back")
-                })?,
+                Some(state) => state,
+                None => {
+                    let text =
+                        format!("{node} has left the cluster; repeat the command when it is back");
+                    return Err(text.into());
+                }
             };
+
             if let Some(activity) = state.activity() {
-                let percent = state.progress().map(|it| format!(" ({it}%)")).unwrap_or_default();
-                let (text, step) = (
-                    format!("{node}: {activity}{percent}"),
-                    (activity, state.progress().map(|it| it / 10)),
-                );
+                let text = match state.progress() {
+                    Some(percent) => format!("{node}: {activity} ({percent}%)"),
+                    None => format!("{node}: {activity}"),
+                };
                 progress.say(&text);
-                if !progress.is_shown() && printed.replace(step) != Some(step) {
+
+                // Without a progress line, print a note for each activity and for each 10%.
+                let step = (activity, state.progress().map(|percent| percent / 10));
+                if !progress.is_shown() && last_printed != Some(step) {
+                    last_printed = Some(step);
                     dialog.note(text);
                 }
             }
@@ -221,16 +249,17 @@ impl Replica {
         }
     }
 
-    /// Waits while the replica catches up.
+    /// Waits until the replica can be promoted. The wait does not time out while it is catching up.
     fn follow_replication(&self, dialog: &mut dyn Dialog) -> Outcome {
         let node = &self.node;
         let _progress = dialog.progress(format!("{node}: catching up with the primary"));
-        let mut busy = Instant::now();
-        while busy.elapsed() < REACTION {
+
+        let mut last_progress = Instant::now();
+        while last_progress.elapsed() < MONITOR_TIMEOUT {
             if let Some((data, copy)) = self.assess(dialog)? {
                 match data.obstacle(&copy, false) {
                     None | Some(Hindrance::Filtered(_)) => return Ok(()),
-                    Some(Hindrance::CatchingUp(_)) => busy = Instant::now(),
+                    Some(Hindrance::CatchingUp(_)) => last_progress = Instant::now(),
                     Some(_) => {}
                 }
             }

@@ -1,4 +1,6 @@
-//! Plans a virtual address with LVS directors.
+//! Plans the stack VIP + ipvs: a virtual address (VIP) whose connections a *director* distributes to *real servers*.
+//!
+//! The parameter `forward` selects direct routing (`gate`), a tunnel (`ipip`), or NAT (`masq`).
 
 mod nat;
 
@@ -19,90 +21,90 @@ use crate::plan::Plan;
 use crate::request::{Request, require_available};
 use crate::{address, wait};
 
-/// It only loads the kernel's table at boot. The others are daemons that keep changing it.
+/// This unit only loads the kernel's IPVS table at boot. The other [`UNITS`] are daemons that keep changing the table.
 const TABLE_UNIT: &str = "ipvsadm.service";
+/// The systemd units that would compete with the cluster for the IPVS table.
 const UNITS: [&str; 3] = ["keepalived.service", "ldirectord.service", TABLE_UNIT];
 
+/// Examines the directors, and returns the plan for them and the stack's configuration.
 pub fn plan(dialog: &mut dyn Dialog, mut request: Request) -> Result<(Plan, Expanded), Failure> {
-    let nodes = request.nodes("directors")?;
-    let service =
-        SocketAddr::new(request.parsed("ip")?, request.parsed::<NonZeroU16>("port")?.get());
-    require_available(&wait::assess(dialog)?, &nodes)?;
-    let facts: Vec<HostFacts> = dispatch::on_all(
-        dialog,
-        &nodes,
-        Task::Host(HostTask::Inspect(UNITS.map(Into::into).into())),
-    )?;
-    let hosts = Vec::from_iter(nodes.iter().map(String::as_str).zip(&facts));
+    let directors = request.nodes("directors")?;
+    let ip: IpAddr = request.parsed("ip")?;
+    let port: NonZeroU16 = request.parsed("port")?;
+    let service = SocketAddr::new(ip, port.get());
+    require_available(&wait::assess(dialog)?, &directors)?;
+
+    let inspection = Task::Host(HostTask::Inspect(UNITS.map(Into::into).into()));
+    let facts: Vec<HostFacts> = dispatch::on_all(dialog, &directors, inspection)?;
+    let hosts = Vec::from_iter(directors.iter().map(String::as_str).zip(&facts));
 
     let mut warnings = Vec::new();
     let plan = decide(&mut request, &hosts, service, &mut warnings)?;
     address::require_unused(dialog, &request, hosts[0], service.port())?;
-    nat::require_unused_gateway(dialog, &request, hosts[0].0, service.port())?;
-    warnings.into_iter().for_each(|warning| dialog.warn(warning));
+    nat::require_unused_gateway(dialog, &request, &directors[0], service.port())?;
+    for warning in warnings {
+        dialog.warn(warning);
+    }
 
-    let mut made = request.expand()?;
+    let expanded = configuration(&request, service, &directors)?;
+    Ok((plan, expanded))
+}
+
+/// Expands the wizard, and confines the resources to the directors.
+fn configuration(
+    request: &Request,
+    service: SocketAddr,
+    directors: &[String],
+) -> Result<Expanded, Failure> {
+    let mut expanded = request.expand()?;
+
     // An IPv6 address needs brackets before its port.
-    let plain = format!("virtual={}:{}", request.text("ip"), request.text("port"));
-    made.configuration = made.configuration.replace(&plain, &format!("virtual=\"{service}\""));
+    let unbracketed = format!("virtual={}:{}", request.text("ip"), request.text("port"));
+    expanded.configuration =
+        expanded.configuration.replace(&unbracketed, &format!("virtual=\"{service}\""));
 
     let mut parts = vec!["carriers", "directors", "ip"];
     if request.get("gateway").is_some() {
         parts.extend(["gateway", "gateway-carriers"]);
     }
     for part in parts {
-        made.configuration +=
-            &request.confinement(&format!("{}-{part}", request.text("id")), &nodes);
+        let resource = format!("{}-{part}", request.text("id"));
+        expanded.configuration += &request.confinement(&resource, directors);
     }
-    Ok((plan, made))
+    Ok(expanded)
 }
 
+/// Checks the directors' facts, and derives the plan. Also fills in the interfaces that `request` leaves open.
 fn decide(
     request: &mut Request,
     hosts: &[(&str, &HostFacts)],
     service: SocketAddr,
     warnings: &mut Vec<String>,
 ) -> Result<Plan, String> {
-    let (mut plan, mut interfaces) = (Plan::default(), BTreeSet::new());
-    let (servers, forward) = (real_servers(request)?, request.text("forward").to_owned());
+    let servers = real_servers(request)?;
+    let forward = request.text("forward").to_owned();
+    let is_nat = forward == "masq";
     if service.is_ipv6() && forward != "gate" {
         return Err("for IPv6 the wizard sets up only direct routing (forward=gate)".into());
     }
+
+    let mut plan = Plan::default();
+    let mut interfaces = BTreeSet::new();
     for (node, host) in hosts {
         interfaces.insert(address::interface(request, node, host)?.to_owned());
-        if !host.has_ipvs {
-            return Err(format!(
-                "the kernel of {node} has no module ip_vs; install the kernel's extra modules"
-            ));
-        }
-        if let Some(unit) = host.active_units.iter().find(|unit| *unit != TABLE_UNIT) {
-            return Err(format!(
-                "{unit} runs on {node}; stop it, or take over its configuration with 'crm import'"
-            ));
-        }
-        if let Some(far) = servers
-            .iter()
-            .find(|ip| forward == "gate" && !host.addresses.iter().any(|it| it.is_near(**ip)))
-        {
-            return Err(format!(
-                "{far} is in no network of {node}, as direct routing requires; correct it, or use forward=ipip"
-            ));
-        }
-        if let Some(sync) = request
-            .get("sync")
-            .filter(|name| !host.addresses.iter().any(|it| it.interface == *name))
-        {
-            return Err(format!("{node} has no interface {sync} with an address"));
-        }
+        check_director(request, node, host, &servers)?;
         if !host.enabled_units.is_empty() {
             plan.add(node, Task::Host(HostTask::DisableUnits(host.enabled_units.clone())));
         }
     }
-    hosts
-        .iter()
-        .filter(|_| forward == "masq")
-        .for_each(|(node, _)| plan.add(node, Task::Host(HostTask::EnableForwarding)));
-    let [nic] = &Vec::from_iter(interfaces)[..] else {
+    if is_nat {
+        for (node, _) in hosts {
+            plan.add(node, Task::Host(HostTask::EnableForwarding));
+        }
+    }
+
+    let interfaces = Vec::from_iter(interfaces);
+    let [nic] = interfaces.as_slice() else {
         return Err(format!(
             "the interfaces for {} have different names on the directors; give them one name",
             service.ip()
@@ -113,6 +115,7 @@ fn decide(
     if let Some(interface) = nat::gateway_interface(request, hosts, &servers)? {
         request.fill("gateway_nic", interface);
     }
+
     for name in unused_parameters(request, service)? {
         warnings.push(format!(
             "the health check ignores '{name}'; choose another one with 'service' and 'checktype'"
@@ -125,15 +128,53 @@ fn decide(
         request.text("real")
     ));
 
-    let commands = if forward == "masq" {
+    let commands = if is_nat {
         nat::routes(request, hosts, &servers, &mut plan.doubt)?
     } else {
-        preparation(service.ip(), &forward)
+        direct_reply_commands(service.ip(), &forward)
     };
-    warnings.extend(plan.doubt.clone());
+    if let Some(doubt) = &plan.doubt {
+        warnings.push(doubt.clone());
+    }
     plan.remarks.push("Each real server needs the following, also after a reboot:".into());
     plan.remarks.extend(commands.into_iter().map(|line| format!("    {line}")));
     Ok(plan)
+}
+
+/// Checks that `node` can be a director for these real servers.
+fn check_director(
+    request: &Request,
+    node: &str,
+    host: &HostFacts,
+    servers: &[IpAddr],
+) -> Result<(), String> {
+    if !host.has_ipvs {
+        return Err(format!(
+            "the kernel of {node} has no module ip_vs; install the kernel's extra modules"
+        ));
+    }
+    if let Some(unit) = host.active_units.iter().find(|unit| *unit != TABLE_UNIT) {
+        return Err(format!(
+            "{unit} runs on {node}; stop it, or take over its configuration with 'crm import'"
+        ));
+    }
+
+    if request.text("forward") == "gate" {
+        for server in servers {
+            if !host.addresses.iter().any(|address| address.is_near(*server)) {
+                return Err(format!(
+                    "{server} is in no network of {node}, as direct routing requires; correct it, or use forward=ipip"
+                ));
+            }
+        }
+    }
+
+    if let Some(sync) = request.get("sync")
+        && !host.addresses.iter().any(|address| address.interface == sync)
+    {
+        return Err(format!("{node} has no interface {sync} with an address"));
+    }
+    Ok(())
 }
 
 /// Reads the parameters of the health check as the director will, and returns those that it would ignore.
@@ -150,29 +191,48 @@ fn unused_parameters(request: &Request, service: SocketAddr) -> Result<Vec<Strin
     Ok(config.unused_parameters)
 }
 
+/// The addresses in the parameter `real`.
 fn real_servers(request: &Request) -> Result<Vec<IpAddr>, String> {
-    let read = |word: &str| {
-        let (address, weight) = word.split_once('*').unwrap_or((word, "1"));
-        let ip = address.parse().or_else(|_| address.parse().map(|it: SocketAddr| it.ip())).ok();
-        ip.filter(|_| weight.parse::<u16>().is_ok()).ok_or_else(|| {
-            format!("real: expected ADDRESS[:PORT][*WEIGHT], separated by blanks, not '{word}'")
-        })
-    };
-    request.text("real").split_whitespace().map(read).collect()
+    let mut servers = Vec::new();
+    for word in request.text("real").split_whitespace() {
+        let Some(ip) = parse_real_server(word) else {
+            return Err(format!(
+                "real: expected ADDRESS[:PORT][*WEIGHT], separated by blanks, not '{word}'"
+            ));
+        };
+        servers.push(ip);
+    }
+    Ok(servers)
 }
 
-/// The commands for a real server that replies to the clients directly.
-fn preparation(ip: IpAddr, forward: &str) -> Vec<String> {
-    let silence =
+/// The address in `ADDRESS[:PORT][*WEIGHT]`. `None` if any part is invalid.
+fn parse_real_server(word: &str) -> Option<IpAddr> {
+    let (address, weight) = word.split_once('*').unwrap_or((word, "1"));
+    if weight.parse::<u16>().is_err() {
+        return None;
+    }
+
+    match address.parse::<IpAddr>() {
+        Ok(ip) => Some(ip),
+        Err(_) => address.parse::<SocketAddr>().ok().map(|socket| socket.ip()),
+    }
+}
+
+/// The commands for a real server that replies to the clients directly, without NAT.
+fn direct_reply_commands(ip: IpAddr, forward: &str) -> Vec<String> {
+    if ip.is_ipv6() {
+        return vec![format!("ip addr add {ip}/128 dev lo")];
+    }
+
+    let suppress_arp =
         "sysctl -w net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2".into();
     match forward {
-        _ if ip.is_ipv6() => vec![format!("ip addr add {ip}/128 dev lo")],
         "ipip" => vec![
-            silence,
+            suppress_arp,
             format!("modprobe ipip; ip link set tunl0 up; ip addr add {ip}/32 dev tunl0"),
             "sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.tunl0.rp_filter=0".into(),
         ],
-        _ => vec![silence, format!("ip addr add {ip}/32 dev lo")],
+        _ => vec![suppress_arp, format!("ip addr add {ip}/32 dev lo")],
     }
 }
 

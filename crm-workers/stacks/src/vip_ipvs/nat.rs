@@ -1,5 +1,7 @@
-//! With NAT, the real servers' replies must pass the active director. Their router is the VIP, or a gateway address
-//! in their own network that moves with it.
+//! Checks the gateway of a stack with NAT, and derives the real servers' routes.
+//!
+//! With NAT, the real servers' replies must pass the active director. Their router is the VIP, or a *gateway* address
+//! in their own network that moves with the VIP.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,7 +15,10 @@ use crate::dispatch;
 use crate::request::Request;
 
 fn gateway(request: &Request) -> Result<Option<IpAddr>, String> {
-    request.get("gateway").map(|_| request.parsed("gateway")).transpose()
+    if request.get("gateway").is_none() {
+        return Ok(None);
+    }
+    request.parsed("gateway").map(Some)
 }
 
 /// Checks the gateway, if there is one, and returns its interface.
@@ -22,9 +27,12 @@ pub fn gateway_interface(
     hosts: &[(&str, &HostFacts)],
     servers: &[IpAddr],
 ) -> Result<Option<String>, String> {
-    let named = request.get("gateway_nic");
+    let requested_nic = request.get("gateway_nic");
     let Some(gateway) = gateway(request)? else {
-        return named.map_or(Ok(None), |_| Err("gateway_nic needs gateway=ADDRESS".into()));
+        if requested_nic.is_some() {
+            return Err("gateway_nic needs gateway=ADDRESS".into());
+        }
+        return Ok(None);
     };
     if request.text("forward") != "masq" {
         return Err(
@@ -43,13 +51,15 @@ pub fn gateway_interface(
     let mut interfaces = BTreeSet::new();
     for (node, host) in hosts {
         let mut near = host.addresses.iter().filter(|own| own.is_near(gateway));
-        let Some(own) = near.find(|own| named.is_none_or(|name| name == own.interface)) else {
+        let Some(own) = near.find(|own| requested_nic.is_none_or(|name| name == own.interface))
+        else {
             return Err(format!(
                 "{node} has no matching interface in the network of {gateway}; correct the gateway, or give the node an address there"
             ));
         };
         interfaces.insert(own.interface.clone());
     }
+
     if interfaces.len() > 1 {
         return Err(format!(
             "the interfaces for {gateway} have different names on the directors; give them one name"
@@ -68,12 +78,16 @@ pub fn require_unused_gateway(
     let Some(gateway) = gateway(request)? else { return Ok(()) };
     let task = Task::Host(HostTask::IsAnswered((gateway, port).into()));
     if !dialog.is_forced() && dispatch::on(dialog, node, task)? {
-        return Err(format!("another host answers at {gateway}; the gateway needs a free address (-F continues anyway)").into());
+        let text = format!(
+            "another host answers at {gateway}; the gateway needs a free address (-F continues anyway)"
+        );
+        return Err(text.into());
     }
     Ok(())
 }
 
-/// The commands for the real servers. One that is not in the network of its router is a `doubt` instead.
+/// The commands that set the real servers' route. A server outside its router's network cannot use that route; it
+/// gets a comment instead, and `doubt` is set to the explanation.
 pub fn routes(
     request: &Request,
     hosts: &[(&str, &HostFacts)],
@@ -81,11 +95,11 @@ pub fn routes(
     doubt: &mut Option<String>,
 ) -> Result<Vec<String>, String> {
     let router = gateway(request)?.unwrap_or(request.parsed("ip")?);
-    let is_far = |server: &&IpAddr| {
-        let mut networks = hosts.iter().flat_map(|(_, host)| &host.addresses);
-        !networks.any(|network| network.is_near(router) && network.is_near(**server))
-    };
-    let far: Vec<String> = servers.iter().filter(is_far).map(ToString::to_string).collect();
+    let far: Vec<String> = servers
+        .iter()
+        .filter(|server| !share_network(hosts, router, **server))
+        .map(ToString::to_string)
+        .collect();
 
     let mut commands = Vec::new();
     if far.len() < servers.len() {
@@ -102,4 +116,10 @@ pub fn routes(
         ));
     }
     Ok(commands)
+}
+
+/// Whether one of the directors' networks contains both addresses.
+fn share_network(hosts: &[(&str, &HostFacts)], router: IpAddr, server: IpAddr) -> bool {
+    let mut networks = hosts.iter().flat_map(|(_, host)| &host.addresses);
+    networks.any(|network| network.is_near(router) && network.is_near(server))
 }

@@ -59,7 +59,7 @@ pub fn require_unused(
     }
 
     let probe = Task::Host(HostTask::IsAnswered((ip, port).into()));
-    let is_answered: bool = dispatch::on(dialog, node, probe)?;
+    let is_answered: bool = dispatch::run_on(dialog, node, probe)?;
     if is_answered {
         let text = format!(
             "another host answers at {ip}; 'ip neighbor show {ip}' on {node} shows which (-F continues anyway)"

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 ///
 /// # Errors
 /// The task has failed. The message has a line for each node on which it has.
-pub fn on_all<T: DeserializeOwned>(
+pub fn run_on_all<T: DeserializeOwned>(
     dialog: &mut dyn Dialog,
     nodes: &[String],
     task: Task,
@@ -55,12 +55,12 @@ pub fn on_all<T: DeserializeOwned>(
 ///
 /// # Errors
 /// The task has failed, or the node has not answered.
-pub fn on<T: DeserializeOwned>(
+pub fn run_on<T: DeserializeOwned>(
     dialog: &mut dyn Dialog,
     node: &str,
     task: Task,
 ) -> Result<T, Failure> {
-    on_all(dialog, &[node.into()], task)?
+    run_on_all(dialog, &[node.into()], task)?
         .pop()
         .ok_or_else(|| format!("{node} has not answered").into())
 }

@@ -129,7 +129,7 @@ impl Plan {
     /// A step has failed. The later ones are not run.
     pub fn run(self, dialog: &mut dyn Dialog) -> Outcome {
         for step in self.steps {
-            if let Err(failure) = dispatch::on_all::<()>(dialog, &step.nodes, step.task) {
+            if let Err(failure) = dispatch::run_on_all::<()>(dialog, &step.nodes, step.task) {
                 let advice = "remove the cause, and repeat the command to continue";
                 return Err(crm_client::failure::advise(failure, advice));
             }

@@ -109,7 +109,7 @@ impl Request {
     }
 
     /// Sets a parameter, unless it has a value or a default.
-    pub fn fill(&mut self, name: &str, value: impl Into<String>) {
+    pub fn set_if_absent(&mut self, name: &str, value: impl Into<String>) {
         if self.get(name).is_none() {
             self.values.insert(name.into(), value.into());
         }

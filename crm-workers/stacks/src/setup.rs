@@ -162,7 +162,7 @@ pub fn warn_of_missing_drbd(
     for member in state.members.into_iter().filter(|member| member.online) {
         let node = member.name;
         let inspection = Task::Drbd(name.clone(), DrbdTask::Inspect);
-        let warning = match dispatch::on::<DrbdFacts>(dialog, &node, inspection) {
+        let warning = match dispatch::run_on::<DrbdFacts>(dialog, &node, inspection) {
             Ok(facts) if facts.definitions.iter().any(|resource| resource.name == *name) => {
                 continue;
             }

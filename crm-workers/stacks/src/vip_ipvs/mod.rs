@@ -35,7 +35,7 @@ pub fn plan(dialog: &mut dyn Dialog, mut request: Request) -> Result<(Plan, Expa
     require_available(&wait::assess(dialog)?, &directors)?;
 
     let inspection = Task::Host(HostTask::Inspect(UNITS.map(Into::into).into()));
-    let facts: Vec<HostFacts> = dispatch::on_all(dialog, &directors, inspection)?;
+    let facts: Vec<HostFacts> = dispatch::run_on_all(dialog, &directors, inspection)?;
     let hosts = Vec::from_iter(directors.iter().map(String::as_str).zip(&facts));
 
     let mut warnings = Vec::new();
@@ -110,10 +110,10 @@ fn decide(
             service.ip()
         ));
     };
-    request.fill("nic", nic);
-    request.fill("sync", nic);
+    request.set_if_absent("nic", nic);
+    request.set_if_absent("sync", nic);
     if let Some(interface) = nat::gateway_interface(request, hosts, &servers)? {
-        request.fill("gateway_nic", interface);
+        request.set_if_absent("gateway_nic", interface);
     }
 
     for name in unused_parameters(request, service)? {

@@ -77,7 +77,7 @@ pub fn require_unused_gateway(
 ) -> Outcome {
     let Some(gateway) = gateway(request)? else { return Ok(()) };
     let task = Task::Host(HostTask::IsAnswered((gateway, port).into()));
-    if !dialog.is_forced() && dispatch::on(dialog, node, task)? {
+    if !dialog.is_forced() && dispatch::run_on(dialog, node, task)? {
         let text = format!(
             "another host answers at {gateway}; the gateway needs a free address (-F continues anyway)"
         );

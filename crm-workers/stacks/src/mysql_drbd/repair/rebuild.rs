@@ -123,11 +123,11 @@ fn plan(
     let node = target.node.as_str();
 
     let has_database = is_used_by_database(dialog, data)?;
-    let host: HostFacts = dispatch::on(dialog, node, Plan::inspection(has_database))?;
+    let host: HostFacts = dispatch::run_on(dialog, node, Plan::inspection(has_database))?;
     let target_drbd: DrbdFacts =
-        dispatch::on(dialog, node, subject::task(data, DrbdTask::Inspect))?;
+        dispatch::run_on(dialog, node, subject::task(data, DrbdTask::Inspect))?;
     let source_drbd: DrbdFacts =
-        dispatch::on(dialog, &source.node, subject::task(data, DrbdTask::Inspect))?;
+        dispatch::run_on(dialog, &source.node, subject::task(data, DrbdTask::Inspect))?;
 
     // The source's configuration is the reference for the target's.
     let (Some(definition), Some(text)) = (find_definition(&source_drbd, name), &source_drbd.text)
@@ -211,7 +211,7 @@ impl Rebuild<'_> {
 
         for (path, volume) in self.section.new.disks.iter().zip(source_volumes) {
             let inspection = Task::Host(HostTask::InspectDisk(path.clone()));
-            let mut disk: DiskFacts = dispatch::on(dialog, node, inspection)?;
+            let mut disk: DiskFacts = dispatch::run_on(dialog, node, inspection)?;
 
             // DRBD itself keeps an attached disk busy, but the plan detaches it first.
             if is_attached && disk.drbd_resource.is_some() {

@@ -72,7 +72,11 @@ enum Reconnection {
 
 /// Makes DRBD try to connect, and waits for the result. Updates `data` with the state after the attempt.
 fn reconnect(dialog: &mut dyn Dialog, data: &mut Replicated) -> Result<Reconnection, Failure> {
-    dispatch::on_all::<()>(dialog, &standalone_nodes(data), subject::task(data, DrbdTask::Adjust))?;
+    dispatch::run_on_all::<()>(
+        dialog,
+        &standalone_nodes(data),
+        subject::task(data, DrbdTask::Adjust),
+    )?;
 
     let running_count = running_copies(data).count();
     if running_count < 2 {

@@ -135,7 +135,7 @@ pub fn refresh(dialog: &mut dyn Dialog, data: &mut Replicated) -> Outcome {
     let online =
         Vec::from_iter(data.copies.iter_mut().filter(|copy| copy.presence != Presence::Offline));
     let nodes = Vec::from_iter(online.iter().map(|copy| copy.node.clone()));
-    let statuses: Vec<Status> = dispatch::on_all(dialog, &nodes, query)?;
+    let statuses: Vec<Status> = dispatch::run_on_all(dialog, &nodes, query)?;
 
     for (copy, status) in online.into_iter().zip(statuses) {
         let isolated_since = copy.drbd.as_ref().and_then(|previous| previous.isolated_since);

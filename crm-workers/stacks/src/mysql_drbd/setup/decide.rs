@@ -72,7 +72,7 @@ pub fn plan(request: &mut Request, nodes: &[Node], now: i64) -> Result<Plan, Str
     plan.remarks.extend(data::remarks(origin, &volume, &stores));
     plan.reminder = data::reminder(origin, &stores);
     plan.remarks.extend(server_options::choose(request, origin, &stores)?);
-    request.fill("device", format!("/dev/drbd{}", layout.minor));
+    request.set_if_absent("device", format!("/dev/drbd{}", layout.minor));
 
     // Bring DRBD up.
     define(&mut plan, &name, &layout, nodes, now);

@@ -35,8 +35,8 @@ const MYSQL_PORT: u16 = 3306;
 
 /// Returns the steps that prepare the nodes, and the configuration to commit afterwards.
 pub fn plan(dialog: &mut dyn Dialog, mut request: Request) -> Result<(Plan, Expanded), Failure> {
-    request.fill("drbd_resource", request.text("id").to_owned());
-    request.fill("nodes", "all");
+    request.set_if_absent("drbd_resource", request.text("id").to_owned());
+    request.set_if_absent("nodes", "all");
     layout::require_plain(request.text("directory"))?;
 
     let mut stores = request.nodes("nodes")?;
@@ -102,7 +102,7 @@ pub fn differences(
     // Members outside the stack need not have DRBD.
     for member in members.iter().filter(|member| member.online) {
         let inspection = Task::Drbd(resource.into(), DrbdTask::Inspect);
-        match dispatch::on::<DrbdFacts>(dialog, &member.name, inspection) {
+        match dispatch::run_on::<DrbdFacts>(dialog, &member.name, inspection) {
             Ok(facts) => {
                 let definition =
                     facts.definitions.iter().find(|definition| definition.name == resource);
@@ -176,10 +176,10 @@ fn examine_store(
     })?;
 
     let disk: DiskFacts =
-        dispatch::on(dialog, node, Task::Host(HostTask::InspectDisk(path.clone())))?;
+        dispatch::run_on(dialog, node, Task::Host(HostTask::InspectDisk(path.clone())))?;
     let copy = if disk.has_metadata {
         let inspection = Task::Database(DatabaseTask::InspectCopy(path.clone()));
-        Some(dispatch::on(dialog, node, inspection)?)
+        Some(dispatch::run_on(dialog, node, inspection)?)
     } else {
         None
     };
@@ -197,9 +197,9 @@ fn examine(
     let cluster_conf = crm_client::cluster_conf::read_nodes()?;
 
     let inspect_drbd = Task::Drbd(storage.resource.clone(), DrbdTask::Inspect);
-    let installations: Vec<DrbdFacts> = dispatch::on_all(dialog, drbd_nodes, inspect_drbd)?;
+    let installations: Vec<DrbdFacts> = dispatch::run_on_all(dialog, drbd_nodes, inspect_drbd)?;
     let inspect_database = Task::Database(DatabaseTask::Inspect(storage));
-    let mut databases = dispatch::on_all(dialog, stores, inspect_database)?.into_iter();
+    let mut databases = dispatch::run_on_all(dialog, stores, inspect_database)?.into_iter();
 
     let mut nodes = Vec::new();
     for (name, drbd) in drbd_nodes.iter().zip(installations) {
@@ -216,7 +216,7 @@ fn examine(
             }
         }
 
-        let host = dispatch::on(dialog, name, Plan::inspection(store.is_some()))?;
+        let host = dispatch::run_on(dialog, name, Plan::inspection(store.is_some()))?;
         nodes.push(Node { name: name.clone(), ring, host, drbd, store });
     }
     Ok(nodes)

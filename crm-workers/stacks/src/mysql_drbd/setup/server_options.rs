@@ -21,7 +21,7 @@ pub fn choose(
     stores: &Stores<'_>,
 ) -> Result<Vec<String>, String> {
     let defaults = default_options(request, origin)?;
-    request.fill("options", defaults);
+    request.set_if_absent("options", defaults);
 
     let (reference_node, reference) = match origin {
         Origin::Node(node, store) => {
@@ -66,7 +66,7 @@ pub fn choose(
 
     // Local clients read the socket from the same configuration.
     if let Some(socket) = chosen.path("socket").filter(|path| path.starts_with('/')) {
-        request.fill("socket", socket);
+        request.set_if_absent("socket", socket);
     }
     Ok(remarks)
 }

@@ -42,7 +42,7 @@ pub fn perform(name: &str, task: DrbdTask) -> Result<Value> {
 }
 
 /// Runs `drbdadm` for one resource or volume. Refuses a name that it would take for all resources, or for an option.
-pub fn adm(arguments: &[&str], name: &str) -> Result<String> {
+pub fn drbdadm(arguments: &[&str], name: &str) -> Result<String> {
     if name == "all" || name.starts_with('-') {
         return Err(format!("'{name}' cannot be the name of a DRBD resource"));
     }
@@ -53,7 +53,7 @@ pub fn adm(arguments: &[&str], name: &str) -> Result<String> {
 pub fn demote(resource: &str) -> Result {
     // udev examines a device that has changed, and keeps it open meanwhile.
     let _ = run("udevadm", &["settle", "--timeout=10"]);
-    adm(&["secondary"], resource).map(drop)
+    drbdadm(&["secondary"], resource).map(drop)
 }
 
 pub fn host_name() -> Result<String> {
@@ -148,12 +148,12 @@ pub fn wait_until(name: &str, is_done: impl Fn(&Status) -> bool) -> Result<bool>
 /// Applies the configuration to the running resource, and brings it up if it is down.
 fn adjust(name: &str) -> Result {
     load_module()?;
-    adm(&["adjust"], name).map(drop)
+    drbdadm(&["adjust"], name).map(drop)
 }
 
 fn down(name: &str) -> Result {
     if status(name)?.is_up() {
-        adm(&["down"], name)?;
+        drbdadm(&["down"], name)?;
     }
     Ok(())
 }
@@ -198,7 +198,7 @@ fn detach(name: &str) -> Result {
     }
 
     for volume in status.volumes.iter().filter(|volume| volume.disk != Disk::Diskless) {
-        adm(&["detach"], &format!("{name}/{}", volume.number))?;
+        drbdadm(&["detach"], &format!("{name}/{}", volume.number))?;
     }
 
     let is_detached = |status: &Status| status.disks().all(|disk| disk == Disk::Diskless);
@@ -221,7 +221,7 @@ fn create_metadata(name: &str) -> Result {
     }
 
     load_module()?;
-    adm(&["create-md", "--force"], name).map(drop)
+    drbdadm(&["create-md", "--force"], name).map(drop)
 }
 
 /// Waits until all peers are connected, and the states of their disks are known.
@@ -249,9 +249,9 @@ fn discard_changes(name: &str) -> Result {
     }
 
     if status.peers.iter().any(|peer| peer.connection != crm_drbd::Connection::StandAlone) {
-        adm(&["disconnect"], name)?;
+        drbdadm(&["disconnect"], name)?;
     }
-    adm(&["connect", "--discard-my-data"], name).map(drop)
+    drbdadm(&["connect", "--discard-my-data"], name).map(drop)
 }
 
 /// Declares this node's copy up to date, by a forced promotion and a demotion. The copy must be complete.
@@ -261,6 +261,6 @@ fn accept(name: &str) -> Result {
         return Err(format!("the copy of {name} has become {}", status.disk()));
     }
 
-    adm(&["primary", "--force"], name)?;
-    adm(&["secondary"], name).map(drop)
+    drbdadm(&["primary", "--force"], name)?;
+    drbdadm(&["secondary"], name).map(drop)
 }

@@ -2,14 +2,14 @@
 
 use crm_drbd::{Disk, Status};
 
-use super::drbd::{adm, demote, status, wait_until};
+use super::drbd::{demote, drbdadm, status, wait_until};
 use crate::machine::Result;
 
 /// Declares the copies of a new resource equal, so that no full synchronization is needed.
 pub(super) fn skip(name: &str) -> Result {
     // The wizard of release 0.4 also sends this task for a resource that has data.
     if is_new(&status(name)?) {
-        adm(&["new-current-uuid", "--clear-bitmap"], &format!("{name}/0"))?;
+        drbdadm(&["new-current-uuid", "--clear-bitmap"], &format!("{name}/0"))?;
     }
     await_good_data(name)
 }
@@ -22,7 +22,7 @@ pub(super) fn start(name: &str) -> Result {
         ));
     }
 
-    adm(&["primary", "--force"], name)?;
+    drbdadm(&["primary", "--force"], name)?;
     demote(name)?;
     await_good_data(name)
 }

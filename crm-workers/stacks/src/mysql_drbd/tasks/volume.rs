@@ -10,7 +10,7 @@ use nix::sched::{CloneFlags, unshare};
 use nix::sys::statvfs::statvfs;
 
 use super::data_directory::{self, INCOMPLETE};
-use super::drbd::{adm, demote};
+use super::drbd::{demote, drbdadm};
 use crate::machine::program::{about, run};
 use crate::machine::{Result, disk};
 
@@ -123,8 +123,8 @@ fn make_mounts_private() -> Result {
 
 /// Promotes the resource, calls `work` with its DRBD device, and demotes it again even if `work` has failed.
 fn as_primary(resource: &str, work: impl FnOnce(&str) -> Result) -> Result {
-    let device = adm(&["sh-dev"], resource)?;
-    adm(&["primary"], resource)?;
+    let device = drbdadm(&["sh-dev"], resource)?;
+    drbdadm(&["primary"], resource)?;
 
     let outcome = work(&device);
     let demoted = demote(resource);

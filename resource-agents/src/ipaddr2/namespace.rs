@@ -74,7 +74,7 @@ fn handle_entry_error(
     action: &str,
     error: &io::Error,
 ) -> Outcome {
-    let is_missing = error.kind() != io::ErrorKind::PermissionDenied;
+    let is_missing = means_missing(error);
 
     match action {
         "stop" if is_missing => {
@@ -84,6 +84,13 @@ fn handle_entry_error(
         "monitor" if is_missing => Ok(Code::NotRunning),
         _ => Err(Failure::new(Code::Args, format!("the network namespace \"{name}\": {error}"))),
     }
+}
+
+/// Whether an error shows that no namespace has the name. A file that is left without its namespace is invalid input.
+fn means_missing(error: &io::Error) -> bool {
+    use io::ErrorKind::{InvalidFilename, InvalidInput, NotADirectory, NotFound};
+
+    matches!(error.kind(), NotFound | NotADirectory | InvalidFilename | InvalidInput)
 }
 
 /// Runs in a namespace that has lost its name. A stop removes the address; a start or monitor fails while it is there.
@@ -171,4 +178,21 @@ fn has_inode_of(path: &Path, identity: &str) -> bool {
 
 fn inode(path: &Path) -> Option<String> {
     Some(fs::metadata(path).ok()?.ino().to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use nix::errno::Errno;
+
+    use super::*;
+
+    #[test]
+    fn a_lack_of_resources_does_not_show_that_the_namespace_is_gone() {
+        for errno in [Errno::ENOENT, Errno::EINVAL] {
+            assert!(means_missing(&errno.into()), "{errno}");
+        }
+        for errno in [Errno::EMFILE, Errno::ENFILE, Errno::ENOMEM, Errno::EPERM] {
+            assert!(!means_missing(&errno.into()), "{errno}");
+        }
+    }
 }

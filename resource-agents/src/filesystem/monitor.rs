@@ -2,13 +2,20 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
+
+use nix::fcntl::OFlag;
 
 use super::start::adopt;
 use super::target::{Target, io_failure};
 use crate::declare::{Code, Context, Failure, Outcome};
 
-const SECTOR_BYTES: usize = 512;
+/// The largest common sector size. Direct I/O needs a buffer whose size and address are multiples of the device's.
+const SECTOR_BYTES: usize = 4096;
+
+#[repr(align(4096))]
+struct Sector([u8; SECTOR_BYTES]);
 
 /// The action `monitor`.
 pub fn monitor(context: &Context, target: &Target<'_>) -> Outcome {
@@ -58,8 +65,16 @@ fn check_readable(target: &Target<'_>) -> Outcome {
     Ok(Code::Ok)
 }
 
+/// Bypasses the page cache, which holds the first sector of a mounted device even after the device has failed.
 fn read_first_sector(device: &Path) -> io::Result<()> {
-    File::open(device)?.read_exact(&mut [0; SECTOR_BYTES])
+    let direct = File::options().read(true).custom_flags(OFlag::O_DIRECT.bits()).open(device);
+    let mut file = match direct {
+        // An image file may be on a file system without direct I/O.
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => File::open(device)?,
+        opened => opened?,
+    };
+
+    file.read_exact(&mut Sector([0; SECTOR_BYTES]).0)
 }
 
 /// Level 20: writes a status file, and flushes it to the disk.

@@ -5,7 +5,9 @@
 //! are matched by path, and only for processes in this mount namespace. The same applies to bound Unix sockets, which
 //! keep a mount busy without being open files on it.
 
+use std::ffi::OsStr;
 use std::fs;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use nix::sys::signal::{Signal, kill};
@@ -128,12 +130,12 @@ fn has_socket(process: &Path, sockets: &[PathBuf]) -> bool {
 }
 
 fn has_mapped_file(process: &Path, mount_point: &Path) -> bool {
-    let Ok(maps) = fs::read_to_string(process.join("maps")) else { return false };
+    let Ok(maps) = fs::read(process.join("maps")) else { return false };
 
     // The path is the last column, after the addresses, permissions, offset, device and inode.
-    maps.lines().any(|line| {
-        let Some(path_start) = line.find('/') else { return false };
-        Path::new(&line[path_start..]).starts_with(mount_point)
+    maps.split(|&byte| byte == b'\n').any(|line| {
+        let Some(path_start) = line.iter().position(|&byte| byte == b'/') else { return false };
+        Path::new(OsStr::from_bytes(&line[path_start..])).starts_with(mount_point)
     })
 }
 
@@ -147,6 +149,16 @@ pub fn signal(users: &[User], signal: Signal) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_that_is_not_utf8_hides_no_mapping() {
+        let process = tempfile::tempdir().unwrap();
+        let maps = b"0-1 r--p 0 08:01 11 /opt/caf\xe9\n1-2 r--s 0 93:00 12 /srv/db/index\n";
+        fs::write(process.path().join("maps"), maps).unwrap();
+
+        assert!(has_mapped_file(process.path(), Path::new("/srv/db")));
+        assert!(!has_mapped_file(process.path(), Path::new("/srv/web")));
+    }
 
     #[test]
     fn only_sockets_below_the_mount_point_count() {

@@ -186,9 +186,9 @@ fn discard_plan(data: &Replicated, victim: &Replica) -> Plan {
     }
     plan.add(node, subject::task(data, DrbdTask::AwaitPeers));
 
-    let amount = size(out_of_sync_bytes(victim));
+    let amount = amount_lost(victim);
     let kept = survivors.join(", ");
-    plan.remarks.push(format!("What {node} has written to {name} since the split brain is LOST: at most {amount}. The data of {kept} is kept."));
+    plan.remarks.push(format!("What {node} has written to {name} since the split brain is LOST: {amount}. The data of {kept} is kept."));
     if is_primary(victim) {
         plan.remarks.push(format!("{node} SERVES THE CLIENTS, so their latest writes are among that. The service is stopped there first."));
     } else {
@@ -199,11 +199,15 @@ fn discard_plan(data: &Replicated, victim: &Replica) -> Plan {
     plan
 }
 
-/// How much of a copy DRBD has marked as different, summed over all peers and volumes.
-fn out_of_sync_bytes(copy: &Replica) -> u64 {
+/// How much of a copy DRBD has marked as different, summed over all peers and volumes, for a message.
+fn amount_lost(copy: &Replica) -> String {
     let volumes = copy.drbd.iter().flat_map(Status::storage_peers).flat_map(|peer| &peer.volumes);
-    let kib: u64 = volumes.filter_map(|volume| volume.out_of_sync_kib).sum();
-    kib.saturating_mul(1024)
+    let amounts: Option<Vec<u64>> = volumes.map(|volume| volume.out_of_sync_kib).collect();
+
+    match amounts.and_then(|amounts| amounts.into_iter().reduce(u64::saturating_add)) {
+        Some(kib) => format!("at most {}", size(kib.saturating_mul(1024))),
+        None => "DRBD does not report how much".into(),
+    }
 }
 
 /// Bans the victim from the promoted role, and waits until the cluster has demoted it.
@@ -238,6 +242,19 @@ mod tests {
             chosen("Primary", "Inconsistent", Some("n1")).unwrap_err().contains("only usable copy")
         );
         assert!(chosen("Secondary", "UpToDate", None).unwrap_err().starts_with("add the node"));
+    }
+
+    #[test]
+    fn an_unknown_loss_is_not_reported_as_none() {
+        let amount = |kib| {
+            let mut data =
+                Replicated::example(&["Secondary StandAlone Unknown UpToDate Outdated"; 2]);
+            data.copies[0].drbd.as_mut().unwrap().peers[0].volumes[0].out_of_sync_kib = kib;
+            amount_lost(&data.copies[0])
+        };
+
+        assert_eq!(amount(Some(8)), "at most 8.00 KiB");
+        assert_eq!(amount(None), "DRBD does not report how much");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The tasks that concern a DRBD resource on this machine. Throughout, `name` is the name of that resource.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -178,7 +179,11 @@ fn define(name: &str, file: &Path, text: &str) -> Result {
         ));
     }
 
-    let old_content = fs::read(file).ok();
+    let old_content = match fs::read(file) {
+        Ok(content) => Some(content),
+        Err(error) if error.kind() == ErrorKind::NotFound => None,
+        Err(error) => return Err(about(file)(error)),
+    };
     replace(file, text.as_bytes(), true).map_err(about(file))?;
     let Err(error) = definition(name) else { return Ok(()) };
 
@@ -211,17 +216,27 @@ fn detach(name: &str) -> Result {
 /// Writes new DRBD metadata, provided that all of this node's backing disks are blank.
 fn create_metadata(name: &str) -> Result {
     let resource = definition(name)?;
-    if let Some(host) = resource.host(&host_name()?) {
-        for path in &host.disks {
-            let is_blank = disk::signatures(path)?.is_empty() && disk::begins_blank(path)?;
-            if !is_blank {
-                return Err(format!("{path} has data, and was not changed"));
-            }
+    for path in own_disks(&resource, &host_name()?)? {
+        let is_blank = disk::signatures(path)?.is_empty() && disk::begins_blank(path)?;
+        if !is_blank {
+            return Err(format!("{path} has data, and was not changed"));
         }
     }
 
     load_module()?;
     drbdadm(&["create-md", "--force"], name).map(drop)
+}
+
+/// The backing disks of this host. Without a section for it they are unknown, although `drbdadm` may find some by address.
+fn own_disks<'a>(resource: &'a Definition, host_name: &str) -> Result<&'a [String]> {
+    let Some(host) = resource.host(host_name) else {
+        let Definition { name, file, .. } = resource;
+        return Err(format!(
+            "{name} has no section 'on {host_name}' in {file}, so no disk was changed"
+        ));
+    };
+
+    Ok(&host.disks)
 }
 
 /// Waits until all peers are connected, and the states of their disks are known.
@@ -263,4 +278,22 @@ fn accept(name: &str) -> Result {
 
     drbdadm(&["primary", "--force"], name)?;
     drbdadm(&["secondary"], name).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_disks_of_a_host_without_a_section_are_unknown() {
+        let host = definition::Host {
+            name: "n1".into(),
+            disks: vec!["/dev/sdb".into()],
+            ..Default::default()
+        };
+        let resource = Definition { hosts: vec![host], ..Definition::default() };
+
+        assert_eq!(own_disks(&resource, "n1").unwrap(), ["/dev/sdb"]);
+        assert!(own_disks(&resource, "n2").unwrap_err().contains("'on n2'"));
+    }
 }

@@ -1,4 +1,4 @@
-//! Which devices are answering a status query of this member, and how long each takes for one.
+//! Tracks which fence devices are busy with a status query of this member, and how long each takes to answer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,13 +27,16 @@ enum LastQuery {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct DeviceUse(BTreeMap<String, LastQuery>);
+pub(super) struct DeviceUse {
+    /// By device ID.
+    last_queries: BTreeMap<String, LastQuery>,
+}
 
 impl DeviceUse {
     /// When the device would answer a query that starts now; none if it must not be asked.
     pub(super) fn answers_at(&self, cx: &Context, device: &str) -> Option<Duration> {
         let now = cx.now.mono;
-        match self.0.get(device) {
+        match self.last_queries.get(device) {
             Some(LastQuery::Running { .. }) => None,
             Some(LastQuery::Killed { at }) if now < *at + REMEMBERED => None,
             Some(LastQuery::Answered { at, took }) if now < *at + REMEMBERED => Some(now + *took),
@@ -42,26 +45,30 @@ impl DeviceUse {
         }
     }
 
+    /// Records the start of a query, and forgets those that ended long ago.
     pub(super) fn begin(&mut self, device: &str, now: Duration) {
-        self.0.retain(|_, last| match last {
+        self.last_queries.retain(|_, last| match last {
             LastQuery::Running { .. } => true,
             LastQuery::Answered { at, .. } | LastQuery::Killed { at } => now < *at + REMEMBERED,
         });
-        self.0.insert(device.to_string(), LastQuery::Running { since: now });
+        self.last_queries.insert(device.to_string(), LastQuery::Running { since: now });
     }
 
+    /// Records how the running query of a device has ended.
     pub(super) fn end(&mut self, device: &str, status: &PowerStatus, now: Duration) {
-        let Some(last) = self.0.get_mut(device) else { return };
-        if let LastQuery::Running { since } = *last {
-            *last = match status {
-                PowerStatus::TimedOut(_) => LastQuery::Killed { at: now },
-                _ => LastQuery::Answered { at: now, took: now.saturating_sub(since) },
-            };
-        }
+        let Some(last) = self.last_queries.get_mut(device) else { return };
+        let LastQuery::Running { since } = *last else { return };
+
+        *last = match status {
+            PowerStatus::TimedOut(_) => LastQuery::Killed { at: now },
+            _ => LastQuery::Answered { at: now, took: now.saturating_sub(since) },
+        };
     }
 }
 
-/// The shortest recorded start or recurring monitor of a device on any member. Like a query, those log in and ask it.
+/// The duration of the fastest successful start or recurring monitor of a device on any member.
+///
+/// These operations log in to the device as a status query does, so they serve as an estimate for one.
 fn fastest_monitor(cx: &Context, device: &str) -> Option<Duration> {
     let histories = cx.members().iter().flat_map(|node| history::resources(cx.document(), *node));
     histories

@@ -1,7 +1,10 @@
-//! Suspicions: members that are silent, and the search for proof that they, or absent nodes, are off.
+//! Tracks silent members (*suspects*), and looks for proof that a suspect or an absent node is powered off.
 //!
-//! The ring orders nothing while a member is silent, so every member decides here by itself. Proof only ends the ring's
-//! wait. The node is then lost like any other, and its resources are recovered only after it has been fenced (R2).
+//! The ring delivers no messages while a member is silent, so every member decides here by itself. Proof only ends the
+//! ring's wait for the failure timeout. The node is then lost like any other, and its resources are recovered only
+//! after it has been fenced (invariant R2: nothing starts elsewhere while it may still run on a lost node).
+//!
+//! [`searches`] queries the fence devices for proof. [`sightings`] checks beforehand which devices can be believed.
 
 mod devices;
 mod queries;
@@ -34,11 +37,11 @@ pub use sightings::{Sighting, called_off, refused};
 struct Suspect {
     /// When the failure timeout expires.
     expires_at: Duration,
-    /// All members would follow an early exclusion.
+    /// All members would accept that the node is excluded before its timeout.
     may_end_early: bool,
 }
 
-/// See the module.
+/// This member's suspects, its status queries to fence devices, and its statistics of silences.
 #[derive(Clone, Debug, Default)]
 pub struct Suspicions {
     suspects: BTreeMap<NodeId, Suspect>,
@@ -62,11 +65,14 @@ impl Suspicions {
         self.sightings.report(cx)
     }
 
+    /// Schedules an early check of all devices.
     pub fn repeat_sightings(&mut self, cx: &Context) {
         self.sightings.repeat(cx);
     }
 
-    /// Asks the devices about the members that are running, when that is due. The cluster `is_calm` if no node is being fenced.
+    /// Queries the devices about the running members, when that is due.
+    ///
+    /// The cluster `is_calm` if no node is being fenced.
     /// `external_timeout` is the failure timeout of Corosync, if that is the engine.
     pub fn check_devices(
         &mut self,
@@ -80,17 +86,22 @@ impl Suspicions {
         self.sightings.check(cx, is_calm, timeout, &mut self.devices, out);
     }
 
-    /// Why this member must not run the device of an order: its success would say nothing about the target.
+    /// Why this member must not run the device of an order, if that device is known to control the wrong machine.
     pub fn refusal(&mut self, cx: &Context, order: &FenceOrder) -> Option<String> {
-        let is_own = order.executor == cx.local().0 && order.action != "on";
-        let node = cx.node_named(&order.target).filter(|_| is_own)?;
-        self.sightings.refuses(cx, node, &order.device).then(|| {
-            format!(
-                "it is not used, because it has reported {0} as off while that node was running; correct the outlet or \
-                 machine name that it has for {0}",
-                order.target
-            )
-        })
+        if order.executor != cx.local().0 || order.action == "on" {
+            return None;
+        }
+
+        let node = cx.node_named(&order.target)?;
+        if !self.sightings.refuses(cx, node, &order.device) {
+            return None;
+        }
+
+        Some(format!(
+            "it is not used, because it has reported {0} as off while that node was running; correct the outlet or \
+             machine name that it has for {0}",
+            order.target
+        ))
     }
 
     fn failure_timeout(&self, cx: &Context) -> Duration {
@@ -103,33 +114,35 @@ impl Suspicions {
         self.searches.has_ended_a_timeout()
     }
 
-    /// The ring reports a silence.
+    /// Handles the ring's report about a silent member, or about a pause of this node.
     pub fn on_silence(&mut self, cx: &Context, silence: Silence, out: &mut Outbox) {
         let now = cx.now.mono;
-        let (code, node, what, length, timeout) = match silence {
+        let report = match silence {
             Silence::Began { node, length, timeout, may_end_early } => {
                 let expires_at = now + timeout.saturating_sub(length);
                 self.searches.discard(node);
                 self.suspects.insert(node, Suspect { expires_at, may_end_early });
-                self.records.entry(node).or_default().count();
-                (Code::Suspected, node, "is suspected: it has been silent for", length, timeout)
+                self.records.entry(node).or_default().count_suspicion();
+
+                let wording = "is suspected: it has been silent for";
+                SilenceReport { code: Code::Suspected, node, wording, length, timeout }
             }
             Silence::Revised { node, remaining } => {
-                self.suspects.entry(node).and_modify(|it| it.expires_at = now + remaining);
+                if let Some(suspect) = self.suspects.get_mut(&node) {
+                    suspect.expires_at = now + remaining;
+                }
                 return;
             }
             Silence::Restarted { .. } => return,
             Silence::Ended { node, length, timeout } => {
                 self.searches.discard(node);
                 self.suspects.remove(&node);
-                // The others have excluded this node during such a pause, and send it nothing until it has rejoined.
-                let began = now.saturating_sub(length);
-                let is_own_fault =
-                    self.long_pause_ended.is_some_and(|ended| began < ended + timeout);
-                if !is_own_fault {
+                if !self.is_due_to_own_pause(now.saturating_sub(length), timeout) {
                     self.records.entry(node).or_default().note_silence(now, length);
                 }
-                (Code::HeardAgain, node, "is heard again after a silence of", length, timeout)
+
+                let wording = "is heard again after a silence of";
+                SilenceReport { code: Code::HeardAgain, node, wording, length, timeout }
             }
             Silence::Paused { length, timeout, was_alone } => {
                 if !was_alone {
@@ -138,50 +151,68 @@ impl Suspicions {
                         self.long_pause_ended = Some(now);
                     }
                 }
-                (Code::Paused, cx.local(), "did not run for", length, timeout)
+
+                let wording = "did not run for";
+                SilenceReport { code: Code::Paused, node: cx.local(), wording, length, timeout }
             }
         };
-        self.timeout = timeout;
-        // The member that asks about a suspect depends on who else is silent.
+
+        self.timeout = report.timeout;
+        // Which member queries the devices about a suspect depends on which others are silent.
         self.searches.resume_idle(now);
-        let name = cx.name_of(node);
-        let [duration_ms, interval_ms] =
-            [length, timeout].map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX));
-        let text =
-            format!("{name} {what} {duration_ms} ms (the failure timeout is {interval_ms} ms)");
-        out.record(Entry { duration_ms, interval_ms, ..Entry::new(code, &name, text) });
+        out.record(report.into_event(cx));
     }
 
-    /// `view` is about to be installed, and ends all suspicions. Returns the absent nodes that may have been excluded
-    /// before their timeout, each with the time at which that expires. Until then it may keep its quorum, and its supervisor
-    /// may wait for its daemon.
-    pub fn begin_view(&mut self, cx: &Context, view: &View) -> Vec<(NodeId, Duration)> {
-        self.sightings.begin_view(view);
+    /// Whether a long pause of this node explains the silence of another. The other members exclude this node during
+    /// such a pause, and send it nothing until it has rejoined.
+    fn is_due_to_own_pause(&self, silent_since: Duration, timeout: Duration) -> bool {
+        self.long_pause_ended.is_some_and(|ended| silent_since < ended + timeout)
+    }
 
-        let timeout = self.failure_timeout(cx);
-        let whole = |node: &NodeId| (*node, cx.now.mono + timeout);
-        // A node that is lost without a suspicion was heard a moment ago: one of its links has failed, or it has a new daemon.
-        let is_unsuspected = |(node, how): &&(NodeId, Departure)| {
-            *how == Departure::Lost && !self.suspects.contains_key(node)
-        };
-        let unsuspected = view.departed.iter().filter(is_unsuspected);
-        let mut early: Vec<_> = unsuspected.map(|(node, _)| whole(node)).collect();
-        let suspects = std::mem::take(&mut self.suspects);
-        early.extend(suspects.into_iter().map(|(node, suspect)| (node, suspect.expires_at)));
-        view.members.iter().for_each(|node| self.searches.discard(*node));
-        let joins = !cx.has_quorum() && view.joined.iter().any(|node| *node != cx.local());
-        if joins || cx.view().is_none() {
-            // The other members, or the previous daemon, may have been with an absent node a moment ago.
-            early.extend(cx.nodes().keys().map(whole));
+    /// Ends all suspicions, because `view` is about to be installed.
+    ///
+    /// Returns the absent nodes that may have been excluded before their failure timeout, each with the time at which
+    /// the timeout expires. Until then, such a node may keep its quorum, and its supervisor may wait for its daemon.
+    pub fn begin_view(&mut self, cx: &Context, view: &View) -> Vec<(NodeId, Duration)> {
+        let excluded_early = self.excluded_early(cx, view);
+
+        self.suspects.clear();
+        self.sightings.begin_view(view);
+        for node in &view.members {
+            self.searches.discard(*node);
         }
-        early.retain(|(node, _)| !view.members.contains(node));
+
         self.records.retain(|node, _| cx.nodes().contains_key(node));
         self.searches.forget_removed_nodes(cx);
-        early
+        excluded_early
     }
 
-    /// Starts the queries that are due, also about the absent nodes whose fencing is `delayed` until some time. A device
-    /// that `is_fencing` is left alone.
+    /// The result of [`Suspicions::begin_view`]. A node can occur more than once.
+    fn excluded_early(&self, cx: &Context, view: &View) -> Vec<(NodeId, Duration)> {
+        let after_full_timeout = cx.now.mono + self.failure_timeout(cx);
+        let mut expiries = Vec::new();
+
+        // A node that is lost without a suspicion was heard a moment ago: one of its links has failed, or it has a new
+        // daemon.
+        for (node, departure) in &view.departed {
+            if *departure == Departure::Lost && !self.suspects.contains_key(node) {
+                expiries.push((*node, after_full_timeout));
+            }
+        }
+        expiries.extend(self.suspects.iter().map(|(node, suspect)| (*node, suspect.expires_at)));
+
+        // The members that this node joins, or its previous daemon, may have heard any absent node a moment ago.
+        let joins_others = !cx.has_quorum() && view.joined.iter().any(|node| *node != cx.local());
+        if joins_others || cx.view().is_none() {
+            expiries.extend(cx.nodes().keys().map(|node| (*node, after_full_timeout)));
+        }
+
+        expiries.retain(|(node, _)| !view.members.contains(node));
+        expiries
+    }
+
+    /// Starts the due queries about the suspects, and about the absent nodes whose fencing is `delayed` until the given
+    /// time. A device that `is_fencing` is not queried.
     pub fn query_devices(
         &mut self,
         cx: &Context,
@@ -189,13 +220,20 @@ impl Suspicions {
         is_fencing: impl Fn(&str) -> bool,
         out: &mut Outbox,
     ) {
-        let suspects = self.suspects.iter().filter(|(_, suspect)| suspect.may_end_early);
-        let waits = (delayed.iter().map(|(node, until)| (*node, Wait::Delay(*until))))
-            .chain(suspects.map(|(node, suspect)| (*node, Wait::Timeout(suspect.expires_at))));
-        self.searches.set_waits(&waits.collect(), cx.now.mono);
+        let mut waits = BTreeMap::new();
+        for (&node, &until) in delayed {
+            waits.insert(node, Wait::Delay(until));
+        }
+        for (&node, suspect) in &self.suspects {
+            if suspect.may_end_early {
+                waits.insert(node, Wait::Timeout(suspect.expires_at));
+            }
+        }
+        self.searches.set_waits(&waits, cx.now.mono);
+
         if self.searches.wake_at().is_some_and(|at| cx.now.mono >= at) {
-            let heard = cx.membership.active_members().filter(|it| !self.suspects.contains_key(it));
-            let heard = heard.collect();
+            let members = cx.membership.active_members();
+            let heard = members.filter(|node| !self.suspects.contains_key(node)).collect();
             self.searches.query_devices(
                 cx,
                 &heard,
@@ -207,7 +245,7 @@ impl Suspicions {
         }
     }
 
-    /// A device has answered. Returns the node if that proves it off.
+    /// Handles the answer of a device. Returns the queried node if it is thereby proven to be off.
     pub fn on_status(
         &mut self,
         cx: &Context,
@@ -218,6 +256,7 @@ impl Suspicions {
     ) -> Option<NodeId> {
         self.devices.end(device, &status, cx.now.mono);
         self.searches.resume_idle(cx.now.mono);
+
         if round == sightings::ROUND {
             let is_heard = |node| cx.is_member(node) && !self.suspects.contains_key(&node);
             self.sightings.on_status(cx, device, status, is_heard, out);
@@ -233,11 +272,34 @@ impl Suspicions {
 
     /// What this member has observed of every node, for clients.
     pub fn report(&self, cx: &Context) -> Vec<NodeSuspicions> {
-        let nothing = Record::default();
-        let report = |(node, name): (&NodeId, &String)| {
-            self.records.get(node).unwrap_or(&nothing).report(name, cx.now.mono)
-        };
-        cx.nodes().iter().map(report).collect()
+        let empty = Record::default();
+        cx.nodes()
+            .iter()
+            .map(|(node, name)| self.records.get(node).unwrap_or(&empty).report(name, cx.now.mono))
+            .collect()
+    }
+}
+
+/// A silence or a pause, for the event history.
+struct SilenceReport {
+    code: Code,
+    node: NodeId,
+    /// The text between the name of the node and the length.
+    wording: &'static str,
+    length: Duration,
+    timeout: Duration,
+}
+
+impl SilenceReport {
+    fn into_event(self, cx: &Context) -> Entry {
+        let SilenceReport { code, node, wording, length, timeout } = self;
+        let name = cx.name_of(node);
+        let duration_ms = u64::try_from(length.as_millis()).unwrap_or(u64::MAX);
+        let interval_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
+
+        let text =
+            format!("{name} {wording} {duration_ms} ms (the failure timeout is {interval_ms} ms)");
+        Entry { duration_ms, interval_ms, ..Entry::new(code, &name, text) }
     }
 }
 

@@ -1,24 +1,24 @@
-//! Which answers of devices prove that a node is off, and how often the devices may be asked.
+//! Decides which answers of fence devices prove that a node is off, and limits how often the devices are queried.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_lrm::{FenceDevice, PowerStatus};
 
-/// In the long run, the devices of a node are asked once in this time.
+/// On average, at most one round of queries about a node starts in this time.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How many rounds may follow each other more closely.
 const BURST: u32 = 4;
-/// The same for repeated rounds within one suspicion, which must leave some for the next suspicion.
+/// The burst for repeated rounds within one suspicion. It is lower, to leave some rounds for the next suspicion.
 const REPEAT_BURST: u32 = 2;
 
 /// One query to each device that could fence a node.
 #[derive(Clone, Debug)]
 pub(super) struct Round {
     pub(super) id: u64,
-    /// The devices of each fencing level whose "off" is believed.
+    /// The device IDs of each fencing level that can provide proof, because "off" is believed from all its devices.
     levels: Vec<Vec<String>>,
-    /// Of all devices that are asked.
+    /// The answer of every queried device, also of those in other levels; none while its query is running.
     answers: BTreeMap<String, Option<PowerStatus>>,
 }
 
@@ -28,10 +28,14 @@ impl Round {
         levels: &[Vec<FenceDevice>],
         is_believed: impl Fn(&FenceDevice) -> bool,
     ) -> Round {
-        let ids = |level: &Vec<FenceDevice>| level.iter().map(|device| device.id.clone()).collect();
+        let believed_levels = levels
+            .iter()
+            .filter(|level| level.iter().all(&is_believed))
+            .map(|level| level.iter().map(|device| device.id.clone()).collect());
+
         Round {
             id,
-            levels: levels.iter().filter(|level| level.iter().all(&is_believed)).map(ids).collect(),
+            levels: believed_levels.collect(),
             answers: levels.iter().flatten().map(|device| (device.id.clone(), None)).collect(),
         }
     }
@@ -40,7 +44,7 @@ impl Round {
         !self.levels.is_empty()
     }
 
-    pub(super) fn note(&mut self, device: &str, status: PowerStatus) {
+    pub(super) fn note_answer(&mut self, device: &str, status: PowerStatus) {
         self.answers.insert(device.to_string(), Some(status));
     }
 
@@ -48,8 +52,10 @@ impl Round {
         self.answers.get(device).and_then(Option::as_ref) == Some(status)
     }
 
-    /// A level whose devices all report the node as off. With two power supplies, one outlet proves nothing. Neither does
-    /// a level while another device reports the node as on: a virtual machine may have migrated to another host.
+    /// The devices that prove the node to be off: a level whose devices all report "off".
+    ///
+    /// The whole level is needed, because one outlet proves nothing about a machine with two power supplies. There is
+    /// no proof while any other device reports "on", because a virtual machine may have migrated to another host.
     pub(super) fn proof(&self) -> Option<&[String]> {
         let is_contradicted = self.answers.values().any(|answer| *answer == Some(PowerStatus::On));
         if !self.is_complete() || is_contradicted {
@@ -62,8 +68,8 @@ impl Round {
 
     /// Whether no level can ever provide proof, and no query is running.
     pub(super) fn is_unsupported(&self) -> bool {
-        let cannot = |device: &String| self.has_answered(device, &PowerStatus::Unsupported);
-        self.is_complete() && self.levels.iter().all(|level| level.iter().any(cannot))
+        let lacks_status = |device: &String| self.has_answered(device, &PowerStatus::Unsupported);
+        self.is_complete() && self.levels.iter().all(|level| level.iter().any(lacks_status))
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -85,6 +91,7 @@ impl RateLimit {
         self.full_at.saturating_sub(INTERVAL * (burst - 1))
     }
 
+    /// Takes the token for a round that starts at `now`.
     pub(super) fn spend(&mut self, now: Duration) {
         self.full_at = self.full_at.max(now) + INTERVAL;
     }

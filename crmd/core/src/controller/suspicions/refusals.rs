@@ -1,7 +1,8 @@
-//! The record that a fence device watches another machine than the node that it names.
+//! Refusals: records that a fence device controls the wrong machine, and must not be used to fence a certain node.
 //!
-//! It is a private attribute of the member that has found that out, so it outlasts a restart of the daemon, after which the
-//! node may no longer be there to be asked about.
+//! A refusal is a private node attribute of the member that has detected the error. It thus survives a restart of the
+//! daemon, after which the target may be offline, so that the check cannot be repeated. Its value is a digest of the
+//! parameters that select the machine, so correcting one of them ends the refusal.
 
 use crm_core::agents::{Facts, Fencing};
 use crm_core::model::status;
@@ -16,40 +17,41 @@ use crate::controller::outbox::Outbox;
 
 /// The cluster's own parameters that select a machine.
 const SELECTORS: [&str; 2] = ["pcmk_host_map", "pcmk_host_argument"];
-/// Parts of the names of parameters that do not.
+/// Any other parameter may select a machine, unless its name contains one of these.
 const UNRELATED: [&str; 6] = ["pcmk_", "timeout", "delay", "wait", "passw", "verbose"];
 
-/// Whether the device, with the parameters that now select its machine, is known to be wrong about the node.
+/// Whether the device, with its current parameters, is known to control another machine than the node.
 pub(super) fn applies(cx: &Context, node: NodeId, device: &FenceDevice) -> bool {
-    recorded(cx, node, device).is_some_and(|digest| digest == selection(device))
+    recorded_digest(cx, node, device).is_some_and(|digest| digest == selection_digest(device))
 }
 
-/// The device has called the node off while that was running.
+/// Records a refusal, because the device has reported the node as off while the node was running.
 pub(super) fn add(cx: &Context, node: NodeId, device: &FenceDevice, out: &mut Outbox) {
-    // A stand-in for tests watches no machine, and is reported as such.
+    // A simulated device controls no machine at all, and is reported as simulated instead.
     let is_simulated = Facts::of(&device.agent.kind).fencing() == Some(Fencing::Simulated);
 
     if !is_simulated && !applies(cx, node, device) {
-        store(cx, node, device, Some(selection(device)), out);
+        store(cx, node, device, Some(selection_digest(device)), out);
     }
 }
 
-/// The device has reported the node as on.
+/// Removes the refusal, if there is one, because the device has reported the node as on.
 pub(super) fn remove(cx: &Context, node: NodeId, device: &FenceDevice, out: &mut Outbox) {
-    if recorded(cx, node, device).is_some() {
+    if recorded_digest(cx, node, device).is_some() {
         store(cx, node, device, None, out);
     }
 }
 
-fn name(node: NodeId, device: &FenceDevice) -> String {
+fn attribute_name(node: NodeId, device: &FenceDevice) -> String {
     format!("fence-refused-{}-{}", node.0, device.id)
 }
 
-fn recorded<'a>(cx: &'a Context, node: NodeId, device: &FenceDevice) -> Option<&'a str> {
+fn recorded_digest<'a>(cx: &'a Context, node: NodeId, device: &FenceDevice) -> Option<&'a str> {
     let state = status::node_state(cx.document(), cx.local())?;
-    state.known_attribute(&name(node, device)).filter(|digest| !digest.is_empty())
+    state.known_attribute(&attribute_name(node, device)).filter(|digest| !digest.is_empty())
 }
 
+/// Sets the attribute of a refusal, or deletes it if `value` is none.
 fn store(
     cx: &Context,
     node: NodeId,
@@ -59,7 +61,7 @@ fn store(
 ) {
     out.send(Body::Attribute(AttributeChange {
         node: cx.local_name(),
-        name: name(node, device),
+        name: attribute_name(node, device),
         value,
         private: true,
         ..AttributeChange::default()
@@ -67,15 +69,16 @@ fn store(
 }
 
 /// A short digest of the agent and of the parameters that may select a machine.
-fn selection(device: &FenceDevice) -> String {
-    let may_select =
-        |name: &str| SELECTORS.contains(&name) || !UNRELATED.iter().any(|part| name.contains(part));
-
+fn selection_digest(device: &FenceDevice) -> String {
     let mut sum = Sha256::new().chain_update(&device.agent.kind);
-    for (name, value) in device.params.iter().filter(|(name, _)| may_select(name)) {
+    for (name, value) in device.params.iter().filter(|(name, _)| may_select_machine(name)) {
         sum.update(format!("\0{name}={value}"));
     }
 
     let bytes = sum.finalize();
     format!("{:08x}", u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]))
+}
+
+fn may_select_machine(parameter: &str) -> bool {
+    SELECTORS.contains(&parameter) || !UNRELATED.iter().any(|part| parameter.contains(part))
 }

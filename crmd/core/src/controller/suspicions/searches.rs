@@ -1,7 +1,10 @@
 //! The search for proof that a node is off, by status queries to its fence devices.
 //!
-//! A query must not harm fencing. A device gets one at a time, and is left to finish it, because a killed agent cannot log
-//! out. A device that would answer too late to save any time is not asked.
+//! A *search* concerns one node, and tries to shorten a [`Wait`]. It queries the devices in [rounds](Round), until they
+//! provide proof or too little of the wait remains.
+//!
+//! A query must not harm fencing. A device gets one query at a time, which is never canceled, because a killed agent
+//! cannot log out. A device that would answer too late to save any time is not queried.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,15 +32,19 @@ const REPEAT_AFTER: Duration = Duration::from_secs(1);
 pub(super) enum Wait {
     /// The failure timeout of a silent member, which expires at this time.
     Timeout(Duration),
-    /// The delay of a fencing.
+    /// The delay before an absent node is fenced, which ends at this time.
     Delay(Duration),
 }
 
 impl Wait {
-    /// Whether an answer at this time still shortens it.
-    fn outlasts(self, answer: Duration) -> bool {
+    /// Whether an answer at this time would still shorten the wait.
+    fn outlasts(self, answer_at: Duration) -> bool {
         let (Wait::Timeout(end) | Wait::Delay(end)) = self;
-        answer + LEAST_GAIN <= end
+        answer_at + LEAST_GAIN <= end
+    }
+
+    fn is_timeout(self) -> bool {
+        matches!(self, Wait::Timeout(_))
     }
 }
 
@@ -51,7 +58,7 @@ enum Phase {
     /// Devices have reported the node as off.
     Proven,
     /// No proof can be had in time.
-    Over,
+    Abandoned,
 }
 
 #[derive(Clone, Debug)]
@@ -59,8 +66,26 @@ struct Search {
     /// None while a round finishes after its wait has ended. Its answers still count, because the node is still absent.
     wait: Option<Wait>,
     phase: Phase,
-    /// Devices have answered before.
+    /// At least one round is complete.
     was_queried: bool,
+}
+
+impl Search {
+    fn due_at(&self) -> Option<Duration> {
+        match self.phase {
+            Phase::Due(at) => Some(at),
+            Phase::Running(_) | Phase::Idle | Phase::Proven | Phase::Abandoned => None,
+        }
+    }
+
+    /// Whether the node is a silent member, whose failure timeout is running.
+    fn is_for_timeout(&self) -> bool {
+        self.wait.is_some_and(Wait::is_timeout)
+    }
+
+    fn is_running_round(&self, round_id: u64) -> bool {
+        matches!(&self.phase, Phase::Running(round) if round.id == round_id)
+    }
 }
 
 /// Devices have reported a node as off.
@@ -72,53 +97,56 @@ pub(super) struct Proof {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Searches {
-    all: BTreeMap<NodeId, Search>,
+    by_node: BTreeMap<NodeId, Search>,
+    /// The rate limits outlive the searches.
     limits: BTreeMap<NodeId, RateLimit>,
     last_round: u64,
 }
 
 impl Searches {
     pub(super) fn wake_at(&self) -> Option<Duration> {
-        let due = |search: &Search| match search.phase {
-            Phase::Due(at) => Some(at),
-            Phase::Running(_) | Phase::Idle | Phase::Proven | Phase::Over => None,
-        };
-        self.all.values().filter_map(due).min()
+        self.by_node.values().filter_map(Search::due_at).min()
     }
 
     /// Whether a silent member has been reported as off.
     pub(super) fn has_ended_a_timeout(&self) -> bool {
-        self.all
+        self.by_node
             .values()
-            .any(|it| matches!((it.wait, &it.phase), (Some(Wait::Timeout(_)), Phase::Proven)))
+            .any(|search| search.is_for_timeout() && matches!(search.phase, Phase::Proven))
     }
 
-    /// Searches for exactly these waits from now on.
+    /// Starts a search for each new wait, and drops the searches whose wait has ended. A running round may finish.
     pub(super) fn set_waits(&mut self, waits: &BTreeMap<NodeId, Wait>, now: Duration) {
-        self.all.retain(|node, search| {
+        self.by_node.retain(|node, search| {
             let wait = waits.get(node).copied();
-            let is_same_kind = match (search.wait, wait) {
+            let is_same_wait = match (search.wait, wait) {
+                // The ring may revise the end of a timeout.
                 (Some(Wait::Timeout(_)), Some(Wait::Timeout(_))) => true,
-                (before, now) => before == now,
+                (Some(old), Some(new)) => old == new,
+                _ => false,
             };
+
             search.wait = wait;
-            matches!(search.phase, Phase::Running(_)) || (is_same_kind && wait.is_some())
+            is_same_wait || matches!(search.phase, Phase::Running(_))
         });
+
         for (&node, &wait) in waits {
             let new = Search { wait: Some(wait), phase: Phase::Due(now), was_queried: false };
-            self.all.entry(node).or_insert(new);
+            self.by_node.entry(node).or_insert(new);
         }
     }
 
     /// The node has been heard, so the answers to its running queries prove nothing.
     pub(super) fn discard(&mut self, node: NodeId) {
-        self.all.remove(&node);
+        self.by_node.remove(&node);
     }
 
     /// Chooses the devices again for the searches that have found none.
     pub(super) fn resume_idle(&mut self, now: Duration) {
-        for search in self.all.values_mut().filter(|it| matches!(it.phase, Phase::Idle)) {
-            search.phase = Phase::Due(now);
+        for search in self.by_node.values_mut() {
+            if matches!(search.phase, Phase::Idle) {
+                search.phase = Phase::Due(now);
+            }
         }
     }
 
@@ -126,7 +154,8 @@ impl Searches {
         self.limits.retain(|node, _| cx.nodes().contains_key(node));
     }
 
-    /// Starts the queries that are due. Of the members that are `heard`, one asks.
+    /// Starts the rounds that are due. `heard` are the members that are not silent, of which only one sends the
+    /// queries.
     pub(super) fn query_devices(
         &mut self,
         cx: &Context,
@@ -137,105 +166,155 @@ impl Searches {
         out: &mut Outbox,
     ) {
         let now = cx.now.mono;
-        // A minority cannot recover anything, and would only keep the devices busy.
-        let may_recover = cx.has_quorum() && 2 * heard.len() >= cx.members().len();
-        for (&node, search) in &mut self.all {
-            let (Some(wait), Phase::Due(at)) = (search.wait, &search.phase) else { continue };
-            if now < *at {
+
+        for (&node, search) in &mut self.by_node {
+            let (Some(wait), Some(due_at)) = (search.wait, search.due_at()) else { continue };
+            if now < due_at {
                 continue;
             }
+
             let limit = self.limits.entry(node).or_default();
             let allowed_at = limit.allows_at(search.was_queried).max(now);
             if !wait.outlasts(allowed_at) {
-                search.phase = Phase::Over;
+                search.phase = Phase::Abandoned;
                 continue;
-            } else if allowed_at > now {
+            }
+            if allowed_at > now {
                 search.phase = Phase::Due(allowed_at);
                 continue;
             }
+
             let target = cx.name_of(node);
-            let is_usable = may_recover || !matches!(wait, Wait::Timeout(_));
-            let mut levels = match is_usable && cx.is_in_sync() && cx.is_fencing_enabled() {
-                true => status_levels(cx, &target, heard),
-                false => Vec::new(),
-            };
-            let may_ask = |device: &FenceDevice| {
+            let may_query = |device: &FenceDevice| {
                 !is_fencing(&device.id)
                     && device_use.answers_at(cx, &device.id).is_some_and(|at| wait.outlasts(at))
             };
-            levels.retain(|level| level.iter().all(may_ask));
-            let round = Round::new(self.last_round + 1, &levels, |device| {
-                sightings.has_seen_on(node, device)
-            });
+            let mut levels = candidate_levels(cx, &target, wait, heard);
+            levels.retain(|level| level.iter().all(may_query));
+
+            let round_id = self.last_round + 1;
+            let round = Round::new(round_id, &levels, |device| sightings.has_seen_on(node, device));
             if !round.can_prove() {
                 search.phase = Phase::Idle;
                 continue;
             }
+
             limit.spend(now);
-            self.last_round += 1;
+            self.last_round = round_id;
             search.phase = Phase::Running(round);
-            let devices: BTreeMap<String, FenceDevice> =
-                levels.into_iter().flatten().map(|device| (device.id.clone(), device)).collect();
-            for device in devices.into_values() {
-                device_use.begin(&device.id, now);
-                let timeout = cx.properties().fencing_timeout();
-                let query =
-                    PowerQuery { round: self.last_round, device, target: target.clone(), timeout };
-                out.push(Effect::QueryPower(Box::new(query)));
-            }
+            send_queries(cx, round_id, &target, levels, device_use, out);
         }
     }
 
-    /// A device has answered. The answer counts only if its node has not been heard since the query.
+    /// Handles the answer of a device. It counts only if the node has not been heard since the query.
     pub(super) fn on_status(
         &mut self,
         cx: &Context,
-        id: u64,
+        round_id: u64,
         device: &str,
         status: PowerStatus,
         out: &mut Outbox,
     ) -> Option<Proof> {
-        let now = cx.now.mono;
-        let is_asking = |it: &Search| matches!(&it.phase, Phase::Running(round) if round.id == id);
-        let (&node, search) = self.all.iter_mut().find(|(_, search)| is_asking(search))?;
+        let (&node, search) =
+            self.by_node.iter_mut().find(|(_, search)| search.is_running_round(round_id))?;
+        let is_for_timeout = search.is_for_timeout();
         let Phase::Running(round) = &mut search.phase else { return None };
         let name = cx.name_of(node);
-        let is_timeout = matches!(search.wait, Some(Wait::Timeout(_)));
-        let entry = |code, text| Entry { resource: device.into(), ..Entry::new(code, &name, text) };
-        let unknown = |why: &str| {
-            let text = format!("the power status of {name} is unknown: {why}");
-            Entry { reason: why.into(), ..entry(Code::PowerUnknown, text) }
-        };
-        match &status {
-            _ if search.was_queried || !is_timeout => {}
-            PowerStatus::Failed(why) | PowerStatus::TimedOut(why) => {
-                out.record(unknown(why));
-            }
-            PowerStatus::Busy => {
-                out.record(unknown(&format!("{device} is in use")));
-            }
-            PowerStatus::On => {
-                let text = format!("{name} has power according to {device}");
-                out.record(entry(Code::PowerOn, text));
-            }
-            PowerStatus::Off | PowerStatus::Unsupported => {}
+
+        if is_for_timeout && !search.was_queried {
+            log_answer(&name, device, &status, out);
         }
-        round.note(device, status);
-        let proof = round.proof().map(|devices| devices.join(" and "));
-        search.phase = match proof {
-            Some(_) => Phase::Proven,
-            None if !round.is_complete() => return None,
-            None if round.is_unsupported() => Phase::Over,
-            None => Phase::Due(now + REPEAT_AFTER),
-        };
+        round.note_answer(device, status);
+        if !round.is_complete() {
+            return None;
+        }
         search.was_queried = true;
-        let devices = proof?;
-        if is_timeout {
+
+        let Some(proving_devices) = round.proof() else {
+            search.phase = if round.is_unsupported() {
+                Phase::Abandoned
+            } else {
+                Phase::Due(cx.now.mono + REPEAT_AFTER)
+            };
+            return None;
+        };
+
+        if is_for_timeout {
+            let devices = proving_devices.join(" and ");
             let text = format!(
                 "{name} is off according to {devices}, so the failure timeout is not awaited"
             );
-            out.record(entry(Code::PowerOff, text));
+            out.record(device_event(Code::PowerOff, &name, device, text));
         }
+        search.phase = Phase::Proven;
         Some(Proof { node, wait: search.wait })
     }
+}
+
+/// The fencing levels whose devices this member could query about `target`.
+fn candidate_levels(
+    cx: &Context,
+    target: &str,
+    wait: Wait,
+    heard: &BTreeSet<NodeId>,
+) -> Vec<Vec<FenceDevice>> {
+    // A minority cannot recover anything, and would only keep the devices busy.
+    let may_recover = cx.has_quorum() && 2 * heard.len() >= cx.members().len();
+    if wait.is_timeout() && !may_recover {
+        return Vec::new();
+    }
+    if !cx.is_in_sync() || !cx.is_fencing_enabled() {
+        return Vec::new();
+    }
+
+    status_levels(cx, target, heard)
+}
+
+/// Sends one query to each device, even if it is in several levels.
+fn send_queries(
+    cx: &Context,
+    round_id: u64,
+    target: &str,
+    levels: Vec<Vec<FenceDevice>>,
+    device_use: &mut DeviceUse,
+    out: &mut Outbox,
+) {
+    let devices: BTreeMap<String, FenceDevice> =
+        levels.into_iter().flatten().map(|device| (device.id.clone(), device)).collect();
+
+    for device in devices.into_values() {
+        device_use.begin(&device.id, cx.now.mono);
+        out.push(Effect::QueryPower(Box::new(PowerQuery {
+            round: round_id,
+            device,
+            target: target.to_string(),
+            timeout: cx.properties().fencing_timeout(),
+        })));
+    }
+}
+
+/// Logs an answer that explains why the failure timeout of the node `name` still has to expire.
+fn log_answer(name: &str, device: &str, status: &PowerStatus, out: &mut Outbox) {
+    match status {
+        PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
+            out.record(unknown_power_event(name, device, reason));
+        }
+        PowerStatus::Busy => {
+            out.record(unknown_power_event(name, device, &format!("{device} is in use")));
+        }
+        PowerStatus::On => {
+            let text = format!("{name} has power according to {device}");
+            out.record(device_event(Code::PowerOn, name, device, text));
+        }
+        PowerStatus::Off | PowerStatus::Unsupported => {}
+    }
+}
+
+fn unknown_power_event(name: &str, device: &str, reason: &str) -> Entry {
+    let text = format!("the power status of {name} is unknown: {reason}");
+    Entry { reason: reason.into(), ..device_event(Code::PowerUnknown, name, device, text) }
+}
+
+fn device_event(code: Code, name: &str, device: &str, text: String) -> Entry {
+    Entry { resource: device.into(), ..Entry::new(code, name, text) }
 }

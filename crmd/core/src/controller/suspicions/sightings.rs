@@ -1,7 +1,10 @@
-//! What each fence device says about the other members while they are known to run.
+//! Checks the fence devices by querying them about the other members, which are known to be running.
 //!
-//! A device that names the wrong outlet or virtual machine answers "off" for a running node. "Off" is therefore believed only
-//! from a device that has answered "on" for that node. One that was caught in that error does not fence the node either.
+//! A device that is configured with the wrong outlet or virtual machine answers "off" for a running node. "Off" is
+//! therefore believed only from a device that has answered "on" for that node. A device that keeps answering "off" for
+//! a running node is [refused](refusals): it is not used to fence that node.
+//!
+//! An *outlet* is one device as it applies to one node. A *sighting* is its last answer, as reported to users.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,13 +20,13 @@ use crate::controller::outbox::Outbox;
 use crate::controller::replica::Chain;
 use crate::controller::{Effect, PowerQuery};
 
-/// The round of these queries. Those of a search count from 1.
+/// The round ID of these queries. The rounds of searches count from 1.
 pub(super) const ROUND: u64 = 0;
 /// The wait after a change of the members or the configuration, in which a new device is started.
 const SETTLING: Duration = Duration::from_secs(1);
-/// The members ask at this distance from each other, because a device may have only one session.
+/// The time between the queries of different members, because a device may allow only one session.
 const STAGGER: Duration = Duration::from_millis(300);
-/// Management controllers are slow, and lock an account after too many failed logins.
+/// The wait after an "on". Management controllers are slow, and lock an account after too many failed logins.
 const INTERVAL: Duration = Duration::from_secs(3600);
 /// The waits after consecutive failures. The last one is repeated, and its failure is reported.
 const RETRIES: [Duration; 3] =
@@ -38,20 +41,23 @@ pub struct Sighting {
     pub target: String,
     /// Why the device cannot be relied on to fence it; none if it has answered "on".
     pub defect: Option<String>,
-    /// When it has answered.
+    /// The time of the answer.
     pub at: Duration,
 }
 
+/// The state of the checks of one device for one node.
 #[derive(Clone, Debug)]
 struct Outlet {
     device: FenceDevice,
+    /// The device has answered "on", and not "off" since while the node was running.
     has_seen_on: bool,
-    /// The first of its consecutive answers "off" for a member.
+    /// When the device began to answer "off" although the node is a member.
     off_since: Option<Duration>,
     /// A fencing waits for the next answer.
     is_urgent: bool,
+    /// The number of failed checks since the last "on", up to the length of [`RETRIES`].
     failures: usize,
-    /// None while a query is running, and if the agent has no status.
+    /// When the next query is due. None while a query is running, and if the agent has no status action.
     due: Option<Duration>,
     last: Option<Sighting>,
 }
@@ -62,9 +68,9 @@ pub(super) struct Sightings {
     outlets: BTreeMap<(NodeId, String), Outlet>,
     /// The node about which each device is being asked.
     running: BTreeMap<String, NodeId>,
-    /// The configuration and the ring that were last noticed, and when the outlets are derived from them.
+    /// The configuration and the ring that were last seen. A change of either schedules a rebuild of `outlets`.
     basis: Option<(Chain, RingId)>,
-    derive_at: Option<Duration>,
+    rebuild_at: Option<Duration>,
     wake_at: Option<Duration>,
     /// For how long a node without power can remain a member.
     failure_timeout: Duration,
@@ -75,35 +81,37 @@ impl Sightings {
         self.wake_at
     }
 
-    /// Whether a device, with its present parameters, has answered "on" for a node, and not "off" while that ran.
+    /// Whether a device, with its current parameters, has answered "on" for a node, and not "off" since while it ran.
     pub(super) fn has_seen_on(&self, node: NodeId, device: &FenceDevice) -> bool {
         let outlet = self.outlets.get(&(node, device.id.clone()));
         outlet.is_some_and(|outlet| outlet.has_seen_on && outlet.device == *device)
     }
 
-    /// Whether a device is known to watch another machine than this node. If so, it is asked again at once, because a virtual
-    /// machine may have moved to its hypervisor since.
+    /// Whether a device is known to control another machine than `node`. If so, it is queried again at once, because a
+    /// virtual machine may have migrated to the device's hypervisor since.
     pub(super) fn refuses(&mut self, cx: &Context, node: NodeId, device: &str) -> bool {
         let Some(device) = refused(cx, node).find(|refused| refused.id == device) else {
             return false;
         };
 
         let key = (node, device.id.clone());
-        let known = self.outlets.remove(&key).filter(|outlet| outlet.device == device);
-        let outlet = known.unwrap_or_else(|| Outlet::new(device, cx.now.mono));
+        let outlet = Outlet::reuse_or_new(self.outlets.remove(&key), device, cx.now.mono);
         let outlet = self.outlets.entry(key).or_insert(outlet);
+
         outlet.is_urgent = true;
-        outlet.due = outlet.due.and(Some(cx.now.mono));
+        if outlet.due.is_some() {
+            outlet.due = Some(cx.now.mono);
+        }
         true
     }
 
-    /// Those about the present members.
+    /// The sightings of the current members.
     pub(super) fn report(&self, cx: &Context) -> Vec<Sighting> {
         let of_members = self.outlets.iter().filter(|((node, _), _)| cx.is_member(*node));
         of_members.filter_map(|(_, outlet)| outlet.last.clone()).collect()
     }
 
-    /// Asks all devices again.
+    /// Schedules an early query of all devices.
     pub(super) fn repeat(&mut self, cx: &Context) {
         let soon = cx.now.mono + offset(cx);
         for due in self.outlets.values_mut().filter_map(|outlet| outlet.due.as_mut()) {
@@ -111,7 +119,7 @@ impl Sightings {
         }
     }
 
-    /// An "off" may have been right about a node that is absent from this view, or has rebooted.
+    /// Forgets each "off" that may have been correct, because its node is absent from `view` or may have rebooted.
     pub(super) fn begin_view(&mut self, view: &View) {
         for ((node, _), outlet) in &mut self.outlets {
             if !view.members.contains(node) || view.joined.contains(node) {
@@ -120,7 +128,7 @@ impl Sightings {
         }
     }
 
-    /// Starts the queries that are due, if the cluster `is_calm` or a fencing waits for them.
+    /// Starts the queries that are due. Unless the cluster `is_calm`, only those for which a fencing waits are started.
     pub(super) fn check(
         &mut self,
         cx: &Context,
@@ -140,12 +148,10 @@ impl Sightings {
             self.follow_changes(cx);
         }
 
-        let is_asked = |node, outlet: &Outlet| outlet.is_urgent || (is_calm && cx.is_member(node));
         for ((node, id), outlet) in &mut self.outlets {
-            if !is_asked(*node, outlet) {
-                continue;
-            }
-            if outlet.due.is_none_or(|due| now < due) || self.running.contains_key(id) {
+            let is_wanted = outlet.is_urgent || (is_calm && cx.is_member(*node));
+            let is_due = outlet.due.is_some_and(|due| now >= due);
+            if !is_wanted || !is_due || self.running.contains_key(id) {
                 continue;
             }
             if devices.answers_at(cx, id).is_none() {
@@ -165,37 +171,50 @@ impl Sightings {
             })));
         }
 
-        let awaited = self.outlets.values().filter(|outlet| is_calm || outlet.is_urgent);
-        let times = awaited.filter_map(|outlet| outlet.due);
-        self.wake_at = times.chain(self.derive_at.filter(|_| is_calm)).filter(|at| *at > now).min();
+        self.wake_at = self.next_due(is_calm, now);
     }
 
+    /// The next time after `now` at which [`Sightings::check`] has something to do.
+    fn next_due(&self, is_calm: bool, now: Duration) -> Option<Duration> {
+        let wanted = self.outlets.values().filter(|outlet| is_calm || outlet.is_urgent);
+        let query_times = wanted.filter_map(|outlet| outlet.due);
+        let rebuild_at = if is_calm { self.rebuild_at } else { None };
+
+        query_times.chain(rebuild_at).filter(|at| *at > now).min()
+    }
+
+    /// Rebuilds the outlets shortly after the configuration or the ring has changed.
     fn follow_changes(&mut self, cx: &Context) {
         let basis = Some((cx.replica().chain(), cx.ring()));
-        if std::mem::replace(&mut self.basis, basis) != basis {
-            self.derive_at.get_or_insert(cx.now.mono + SETTLING + offset(cx));
+        if self.basis != basis {
+            self.basis = basis;
+            self.rebuild_at.get_or_insert(cx.now.mono + SETTLING + offset(cx));
         }
-        if self.derive_at.take_if(|at| cx.now.mono >= *at).is_some() {
-            self.derive(cx);
+
+        if self.rebuild_at.is_some_and(|at| cx.now.mono >= at) {
+            self.rebuild_at = None;
+            self.rebuild_outlets(cx);
         }
     }
 
-    /// Follows the configuration and the members. What is known about an absent node stays, for its fencing delay.
-    fn derive(&mut self, cx: &Context) {
-        let mut before = std::mem::take(&mut self.outlets);
-        let others =
-            cx.nodes().iter().filter(|(node, _)| **node != cx.local() && cx.is_fencing_enabled());
-        for (&node, name) in others {
+    /// Lists the devices of all other nodes. Absent nodes are included, because proof can end their fencing delay.
+    fn rebuild_outlets(&mut self, cx: &Context) {
+        let mut previous = std::mem::take(&mut self.outlets);
+        if !cx.is_fencing_enabled() {
+            return;
+        }
+
+        let other_nodes = cx.nodes().iter().filter(|(node, _)| **node != cx.local());
+        for (&node, name) in other_nodes {
             for device in power_devices(cx, name) {
                 let key = (node, device.id.clone());
-                let known = before.remove(&key).filter(|outlet| outlet.device == device);
-                let outlet = known.unwrap_or_else(|| Outlet::new(device, cx.now.mono));
+                let outlet = Outlet::reuse_or_new(previous.remove(&key), device, cx.now.mono);
                 self.outlets.entry(key).or_insert(outlet);
             }
         }
     }
 
-    /// A device has answered. The answer counts only if its node `is_heard`.
+    /// Handles the answer of a device. An "off" or a failure counts against the device only if the node `is_heard`.
     pub(super) fn on_status(
         &mut self,
         cx: &Context,
@@ -205,9 +224,11 @@ impl Sightings {
         out: &mut Outbox,
     ) {
         let Some(node) = self.running.remove(device) else { return };
-        // An outlet that is due has got other parameters since the query.
-        let outlet = self.outlets.get_mut(&(node, device.to_string()));
-        let Some(outlet) = outlet.filter(|outlet| outlet.due.is_none()) else { return };
+        let Some(outlet) = self.outlets.get_mut(&(node, device.to_string())) else { return };
+        if outlet.due.is_some() {
+            // The outlet was replaced during the query, so the answer is for other parameters.
+            return;
+        }
 
         let target = cx.name_of(node);
         let sighting = |defect| {
@@ -218,6 +239,7 @@ impl Sightings {
                 at: cx.now.mono,
             })
         };
+
         let pause = match status {
             PowerStatus::Unsupported => return,
             PowerStatus::On => {
@@ -235,10 +257,11 @@ impl Sightings {
                 outlet.last = sighting(Some(called_off(&target)));
 
                 let off_since = *outlet.off_since.get_or_insert(cx.now.mono);
-                // A node that has outlasted that answer by more than a failure timeout had not just lost power.
+                // A node that had really lost power would have left the membership within the failure timeout.
                 if cx.now.mono > off_since + self.failure_timeout + SETTLING {
                     refusals::add(cx, node, &outlet.device, out);
                 }
+
                 outlet.count_failure().max(self.failure_timeout + 2 * SETTLING)
             }
             PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
@@ -266,6 +289,14 @@ impl Outlet {
         }
     }
 
+    /// Keeps the `previous` outlet, unless the configuration of its device has changed.
+    fn reuse_or_new(previous: Option<Outlet>, device: FenceDevice, now: Duration) -> Outlet {
+        match previous {
+            Some(outlet) if outlet.device == device => outlet,
+            _ => Outlet::new(device, now),
+        }
+    }
+
     /// Returns the wait before the next query.
     fn count_failure(&mut self) -> Duration {
         self.failures = (self.failures + 1).min(RETRIES.len());
@@ -286,8 +317,8 @@ pub fn called_off(node: &str) -> String {
     )
 }
 
-/// How much later than the first member this one asks.
+/// How much later than the member with the lowest ID this member sends its queries.
 fn offset(cx: &Context) -> Duration {
-    let lower = cx.members().range(..cx.local()).count();
-    STAGGER * u32::try_from(lower).unwrap_or(0)
+    let lower_members = cx.members().range(..cx.local()).count();
+    STAGGER * u32::try_from(lower_members).unwrap_or(0)
 }

@@ -1,4 +1,4 @@
-//! Whether a change of the configuration would disturb a service. The scheduler plans with and without it.
+//! Finds out whether a change of the configuration would disturb a service, by planning with and without the change.
 //!
 //! Nothing runs yet after a power failure, so the comparison also covers what would be started and promoted.
 
@@ -15,7 +15,7 @@ use crm_core::scheduler::model::{Cluster, Role};
 use crm_core::scheduler::{Input, Schedule, schedule};
 use crm_core::transition::ActionKind;
 
-/// What a change would do. It displays as a predicate.
+/// What a change would do, with the ID of the primitive. Its text completes the sentence "they would ...".
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Disturbance {
     Stop(String),
@@ -38,7 +38,9 @@ impl fmt::Display for Disturbance {
     }
 }
 
-/// The gravest disturbance that the configuration of `after` causes, and that of `before` does not. Both have the same status.
+/// The most serious disturbance that the configuration of `after` causes, and that of `before` does not.
+///
+/// Both documents have the same status.
 pub(super) fn find(before: Element, after: Element, now: Moment) -> Option<Disturbance> {
     if before.child("configuration") == after.child("configuration") {
         return None;
@@ -47,21 +49,37 @@ pub(super) fn find(before: Element, after: Element, now: Moment) -> Option<Distu
         return Some(Disturbance::Fencing);
     }
 
-    let [before, after] = [before, after].map(|cib| status::published(&with_promotion_scores(cib)));
-    let [old, new] = [&before, &after].map(|cib| Outcome::of(&schedule(&Input::new(cib, now))));
-    let lost = old.roles.iter().find_map(|(id, role)| match new.roles.get(id) {
-        _ if new.unmanaged.contains(id) && !old.unmanaged.contains(id) => {
-            Some(Disturbance::Unmanaged(id.clone()))
-        }
-        None => Some(Disturbance::Stop(id.clone())),
-        Some(new_role) => {
-            (*role == Role::Promoted && new_role != role).then(|| Disturbance::Demotion(id.clone()))
-        }
-    });
+    let before = status::published(&with_promotion_scores(before));
+    let after = status::published(&with_promotion_scores(after));
+    let old = Outcome::of(&schedule(&Input::new(&before, now)));
+    let new = Outcome::of(&schedule(&Input::new(&after, now)));
 
-    let interrupted = new.interruptions.difference(&old.interruptions).map(|(id, _)| id);
-    let redefined = old.roles.keys().filter(|id| definition(&before, id) != definition(&after, id));
-    lost.or_else(|| interrupted.chain(redefined).next().cloned().map(Disturbance::Interruption))
+    if let Some(loss) = lost_service(&old, &new) {
+        return Some(loss);
+    }
+    if let Some((id, _node)) = new.interruptions.difference(&old.interruptions).next() {
+        return Some(Disturbance::Interruption(id.clone()));
+    }
+
+    let redefined =
+        old.roles.keys().find(|id| definition(&before, id) != definition(&after, id))?;
+    Some(Disturbance::Interruption(redefined.clone()))
+}
+
+/// The first primitive that runs under the `old` plan, and that the `new` plan leaves unmanaged, stops or demotes.
+fn lost_service(old: &Outcome, new: &Outcome) -> Option<Disturbance> {
+    for (id, old_role) in &old.roles {
+        if new.unmanaged.contains(id) && !old.unmanaged.contains(id) {
+            return Some(Disturbance::Unmanaged(id.clone()));
+        }
+        let Some(new_role) = new.roles.get(id) else {
+            return Some(Disturbance::Stop(id.clone()));
+        };
+        if *old_role == Role::Promoted && *new_role != Role::Promoted {
+            return Some(Disturbance::Demotion(id.clone()));
+        }
+    }
+    None
 }
 
 /// What a plan does with the services.
@@ -79,10 +97,12 @@ impl Outcome {
         let mut outcome = Outcome::default();
         let plan = &schedule.plan;
         let cluster: &Cluster = &plan.constraints;
+
         for (resource, planned) in cluster.resources.iter().zip(&plan.resources) {
             if !resource.children.is_empty() || resource.is_fence_device {
                 continue;
             }
+
             let id = resource.xml_id.to_string();
             if !planned.managed {
                 outcome.unmanaged.insert(id.clone());
@@ -96,8 +116,9 @@ impl Outcome {
         for (_, action) in schedule.graph.included() {
             let interrupts = action.kind == ActionKind::RscOp
                 && matches!(action.operation.as_str(), "stop" | "demote" | "migrate_to");
-            if let Some((resource, node)) = action.resource.as_ref().zip(action.node.as_ref())
-                && interrupts
+            if interrupts
+                && let Some(resource) = &action.resource
+                && let Some(node) = &action.node
                 && resource.agent.class != "stonith"
             {
                 outcome
@@ -109,10 +130,13 @@ impl Outcome {
     }
 }
 
+/// Gives all nodes a promotion score for each replicated primitive that has none yet.
+///
 /// Agents publish their scores only once they run. Without any, nothing would be promoted under either configuration.
 fn with_promotion_scores(mut cib: Element) -> Element {
     let source = cib.clone();
     let clones = source.child("configuration").map(replicated::clones).unwrap_or_default();
+
     for id in clones.into_iter().flat_map(primitives) {
         let attribute = format!("master-{id}");
         let has_score =
@@ -120,6 +144,7 @@ fn with_promotion_scores(mut cib: Element) -> Element {
         if status::node_states(&source).any(has_score) {
             continue;
         }
+
         for node in status::node_states(&source).filter_map(NodeState::name) {
             StatusMut::new(&mut cib).set_transient(node, &attribute, Some("1"));
         }
@@ -128,28 +153,44 @@ fn with_promotion_scores(mut cib: Element) -> Element {
 }
 
 /// The agent of a primitive and its parameters.
-fn definition<'a>(cib: &'a Element, id: &str) -> Option<([Option<&'a str>; 4], Vec<&'a Element>)> {
+#[derive(PartialEq)]
+struct Definition<'a> {
+    /// Its class, provider, type and template.
+    agent: [Option<&'a str>; 4],
+    parameter_sets: Vec<&'a Element>,
+}
+
+fn definition<'a>(cib: &'a Element, id: &str) -> Option<Definition<'a>> {
     let primitive = cib
         .at(&["configuration", "resources"])?
         .descendants()
         .find(|part| part.id() == Some(id))?;
-    let agent = ["class", "provider", "type", "template"].map(|name| primitive.attr(name));
-    Some((agent, primitive.children_named("instance_attributes").collect()))
+
+    Some(Definition {
+        agent: ["class", "provider", "type", "template"].map(|name| primitive.attr(name)),
+        parameter_sets: primitive.children_named("instance_attributes").collect(),
+    })
 }
 
-/// Whether a fence device has been changed or removed, or the levels or the properties that decide who may act differ.
+/// Whether fencing would work differently: `stonith-enabled`, the quorum policy or the fencing levels differ, or a
+/// fence device has been changed or removed. An additional device does not count.
 fn has_other_fencing(before: &Element, after: &Element) -> bool {
-    let rules = |cib| {
-        let properties = Properties::in_force(cib);
-        (properties.is_fencing_enabled(), properties.quorum_policy())
-    };
-    let [old_levels, new_levels] =
-        [before, after].map(|cib| cib.at(&["configuration", "fencing-topology"]));
-    let [old, new] =
-        [before, after].map(|cib| cib.child("configuration").map(resources).unwrap_or_default());
-    let mut devices = old.iter().filter(|(_, resource)| resource.attr("class") == Some("stonith"));
+    let old = Properties::in_force(before);
+    let new = Properties::in_force(after);
+    let levels_path = ["configuration", "fencing-topology"];
 
-    rules(before) != rules(after)
-        || old_levels != new_levels
-        || devices.any(|(id, device)| new.get(id) != Some(device))
+    old.is_fencing_enabled() != new.is_fencing_enabled()
+        || old.quorum_policy() != new.quorum_policy()
+        || before.at(&levels_path) != after.at(&levels_path)
+        || changes_fence_device(before, after)
+}
+
+fn changes_fence_device(before: &Element, after: &Element) -> bool {
+    // A document without a configuration has no resources.
+    let old = before.child("configuration").map(resources).unwrap_or_default();
+    let new = after.child("configuration").map(resources).unwrap_or_default();
+
+    old.iter()
+        .filter(|(_, resource)| resource.attr("class") == Some("stonith"))
+        .any(|(id, device)| new.get(id) != Some(device))
 }

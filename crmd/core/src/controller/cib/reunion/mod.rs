@@ -1,9 +1,14 @@
 //! Merges what returning nodes have committed into the replica that has won a synchronization.
 //!
-//! Only the first holder does this, and all members adopt its result before anything is scheduled. The changes of a side are
-//! applied together, if they [disturb](disturbance) nothing. Otherwise one commit has them and the next takes them back, so
-//! that the history keeps them. The records about a replicated clone follow its [primary](primaries). What that side has
-//! set aside itself is [inherited].
+//! - The *holders* are the members that have the winning replica ("ours"). Only the first of them merges, and all
+//!   members adopt its result before anything is scheduled.
+//! - A *returning side* consists of the nodes that share another replica ("theirs").
+//! - A *chain* is the digest that identifies a history of commits.
+//!
+//! The changes of a side are applied together, if they [disturb](disturbance) nothing. Otherwise they are *set aside*:
+//! one commit applies them and the next reverts them, so that the history keeps them, and they are listed as a
+//! *conflict*. The records about a replicated clone follow its [primary](primaries). Changes that the returning side
+//! has itself set aside earlier are [inherited].
 
 mod disturbance;
 mod inherited;
@@ -43,11 +48,13 @@ pub fn merge(
     let mut merged = cx.replica().clone();
     for returning in sides.into_values() {
         let names = cx.roster.names_of(returning.iter().map(|(node, _)| node));
+        let (first_node, branch) = returning[0];
+
         let mut other = cx.replica().clone();
-        // A member has written it, so it was damaged in a way that the ring did not detect.
-        if let Err(why) = other.adopt(&returning[0].1.replica) {
+        if let Err(why) = other.adopt(&branch.replica) {
+            // A member has serialized this replica, so it was damaged in a way that the ring did not detect.
             let text = format!("the configuration of {names} cannot be read: {why}");
-            out.log_failure("commit", &cx.name_of(returning[0].0), "", text);
+            out.log_failure("commit", &cx.name_of(first_node), "", text);
             continue;
         }
 
@@ -64,11 +71,12 @@ pub fn includes(replica: &Replica, other: &Replica) -> bool {
 
 /// Logs the commits that the merge has added to this member's replica, which was `before`.
 pub fn log(cx: &Context, before: &Replica, out: &mut Outbox) {
-    let newer = cx.replica().revisions().iter().take_while(|revision| {
-        !revision.merged.is_empty()
-            && version_of(revision.made.as_ref()) > before.version().configuration()
+    let newest_first = cx.replica().revisions().iter().take_while(|revision| {
+        let is_merge = !revision.merged.is_empty();
+        is_merge && version_of(revision.made.as_ref()) > before.version().configuration()
     });
-    for revision in Vec::from_iter(newer).into_iter().rev() {
+
+    for revision in Vec::from_iter(newest_first).into_iter().rev() {
         let number = name(version_of(revision.made.as_ref()));
         let command = revision.commit.as_ref().map_or("", |commit| &commit.command);
         out.log(
@@ -82,24 +90,30 @@ pub fn log(cx: &Context, before: &Replica, out: &mut Outbox) {
 
 /// The chains whose changes a replica is known to contain, newest first.
 fn ancestors(replica: &Replica) -> impl Iterator<Item = Chain> {
-    let earlier =
-        replica.revisions().iter().flat_map(|revision| [&revision.merged, &revision.before]);
-    let earlier = earlier.filter_map(|digest| Chain::from_bytes(digest));
+    let from_history = replica
+        .revisions()
+        .iter()
+        .flat_map(|revision| [&revision.merged, &revision.before])
+        .filter_map(|digest| Chain::from_bytes(digest));
+
     let mark = replica.mark();
-    let marked = [mark.branch, mark.parting.map(|parting| parting.head)];
-    let marked = marked.into_iter().flatten().map(|head| Chain(head.digest));
-    std::iter::once(replica.chain()).chain(earlier).chain(marked)
+    let marked_heads = [mark.branch, mark.parting.map(|parting| parting.head)];
+    let from_mark = marked_heads.into_iter().flatten().map(|head| Chain(head.digest));
+
+    std::iter::once(replica.chain()).chain(from_history).chain(from_mark)
 }
 
-/// The document that a replica had when its chain was this one.
+/// The document that a replica had at `chain`, if its history can still reconstruct it.
 fn document_at(replica: &Replica, chain: Chain) -> Option<Element> {
     if replica.chain() == chain {
         return Some(replica.cib().clone());
     }
-    let next = replica.revisions().iter().find(|revision| revision.before[..] == chain.0)?;
-    let around =
-        replica.revisions().around(replica.cib(), replica.chain(), version_of(next.made.as_ref()));
-    around.ok().map(|(before, _)| before)
+
+    let revisions = replica.revisions();
+    let next = revisions.iter().find(|revision| revision.before[..] == chain.0)?;
+    let next_version = version_of(next.made.as_ref());
+    let (before, _after) = revisions.around(replica.cib(), replica.chain(), next_version).ok()?;
+    Some(before)
 }
 
 /// The newest document from which both descend, unless neither can reconstruct it any more.
@@ -109,6 +123,7 @@ fn common_ancestor(ours: &Replica, theirs: &Replica) -> Option<Element> {
     document_at(theirs, common).or_else(|| document_at(ours, common))
 }
 
+/// A copy of the configuration section, which is empty if the document has none.
 fn configuration(cib: &Element) -> Element {
     cib.child("configuration").cloned().unwrap_or_else(|| Element::new("configuration"))
 }
@@ -134,16 +149,20 @@ fn is_far_behind(theirs: &Replica, ours: &Replica) -> bool {
         && ours.has((theirs.version().configuration(), theirs.chain()))
 }
 
-/// The document since which the changes of `theirs` are new to `ours`, if it is known.
+/// The base of the three-way merge, if it is known. If `theirs` has nothing new, that is its own document.
 fn merge_base(ours: &Replica, theirs: &Replica) -> Option<Element> {
-    match common_ancestor(ours, theirs) {
-        _ if includes(ours, theirs) => Some(theirs.cib().clone()),
-        None if is_far_behind(theirs, ours) => Some(theirs.cib().clone()),
-        base => base,
+    if includes(ours, theirs) {
+        return Some(theirs.cib().clone());
     }
+
+    let ancestor = common_ancestor(ours, theirs);
+    if ancestor.is_none() && is_far_behind(theirs, ours) {
+        return Some(theirs.cib().clone());
+    }
+    ancestor
 }
 
-/// Three documents, each with the schema and the configuration of a side.
+/// The three documents of a three-way merge. Only their schemas and configurations matter.
 struct Versions {
     /// Their common ancestor, if it is known.
     base: Option<Element>,
@@ -152,21 +171,22 @@ struct Versions {
 }
 
 impl Versions {
+    /// Prepares the documents, so that restart requests, durable facts and conflicts are not taken for their changes.
     fn new(base: Option<Element>, ours: Element, theirs: Element) -> Versions {
         let mut versions = Versions { base, ours, theirs };
 
-        // The other side's restarts have ended with it, and the cluster maintains its facts by itself.
+        // The other side's restarts have ended with that partition, and the cluster maintains its facts by itself.
         let current = configuration(&versions.ours);
         for document in versions.base.iter_mut().chain([&mut versions.theirs]) {
             restart::finish_all(document);
             keep_facts(&current, document.child_or_insert("configuration"));
-            // Its conflicts name revisions of another history.
+            // The conflicts of these documents name revisions of another history.
             conflict::replace(document.child_or_insert("configuration"), &[]);
         }
         versions
     }
 
-    /// Gives all three the records about a clone that one of the sides has.
+    /// Copies one side's records about a clone into all three documents, so that the records cannot conflict.
     fn settle_records(&mut self, clone: &Element, takes_theirs: bool) {
         let source = configuration(if takes_theirs { &self.theirs } else { &self.ours });
         for document in self.base.iter_mut().chain([&mut self.ours, &mut self.theirs]) {
@@ -180,7 +200,8 @@ impl Versions {
         *new.child_or_insert("configuration") = configuration;
 
         let base_schema = self.base.as_ref().and_then(|base| base.attr(SCHEMA));
-        if let Some(schema) = self.theirs.attr(SCHEMA).filter(|schema| Some(*schema) != base_schema)
+        if let Some(schema) = self.theirs.attr(SCHEMA)
+            && Some(schema) != base_schema
         {
             new.set_attr(SCHEMA, schema);
         }
@@ -195,20 +216,20 @@ impl Versions {
             .map_err(|objects| format!("both sides have changed {}", objects.join(", ")))
     }
 
-    /// The document that the history of `replica` keeps if their changes are set aside: the changes of both sides, where theirs
-    /// prevail, or else their whole document.
+    /// The document that the history of `replica` keeps if their changes are set aside.
+    ///
+    /// It has the changes of both sides, and theirs prevail in a conflict. If there is no base, or that combination is
+    /// invalid, it is their whole document.
     fn kept(&self, replica: &Replica) -> Element {
+        let Some(base) = &self.base else { return self.theirs.clone() };
+
         let ours = configuration(&self.ours);
         let theirs = configuration(&self.theirs);
-        let preferring_theirs = |base: &Element| {
-            let (both, _) = impose(&configuration(base), &ours, &theirs);
-            self.combined(both)
-        };
-        let is_valid =
-            |new: &Element| replica.would_accept(&with_configuration_of(replica.cib(), new));
+        let (imposed, _) = impose(&configuration(base), &ours, &theirs);
+        let combined = self.combined(imposed);
 
-        let both = self.base.as_ref().map(preferring_theirs);
-        both.filter(is_valid).unwrap_or_else(|| self.theirs.clone())
+        let is_valid = replica.would_accept(&with_configuration_of(replica.cib(), &combined));
+        if is_valid { combined } else { self.theirs.clone() }
     }
 }
 
@@ -217,8 +238,9 @@ struct Reunion<'a> {
     cx: &'a Context,
     holders: &'a BTreeSet<NodeId>,
     returning: &'a [(NodeId, &'a Branch)],
-    /// Their names, for users.
+    /// The names of the returning nodes, for messages.
     names: &'a str,
+    /// The replica of the returning nodes.
     other: &'a Replica,
 }
 
@@ -253,15 +275,18 @@ impl Reunion<'_> {
         }
 
         let names = self.names;
-        if outcome.is_ok() && !rulings.iter().any(|ruling| ruling.drops_their_records) {
+        let drops_their_records = rulings.iter().any(|ruling| ruling.drops_their_records);
+        if outcome.is_ok() && !drops_their_records {
             let is_unchanged =
                 result.child("configuration") == replica.cib().child("configuration");
-            if !(is_unchanged && includes(replica, self.other)) {
+            let is_already_merged = is_unchanged && includes(replica, self.other);
+            if !is_already_merged {
                 self.commit(replica, &result, format!("crmd: merge the changes of {names}"));
             }
             return;
         }
 
+        // If only their records are dropped, no conflict is listed.
         let description = outcome.err().map(|reason| {
             format!(
                 "the changes that {names} has made meanwhile ({}) are not applied, because {reason}",
@@ -271,14 +296,15 @@ impl Reunion<'_> {
         self.set_aside(replica, kept, result, description.as_deref());
     }
 
-    /// Sets aside again what the returning side has set aside, unless all of it is in force.
+    /// Sets aside again the changes that the returning side has set aside, unless all of them are in force here.
     fn inherit(&self, replica: &mut Replica, conflict: &Inherited, out: &mut Outbox) {
         let Some(kept) = conflict.applied_to(replica) else {
             let text = format!(
                 "a conflict is no longer listed, because the history of {} does not have its revision: {}",
                 self.names, conflict.description
             );
-            return out.log_failure("commit", &self.cx.name_of(self.returning[0].0), "", text);
+            out.log_failure("commit", &self.origin(), "", text);
+            return;
         };
 
         let current = replica.cib().clone();
@@ -296,11 +322,12 @@ impl Reunion<'_> {
         description: Option<&str>,
     ) {
         if let Some(description) = description {
+            // The conflict names the second of the two commits below.
             let newest = replica.version().max(self.other.version());
             let revision = name(newest.next_epoch().next_epoch());
             conflict::record(result.child_or_insert("configuration"), &revision, description);
         }
-        // If the second commit changed the list, a later entry would prevent its undo.
+        // Both commits get the same list of conflicts. If the second changed it, a later entry would prevent its undo.
         conflict::replace(kept.child_or_insert("configuration"), &conflict::listed(&result));
 
         let names = self.names;
@@ -340,6 +367,7 @@ impl Reunion<'_> {
         for node in self.cx.membership.active_members() {
             status.set_standing(node, &self.cx.name_of(node), Standing::Member);
         }
+
         for (node, branch) in self.returning {
             let mut state = status.node(node, &self.cx.name_of(*node));
             match &branch.node_state {
@@ -350,11 +378,17 @@ impl Reunion<'_> {
         joint
     }
 
+    /// Commits the configuration and the schema of `source`, as a merge of the returning side's replica.
     fn commit(&self, replica: &mut Replica, source: &Element, command: String) {
         let note = Commit { time_ms: self.cx.now.wall_ms, ..by_cluster(command) };
-        let origin = self.cx.name_of(self.returning[0].0);
         let new = with_configuration_of(replica.cib(), source);
-        replica.commit_merged(new, self.other, note, &origin);
+        replica.commit_merged(new, self.other, note, &self.origin());
+    }
+
+    /// The name of the first returning node, to which commits and log entries are attributed.
+    fn origin(&self) -> String {
+        let (first_node, _) = self.returning[0];
+        self.cx.name_of(first_node)
     }
 }
 

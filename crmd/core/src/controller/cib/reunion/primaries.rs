@@ -1,4 +1,8 @@
-//! Which side keeps the primary of a replicated clone, and whether the copies of the other side may be promoted.
+//! Decides which side keeps the primary of a replicated clone, and whether the copies of the other side may be
+//! promoted.
+//!
+//! The *records* of a clone are what its agents have written into the configuration. They follow the primary. If both
+//! sides may have taken writes, a constraint (the *ban*) keeps the other side's copies from being promoted.
 
 use std::collections::BTreeSet;
 
@@ -32,10 +36,14 @@ pub(super) struct Ruling {
 }
 
 impl Ruling {
+    /// Adds the constraint against promoting the banned nodes, if there are any.
     pub(super) fn write_ban(&self, cx: &Context, cib: &mut Element) {
         let names = cx.roster.names(&self.banned);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        if let Some(clone) = self.clone.id().filter(|_| !names.is_empty()) {
+
+        if !names.is_empty()
+            && let Some(clone) = self.clone.id()
+        {
             conflict::ban_promotion(cib, clone, &names);
         }
     }
@@ -44,11 +52,13 @@ impl Ruling {
 /// What one side has done with a clone while the nodes were apart.
 struct Side {
     nodes: Vec<NodeId>,
-    /// Those that have a promoted instance now.
+    /// The nodes that currently have a promoted instance.
     primaries: Vec<NodeId>,
-    /// The daemon of such a node is restarting. Its instance cannot be demoted now, so the other primary would be.
+    /// The daemon of a primary is restarting. Its instance cannot be demoted meanwhile, so the other primary would be.
     is_held: bool,
+    /// The side has a primary, or a durable fact shows that it had one.
     has_promoted: bool,
+    /// The side has changed the records, and they differ from those of the other side.
     has_recorded: bool,
 }
 
@@ -69,15 +79,24 @@ impl Side {
         };
         let has_promoted = !primaries.is_empty() || facts.iter().any(is_promotion);
         let is_held = primaries.iter().any(|node| restarting.contains(node));
+
         Side { nodes, primaries, is_held, has_promoted, has_recorded }
     }
 
-    /// The side with the greater evidence keeps its primary.
+    /// The criteria for keeping the primary, most important first, so that the arrays of two sides can be compared.
     fn evidence(&self) -> [bool; 4] {
         [!self.primaries.is_empty(), self.is_held, self.has_promoted, self.has_recorded]
     }
 
-    /// What its primary has committed, if the agent publishes that.
+    /// Whether the primary of this side is known to have all transactions of the other primary, and more.
+    fn is_ahead_of(&self, other: &Side, clone: &Element, joint: &Element) -> bool {
+        match (self.position(clone, joint), other.position(clone, joint)) {
+            (Some(own), Some(others)) => own.holds(&others) && !others.holds(&own),
+            _ => false,
+        }
+    }
+
+    /// The transactions that the primary of this side has committed, if the agent publishes them.
     fn position(&self, clone: &Element, joint: &Element) -> Option<Position> {
         let attribute = format!("{}-position", database(clone)?);
         Position::published(status::transient(joint, self.primaries.first()?, &attribute)?)
@@ -95,18 +114,22 @@ pub(super) fn decide(
     let memories = reunion.returning.iter().filter_map(|(_, branch)| Memory::parse(&branch.memory));
     let their_facts: Vec<Fact> =
         memories.flat_map(|memory| Vec::from_iter(memory.facts())).collect();
-    // Otherwise the second promotion has followed a fencing, as in any failover.
+    let restarting = restarting_nodes(reunion, replica);
+    // If the sides have not parted, the second promotion has followed a fencing, as in any failover.
     let have_parted = replica.mark().parting != reunion.other.mark().parting;
 
-    let restarting = restarting_nodes(reunion, replica);
     let base = versions.base.as_ref().map(configuration);
-    let [ours, theirs] = [&versions.ours, &versions.theirs].map(configuration);
-    let rule = |clone: &Element| {
+    let ours = configuration(&versions.ours);
+    let theirs = configuration(&versions.theirs);
+
+    let mut rulings = Vec::new();
+    for clone in replicated::clones(&ours) {
         let records_differ = replicated::records_differ(&ours, &theirs, clone);
         let has_recorded = |side: &Element| {
             records_differ
                 && base.as_ref().is_none_or(|base| replicated::records_differ(base, side, clone))
         };
+
         let returning = reunion.returning.iter().map(|(node, _)| *node).collect();
         let holders = reunion.holders.iter().copied().collect();
         let our_side =
@@ -114,25 +137,32 @@ pub(super) fn decide(
         let their_side =
             Side::new(returning, clone, joint, &their_facts, &restarting, has_recorded(&theirs));
 
-        let positions = their_side.position(clone, joint).zip(our_side.position(clone, joint));
-        let is_ahead =
-            positions.is_some_and(|(theirs, ours)| theirs.holds(&ours) && !ours.holds(&theirs));
-        let keeps_theirs = is_ahead || their_side.evidence() > our_side.evidence();
+        rulings.push(rule(clone, our_side, their_side, joint, have_parted));
+    }
+    rulings
+}
 
-        let both_may_have_written =
-            (have_parted && our_side.has_promoted && their_side.has_promoted)
-                || (our_side.has_recorded && their_side.has_recorded);
-        let drops_their_records = their_side.has_recorded && !keeps_theirs;
-        let other_side = if keeps_theirs { our_side } else { their_side };
-        let banned = match both_may_have_written {
-            false => Vec::new(),
-            // This agent refuses to promote a copy that is not current. The ban only chooses the instance to be demoted.
-            true if database(clone).is_some() => other_side.primaries,
-            true => other_side.nodes,
-        };
-        Ruling { clone: clone.clone(), keeps_theirs, drops_their_records, banned }
+/// Decides about one clone.
+fn rule(clone: &Element, ours: Side, theirs: Side, joint: &Element, have_parted: bool) -> Ruling {
+    let keeps_theirs =
+        theirs.is_ahead_of(&ours, clone, joint) || theirs.evidence() > ours.evidence();
+    let drops_their_records = theirs.has_recorded && !keeps_theirs;
+
+    let both_have_promoted = have_parted && ours.has_promoted && theirs.has_promoted;
+    let both_have_recorded = ours.has_recorded && theirs.has_recorded;
+    let both_may_have_written = both_have_promoted || both_have_recorded;
+
+    let loser = if keeps_theirs { ours } else { theirs };
+    let banned = if !both_may_have_written {
+        Vec::new()
+    } else if database(clone).is_some() {
+        // The `mysql` agent refuses to promote a copy that is not current. The ban only chooses the instance to demote.
+        loser.primaries
+    } else {
+        loser.nodes
     };
-    replicated::clones(&ours).into_iter().map(rule).collect()
+
+    Ruling { clone: clone.clone(), keeps_theirs, drops_their_records, banned }
 }
 
 /// The members of both sides that have announced a restart of their daemons, and have not left yet.
@@ -155,24 +185,25 @@ fn database(clone: &Element) -> Option<&str> {
     clone.descendants().find(is_built_in)?.id()
 }
 
-/// A constraint that is no longer needed, because the agent can tell by itself whether the copies are current.
+/// The first ban that is no longer needed, because the agent can determine by itself whether the copies are current.
 pub fn lifted_ban<'a>(cx: &'a Context, observations: &Observations) -> Option<Ban<'a>> {
-    let cib = cx.document();
-    conflict::bans(cib).find(|ban| {
-        let all = cib.child("configuration").map(resources).unwrap_or_default();
-        let nodes: Option<BTreeSet<NodeId>> =
-            ban.nodes.iter().map(|name| cx.node_named(name)).collect();
-        let (Some(clone), Some(nodes)) =
-            (all.get(ban.clone), nodes.filter(|nodes| !nodes.is_empty()))
-        else {
-            return false;
-        };
+    conflict::bans(cx.document()).find(|ban| can_lift(cx, ban, observations))
+}
 
-        match database(clone) {
-            Some(id) => nodes.iter().all(|node| has_stepped_down(cx, *node, clone, id)),
-            None => is_drbd_in_sync(cx, clone, observations),
-        }
-    })
+/// Whether a ban is no longer needed. One that names an unknown clone, an unknown node or no node at all stays.
+fn can_lift(cx: &Context, ban: &Ban<'_>, observations: &Observations) -> bool {
+    let Some(configuration) = cx.document().child("configuration") else { return false };
+    let resources = resources(configuration);
+    let Some(clone) = resources.get(ban.clone) else { return false };
+
+    let nodes: Option<BTreeSet<NodeId>> =
+        ban.nodes.iter().map(|name| cx.node_named(name)).collect();
+    let Some(nodes) = nodes.filter(|nodes| !nodes.is_empty()) else { return false };
+
+    match database(clone) {
+        Some(id) => nodes.iter().all(|node| has_stepped_down(cx, *node, clone, id)),
+        None => is_drbd_in_sync(cx, clone, observations),
+    }
 }
 
 /// Whether the server on a node has been demoted, and its agent has withdrawn the score of a primary.

@@ -1,7 +1,10 @@
-//! Whether this partition is serving, and what follows from that while some node is absent.
+//! Tracks whether this partition is *serving*, which means that it runs services or may start them.
 //!
-//! The side that has been serving wins a reunion, so the time is stored in the mark. A node that has started alone leaves the
-//! witness's vote, and the first shot in a pair, to a peer that may be serving.
+//! That matters while some node is absent:
+//!
+//! - The side that has been serving wins a reunion, so the time of service is stored on disk, in the replica's mark.
+//! - A node that has started alone gives way to a peer that may be serving. It yields the vote of the quorum device,
+//!   and in a pair it lets the peer fence first.
 
 use std::time::Duration;
 
@@ -14,7 +17,8 @@ use super::outbox::Outbox;
 use super::{Effect, LastRun, Service};
 use crate::replication::Activity;
 
-/// The bounds of the interval at which the time is stored. Within them, it is as long as the partition has served apart.
+/// The bounds of the interval at which the time of service is stored. Within them, the interval is as long as the
+/// partition has served without some node.
 const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
 const LONGEST_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a peer waits for a daemon that has announced a restart, if this daemon does not know what was announced.
@@ -24,21 +28,25 @@ const USUAL_RESTART: Duration = Duration::from_secs(120);
 #[derive(Clone, Copy, Debug)]
 struct Apart {
     since: Duration,
+    /// When the time of service is next stored.
     store_at: Duration,
 }
 
-/// See the module.
+/// The state of this partition's service, as of the last time that this member was in sync.
 #[derive(Clone, Debug, Default)]
 pub struct Serving {
+    /// When the partition began to serve.
     since: Option<Duration>,
-    /// As of the last time that this member was in sync.
+    /// The partition may run services, and this node runs a resource other than a fence device.
     runs_services: bool,
+    /// The partition serves, and has a majority of the nodes.
     is_majority: bool,
     apart: Option<Apart>,
     /// The time within which the previous daemon has announced to be back.
     announced_restart: Option<Duration>,
     /// Until when an outdated node leaves it to its peer to fence first.
     peer_has_turn_until: Option<Duration>,
+    /// The value of the last [`Effect::YieldVote`].
     yields_vote: bool,
 }
 
@@ -52,7 +60,7 @@ impl Serving {
         times.into_iter().flatten().min().filter(|at| cx.is_in_sync() && *at > cx.now.mono)
     }
 
-    /// For a `Hello`.
+    /// What this member reports in its `Hello`, so that the sides of a reunion can be ranked.
     pub fn activity(&self, now: Duration) -> Activity {
         Activity {
             runs_services: self.runs_services,
@@ -72,25 +80,37 @@ impl Serving {
         if cx.is_in_sync() {
             self.follow_turn_of_peer(cx, out);
 
-            let is_service = |service: &Service| {
-                service.agent.as_ref().is_none_or(|agent| agent.class != "stonith")
-            };
-            self.runs_services =
-                cx.may_run_services() && execution.running().values().any(is_service);
-            let may_start = !awaits_nodes && cx.condition_for_starts().is_none();
-            let is_serving = may_start || (self.runs_services && !awaits_nodes);
-            if is_serving {
-                self.since.get_or_insert(cx.now.mono);
-            } else if !cx.may_run_services() {
-                self.since = None;
-            }
-            self.is_majority = self.since.is_some() && cx.roster.is_majority(cx.members());
-
-            self.store_service(cx, is_serving, may_start, out);
+            self.follow_service(cx, execution, awaits_nodes, out);
         }
         self.rank_for_vote(cx, out);
     }
 
+    fn follow_service(
+        &mut self,
+        cx: &mut Context,
+        execution: &Execution,
+        awaits_nodes: bool,
+        out: &mut Outbox,
+    ) {
+        self.runs_services =
+            cx.may_run_services() && !execution.running().values().all(is_fence_device);
+        let may_start = !awaits_nodes && cx.condition_for_starts().is_none();
+        let is_serving = may_start || (self.runs_services && !awaits_nodes);
+
+        if is_serving {
+            self.since.get_or_insert(cx.now.mono);
+        } else if !cx.may_run_services() {
+            self.since = None;
+        }
+        self.is_majority = self.since.is_some() && cx.roster.is_majority(cx.members());
+
+        self.store_service(cx, is_serving, may_start, out);
+    }
+
+    /// Stores the time of service in the mark, at growing intervals, while some node is absent.
+    ///
+    /// A minority also stores a *parting* if it continues on an operator's confirmation, or may start resources without
+    /// being able to commit. The absent nodes may then continue too, with a history of their own.
     fn store_service(
         &mut self,
         cx: &mut Context,
@@ -98,34 +118,41 @@ impl Serving {
         may_start: bool,
         out: &mut Outbox,
     ) {
-        let is_absent = |node: &&_| cx.cib.is_listed(**node) && !cx.is_member(**node);
-        let mut absent = cx.nodes().keys().filter(is_absent).peekable();
-        if absent.peek().is_none() {
+        let listed = cx.nodes().keys().copied().filter(|node| cx.cib.is_listed(*node));
+        let absent: Vec<_> = listed.filter(|node| !cx.is_member(*node)).collect();
+        if absent.is_empty() {
             self.apart = None;
             return;
         }
 
-        let is_confirmed = cx.may_commit() && absent.any(|node| cx.cib.is_confirmed_off(*node));
-        let is_unguaranteed = is_confirmed || (may_start && !cx.may_commit());
-        let parts = is_unguaranteed && !cx.roster.is_majority(cx.members());
-        if !is_serving && !parts {
+        let relies_on_confirmation =
+            cx.may_commit() && absent.iter().any(|node| cx.cib.is_confirmed_off(*node));
+        let may_diverge = relies_on_confirmation || (may_start && !cx.may_commit());
+        let is_parting = may_diverge && !cx.roster.is_majority(cx.members());
+        if !is_serving && !is_parting {
             self.apart = None;
             return;
         }
 
         let now = cx.now.mono;
         let apart = self.apart.get_or_insert(Apart { since: now, store_at: now });
-        if now >= apart.store_at || (parts && cx.replica().mark().parting.is_none()) {
-            apart.store_at = now + (now - apart.since).clamp(SHORTEST_INTERVAL, LONGEST_INTERVAL);
-            let parts_in = parts.then(|| cx.ring());
-            cx.cib.note_service(cx.now, parts_in, out);
+        let is_new_parting = is_parting && cx.replica().mark().parting.is_none();
+        if now >= apart.store_at || is_new_parting {
+            let interval = (now - apart.since).clamp(SHORTEST_INTERVAL, LONGEST_INTERVAL);
+            apart.store_at = now + interval;
+
+            let parting_ring = is_parting.then(|| cx.ring());
+            cx.cib.note_service(cx.now, parting_ring, out);
         }
     }
 
-    /// A new daemon that cannot reach its peer is more likely to be at fault than the peer. If the peer is alive, it fences this
+    /// Lets the absent peer of an outdated node fence first.
+    ///
+    /// A new daemon that cannot reach its peer is more likely to be at fault than the peer. A live peer fences this
     /// node when the announced restart is overdue. If that does not happen, this node fences the peer.
     fn follow_turn_of_peer(&mut self, cx: &mut Context, out: &mut Outbox) {
-        if !(cx.is_outdated() && cx.is_stale() && cx.fences_unknown_nodes()) {
+        let waits_to_fence_peer = cx.is_outdated() && cx.is_stale() && cx.fences_unknown_nodes();
+        if !waits_to_fence_peer {
             self.peer_has_turn_until = None;
             return;
         }
@@ -133,14 +160,16 @@ impl Serving {
         let turn = match cx.settings().last_run {
             // No peer fences a node that has stopped cleanly. A Corosync that has kept running has seen that peer.
             LastRun::Left if cx.settings().conf.engine == EngineKind::Corosync => Duration::ZERO,
-            // Its quorum comes from a removed node, which proves nothing.
+            // This node's quorum comes from a removed node, which proves nothing.
             LastRun::Left => return,
             LastRun::Restarting | LastRun::Active => {
                 let restart = self.announced_restart.unwrap_or(USUAL_RESTART);
                 restart + longest_delay(cx) + cx.properties().fencing_timeout()
             }
         };
-        if cx.now.mono >= *self.peer_has_turn_until.get_or_insert(cx.now.mono + turn) {
+
+        let turn_ends_at = *self.peer_has_turn_until.get_or_insert(cx.now.mono + turn);
+        if cx.now.mono >= turn_ends_at {
             cx.authority.end_wait_for_peer();
             if !cx.is_outdated() {
                 out.replan("the other node has neither returned nor fenced this one");
@@ -148,7 +177,8 @@ impl Serving {
         }
     }
 
-    /// A node that may be stale yields the vote until it serves, and for as long as it has to leave a clone unpromoted.
+    /// Decides whether the quorum device should prefer any other partition. A node that may be stale yields the vote
+    /// until it serves, and for as long as it has to leave a clone unpromoted.
     fn rank_for_vote(&mut self, cx: &Context, out: &mut Outbox) {
         let may_be_stale = cx.settings().conf.quorum_options.device.is_some()
             && !cx.authority.is_current()
@@ -156,8 +186,13 @@ impl Serving {
             && cx.minds_absent_commits();
         let yields = may_be_stale && (self.since.is_none() || !cx.withheld_promotions().is_empty());
 
-        if std::mem::replace(&mut self.yields_vote, yields) != yields {
+        if self.yields_vote != yields {
+            self.yields_vote = yields;
             out.push(Effect::YieldVote(yields));
         }
     }
+}
+
+fn is_fence_device(service: &Service) -> bool {
+    service.agent.as_ref().is_some_and(|agent| agent.class == "stonith")
 }

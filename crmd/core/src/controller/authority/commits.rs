@@ -1,8 +1,13 @@
 //! Which changes of the configuration this partition accepts.
 //!
-//! It accepts all that can be acknowledged. Otherwise, a partition that may run resources accepts provisionally what it
-//! needs for that: holds, repairs of fencing, and records. Under `no-quorum-policy=ignore` it accepts other changes too. A node that
-//! waits for its peer after a boot accepts holds and repairs of fencing.
+//! A partition that can acknowledge commits accepts every change. Any other accepts some changes *provisionally*: they
+//! are stored on its own disks only, and are merged when the other nodes return. That depends on the [`Purpose`]:
+//!
+//! - If it may run resources, it accepts what it needs for that: holds, repairs of fencing, and records of agents.
+//! - Under `no-quorum-policy=ignore`, it accepts other changes too.
+//! - A node that waits for its peer after a boot accepts holds and repairs of fencing.
+//!
+//! An *era* is comparable to a term in Raft. Commits are acknowledged only while one is open.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -25,32 +30,50 @@ const REJOINING: Duration = Duration::from_secs(15);
 /// What the client of a change is promised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acceptance {
-    /// No later partition acts without it (C1).
+    /// No later partition acts without the change (invariant C1).
     Acknowledged,
-    /// It is on the working disks of this partition, and is merged when the others return (C7).
+    /// The change is on the working disks of this partition, and is merged when the other nodes return (invariant C7).
     Provisional,
 }
 
 /// A client's change, as far as its acceptance depends on it.
 #[derive(Clone, Debug)]
 pub struct Edit {
-    /// The configuration before and after it; none if it is not limited to that section.
-    sections: Option<[Element; 2]>,
-    /// Determining it takes time, and is rarely necessary.
+    /// None if the change is not limited to the configuration section.
+    sections: Option<Sections>,
+    /// Computed on demand, because that takes time and is rarely necessary.
     purpose: OnceLock<Purpose>,
-    /// It has a confirmation timeout or ends one, which two partitions could decide differently.
+    /// The change starts or ends a confirmation timeout, which two partitions could decide differently.
     pub involves_confirmation: bool,
+}
+
+/// The configuration section before and after a change.
+#[derive(Clone, Debug)]
+struct Sections {
+    before: Element,
+    after: Element,
+}
+
+impl Sections {
+    /// None if a document has no configuration, or if the schema or the `admin_epoch` changes too.
+    fn of(before: &Element, after: &Element) -> Option<Sections> {
+        let root_attributes = ["validate-with", "admin_epoch"];
+        if root_attributes.iter().any(|name| before.attr(name) != after.attr(name)) {
+            return None;
+        }
+
+        Some(Sections {
+            before: before.child("configuration")?.clone(),
+            after: after.child("configuration")?.clone(),
+        })
+    }
 }
 
 impl Edit {
     /// The change from one document to another.
     pub fn between(before: &Element, after: &Element) -> Edit {
-        let sections =
-            before.child("configuration").cloned().zip(after.child("configuration").cloned());
-        let keeps_root =
-            ["validate-with", "admin_epoch"].iter().all(|it| before.attr(it) == after.attr(it));
         Edit {
-            sections: sections.filter(|_| keeps_root).map(Into::into),
+            sections: Sections::of(before, after),
             purpose: OnceLock::new(),
             involves_confirmation: false,
         }
@@ -63,7 +86,7 @@ impl Edit {
 
     /// Whether it requests the restart of anything but a fence device.
     fn requests_restart(&self) -> bool {
-        let Some([before, after]) = &self.sections else { return false };
+        let Some(Sections { before, after }) = &self.sections else { return false };
         let earlier = restart::requests(before);
         let is_device = |id: &str| {
             resources(after)
@@ -75,8 +98,10 @@ impl Edit {
     }
 
     fn purpose(&self) -> Purpose {
-        let compare = |[before, after]: &[Element; 2]| Purpose::of(before, after);
-        *self.purpose.get_or_init(|| self.sections.as_ref().map_or(Purpose::Other, compare))
+        *self.purpose.get_or_init(|| match &self.sections {
+            Some(Sections { before, after }) => Purpose::of(before, after),
+            None => Purpose::Other,
+        })
     }
 }
 
@@ -88,7 +113,7 @@ impl Context {
 
     /// Why no era is open, if the members use eras.
     pub(super) fn closed_era(&self) -> Option<Closed> {
-        self.all_support(Capability::Eras).then(|| self.cib.closed())?
+        if self.all_support(Capability::Eras) { self.cib.closed() } else { None }
     }
 
     /// Whether a commit can be acknowledged now, or why not.
@@ -102,7 +127,9 @@ impl Context {
         if !self.may_commit() {
             return Err(self.why_read_only());
         }
+
         if self.all_support(Capability::Eras) && !self.cib.has_enough_disks() {
+            // If the local disk is among the failed ones, its error is the more specific reason.
             self.check_own_disk()?;
             return Err(
                 "too few nodes can write to their disks; 'crm status' shows which cannot, and why"
@@ -112,32 +139,42 @@ impl Context {
         Ok(())
     }
 
-    /// For changes that this node has to store itself.
+    /// Fails if this node cannot write to its disk. For changes that this node has to store itself.
     pub fn check_own_disk(&self) -> Result<(), String> {
-        let failed = |error| Err(format!("the disk of this node cannot be written: {error}"));
-        self.cib.disk_error().map_or(Ok(()), failed)
+        match self.cib.disk_error() {
+            Some(error) => Err(format!("the disk of this node cannot be written: {error}")),
+            None => Ok(()),
+        }
     }
 
     /// Whether this partition may make provisional commits. A node of an older release would not merge them.
     pub fn may_commit_provisionally(&self) -> bool {
-        let is_older = |node: &NodeId| self.membership.capabilities().predates_release_04(*node);
-        let waits_with_resources =
-            || has_resources(self.document()) && self.outdated_warning().is_some();
-        self.is_in_sync()
-            && self.all_support(Capability::Release04)
-            && !self.nodes().keys().any(is_older)
-            && (self.may_run_services() || waits_with_resources())
+        if !self.is_in_sync() || !self.all_support(Capability::Release04) {
+            return false;
+        }
+        let capabilities = self.membership.capabilities();
+        if self.nodes().keys().any(|node| capabilities.predates_release_04(*node)) {
+            return false;
+        }
+
+        self.may_run_services() || self.waits_to_start_resources()
     }
 
-    /// A partition that cannot start a resource does not stop it in order to start it.
+    /// Whether resources are configured, and this partition waits for absent nodes before it starts them.
+    fn waits_to_start_resources(&self) -> bool {
+        has_resources(self.document()) && self.outdated_warning().is_some()
+    }
+
+    /// Refuses the restart of a resource if this partition could stop the resource, but not start it again.
     pub fn check_restarts(&self, edit: &Edit) -> Result<(), String> {
-        let condition = self.condition_for_recovery();
-        match condition.filter(|_| edit.requests_restart()) {
-            Some(condition) => Err(format!(
-                "nothing was restarted, because it could not be started again before {condition}. 'crm status' shows how to continue"
-            )),
-            None => Ok(()),
+        let Some(condition) = self.condition_for_recovery() else { return Ok(()) };
+        if !edit.requests_restart() {
+            return Ok(());
         }
+
+        Err(format!(
+            "nothing was restarted, because it could not be started again before {condition}. 'crm status' shows how to continue"
+        ))
     }
 
     /// Whether any change can be accepted now, or why not.
@@ -148,18 +185,22 @@ impl Context {
     /// On which terms a change is accepted now, or why it is not.
     pub fn accept(&self, edit: &Edit) -> Result<Acceptance, String> {
         let Err(why) = self.check_writable() else { return Ok(Acceptance::Acknowledged) };
-        let is_accepted = self.may_commit_provisionally()
-            && !edit.involves_confirmation
-            && match edit.purpose() {
-                Purpose::Recovery => true,
-                Purpose::Record => self.may_run_services() && !self.is_in_fence_race(),
-                Purpose::Other => self.ignores_quorum(),
-            };
+        if !self.may_commit_provisionally() || edit.involves_confirmation {
+            return Err(why);
+        }
+
+        let is_accepted = match edit.purpose() {
+            Purpose::Recovery => true,
+            Purpose::Record => self.may_run_services() && !self.is_in_fence_race(),
+            Purpose::Other => self.ignores_quorum(),
+        };
         if is_accepted { Ok(Acceptance::Provisional) } else { Err(why) }
     }
 
-    /// Whether a node that has to be fenced could still fence this partition instead. Nothing is promoted meanwhile. A
-    /// primary that recorded its replica as outdated would continue without it, and that replica would never learn of it.
+    /// Whether a node that has to be fenced could still fence this partition instead.
+    ///
+    /// Nothing is promoted meanwhile, and records are refused: a primary that recorded its replica as outdated would
+    /// continue without it, and the replica would never learn of that.
     fn is_in_fence_race(&self) -> bool {
         !self.may_commit() && !self.unclean_nodes().is_empty()
     }
@@ -175,10 +216,11 @@ impl Context {
 
     /// The warning while there are provisional commits that cannot be acknowledged.
     pub fn provisional_warning(&self) -> Option<Trouble> {
-        self.replica()
-            .mark()
-            .provisional
-            .filter(|_| self.is_in_sync() && self.check_writable().is_err())?;
+        let has_provisional_commits = self.replica().mark().provisional.is_some();
+        if !has_provisional_commits || !self.is_in_sync() || self.check_writable().is_ok() {
+            return None;
+        }
+
         let nodes: Vec<String> = self.members_with_disks().map(|node| self.name_of(node)).collect();
         let place = match &nodes[..] {
             [] => "only in memory, because no disk can be written".to_string(),
@@ -188,25 +230,35 @@ impl Context {
         Some(Trouble::Provisional { place })
     }
 
-    /// What the client of a provisional change is told.
+    /// The message for the client of a provisional change.
     pub fn provisional_notice(&self, edit: &Edit) -> Option<String> {
         let warning = self.provisional_warning()?;
-        let condition =
-            self.condition_for_recovery().filter(|_| edit.purpose() == Purpose::Recovery);
-        Some(match condition {
-            Some(condition) => {
-                format!("{warning}. A stop or standby cannot be taken back before {condition}")
-            }
-            None => warning.to_string(),
-        })
+
+        if let Some(condition) = self.condition_for_recovery()
+            && edit.purpose() == Purpose::Recovery
+        {
+            return Some(format!(
+                "{warning}. A stop or standby cannot be taken back before {condition}"
+            ));
+        }
+        Some(warning.to_string())
     }
 
     /// The warning while this partition has quorum and still refuses changes.
     pub fn read_only_warning(&self) -> Option<Trouble> {
-        let lacks_disks =
-            || self.may_commit_provisionally() && self.may_commit() && !self.cib.has_enough_disks();
-        let warning = self.obstacle().or_else(|| lacks_disks().then_some(Trouble::TooFewDisks));
-        warning.filter(|_| !(self.ignores_quorum() && self.may_commit_provisionally()))
+        let warning = match self.obstacle() {
+            Some(obstacle) => obstacle,
+            None if self.lacks_only_disks() => Trouble::TooFewDisks,
+            None => return None,
+        };
+
+        let accepts_changes_anyway = self.ignores_quorum() && self.may_commit_provisionally();
+        if accepts_changes_anyway { None } else { Some(warning) }
+    }
+
+    /// Whether commits are provisional only because too few disks work.
+    fn lacks_only_disks(&self) -> bool {
+        self.may_commit_provisionally() && self.may_commit() && !self.cib.has_enough_disks()
     }
 
     /// Why a partition with quorum has no era.
@@ -214,6 +266,7 @@ impl Context {
         if !self.has_quorum() || !self.is_in_sync() {
             return None;
         }
+
         Some(match self.closed_era()? {
             Closed::NoView => return None,
             Closed::Unsure(nodes) if self.may_commit_provisionally() && !self.ignores_quorum() => {
@@ -240,10 +293,12 @@ impl Context {
                 .into();
         }
 
-        self.obstacle().map(|why| why.to_string()).unwrap_or_else(|| {
-            "this partition has no quorum, so nothing can be committed here: bring nodes back, or connect to \
-             the other side"
-                .into()
-        })
+        if let Some(obstacle) = self.obstacle() {
+            return obstacle.to_string();
+        }
+
+        "this partition has no quorum, so nothing can be committed here: bring nodes back, or connect to \
+         the other side"
+            .into()
     }
 }

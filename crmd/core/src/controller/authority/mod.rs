@@ -4,8 +4,8 @@
 //!
 //! - With `two_node`, both sides of a partition have quorum, so quorum proves nothing about the other side.
 //! - With `two_node` or a quorum device, a node that starts alone can get quorum although the other node has committed
-//!   changes without it. It is *stale* until it meets that node, and promotes no replicated data. With `two_node` it is also
-//!   *outdated* until the other node has had its turn to fence it: it neither fences nor starts anything.
+//!   changes without it. It is *stale* until it meets that node, and promotes no replicated data. With `two_node` it is
+//!   also *outdated* until the other node has had its turn to fence it: it neither fences nor starts anything.
 //!
 //! A node's own disk never lets it act after a boot. It needs its peer, the vote of a quorum device, or an operator's
 //! confirmation.
@@ -33,18 +33,19 @@ use super::{Effect, LastRun, Settings};
 use crate::replication::Closed;
 pub use commits::{Acceptance, Edit};
 
-/// What this daemon knows about how current it is.
+/// What this daemon knows about whether its configuration is the newest.
 #[derive(Clone, Debug, Default)]
 pub struct Authority {
     /// No commit can have been acknowledged without this node since it last knew the configuration.
     is_current: bool,
     /// This daemon has synchronized with another member.
     has_met: bool,
-    /// Nodes of an older release have excluded this one for its forked configuration. Their absence later does not undo that.
+    /// Nodes of an older release have excluded this one for its forked configuration. This stays set if they go
+    /// offline.
     is_forked: bool,
     /// A peer that is alive would have fenced this node by now.
     has_waited_for_peer: bool,
-    /// What the next daemon will find.
+    /// The record of this run that the next daemon will find.
     recorded: LastRun,
     /// The members that were [newcomers](Authority::is_newcomer) when they synchronized, until the partition may act.
     newcomers: BTreeSet<NodeId>,
@@ -52,10 +53,12 @@ pub struct Authority {
 
 impl Authority {
     pub fn new(settings: &Settings, cib: &Element) -> Authority {
-        // The status is not stored. With `two_node` only startup fencing makes up for not knowing what the other runs.
-        let is_safe =
+        // The status is not stored, so a new daemon does not know what its peer runs. With `two_node`, only startup
+        // fencing makes up for that.
+        let may_resume =
             !settings.conf.quorum.two_node || Properties::in_force(cib).fences_unknown_nodes();
-        let is_current = settings.last_run == LastRun::Active && is_safe;
+        let is_current = settings.last_run == LastRun::Active && may_resume;
+
         Authority { is_current, recorded: settings.last_run, ..Authority::default() }
     }
 
@@ -64,13 +67,13 @@ impl Authority {
         self.is_current
     }
 
-    /// Whether this node has not been in a partition that may act since it booted or stopped cleanly. Other partitions may
-    /// take it for down, and would not fence it.
+    /// Whether this node has not been in a partition that may act since it booted or stopped cleanly. Other partitions
+    /// may consider it offline, and would not fence it.
     pub fn is_newcomer(&self) -> bool {
         self.recorded == LastRun::Left
     }
 
-    /// Whether the next daemon would take its disk for current without meeting a peer.
+    /// Whether the next daemon would consider the configuration on its disk current without meeting a peer.
     pub fn would_resume(&self) -> bool {
         self.recorded == LastRun::Active
     }
@@ -88,12 +91,15 @@ impl Authority {
         hellos: &BTreeMap<NodeId, Hello>,
         is_listed: impl Fn(NodeId) -> bool,
     ) {
-        let is_current = |(node, hello): (&NodeId, &Hello)| {
-            is_listed(*node) && hello.current.unwrap_or(hello.last_quorate > 0)
-        };
-        self.is_current = (self.is_current && is_listed(local)) || hellos.iter().any(is_current);
+        let was_current = self.is_current && is_listed(local);
+        self.is_current = was_current
+            || hellos.iter().any(|(node, hello)| is_listed(*node) && claims_current(hello));
+
         self.has_met |= hellos.len() > 1;
-        self.is_forked &= hellos.len() == 1;
+        if hellos.len() != 1 {
+            self.is_forked = false;
+        }
+
         let newcomers = hellos.iter().filter(|(_, hello)| hello.is_newcomer);
         self.newcomers = newcomers.map(|(node, _)| *node).collect();
     }
@@ -112,7 +118,7 @@ impl Authority {
         self.record(if has_failed_disk { LastRun::Restarting } else { LastRun::Active }, out);
     }
 
-    /// This node acts, but is stale, and so will the next daemon be.
+    /// This node acts although it is stale. The next daemon will be stale too.
     pub fn note_active_but_stale(&mut self, out: &mut Outbox) {
         self.newcomers.clear();
         self.record(LastRun::Restarting, out);
@@ -123,8 +129,10 @@ impl Authority {
         self.has_waited_for_peer = true;
     }
 
-    /// This daemon leaves the ring. If it `acts_alone`, with quorum and no other member, no node learns of a restart or
-    /// continues without this one, so that changes no more than a crash does.
+    /// Records that this daemon leaves the ring.
+    ///
+    /// It `acts_alone` if it has quorum and is the only member. No other node then learns of a restart or continues
+    /// without this one, so a restart leaves the record unchanged, as a crash does.
     pub fn note_leaving(&mut self, is_restarting: bool, acts_alone: bool, out: &mut Outbox) {
         let resumes = is_restarting && self.recorded != LastRun::Left;
         if resumes && acts_alone {
@@ -135,12 +143,13 @@ impl Authority {
 
     /// Leaves a record for the next daemon.
     pub fn record(&mut self, run: LastRun, out: &mut Outbox) {
-        if std::mem::replace(&mut self.recorded, run) != run {
+        if self.recorded != run {
+            self.recorded = run;
             out.push(Effect::RecordRun(run));
         }
     }
 
-    /// No node is waited for once an operator has confirmed all absent ones as off.
+    /// Stops waiting for absent nodes once an operator has confirmed all of them as off.
     pub fn on_fenced(
         &mut self,
         cib: &Cib,
@@ -157,7 +166,12 @@ impl Authority {
     }
 }
 
-/// The decisions, which combine all shared facts.
+/// Whether the sender of a `Hello` has a current replica. If it does not report that, having had quorum counts instead.
+fn claims_current(hello: &Hello) -> bool {
+    hello.current.unwrap_or(hello.last_quorate > 0)
+}
+
+/// The decisions, which combine [`Authority`] with the membership, the replica and the settings.
 impl Context {
     /// Whether this partition may fence nodes and start resources.
     pub fn may_act(&self) -> bool {
@@ -171,24 +185,27 @@ impl Context {
 
     /// Whether this partition has quorum, but an absent node may have a newer configuration and newer records.
     ///
-    /// Tie-breakers need no such rule: the ring stores who counts, and denies quorum instead. With `last_man_standing`,
-    /// however, it may come to count only a node that has never synchronized.
+    /// Tie-breakers need no such rule: the ring stores which nodes count, and denies quorum instead. With
+    /// `last_man_standing`, however, the only node that still counts may be one that has never synchronized.
     pub fn is_stale(&self) -> bool {
         !self.authority.is_current
             && matches!(self.closed_era(), Some(Closed::Unsure(_)))
             && self.minds_absent_commits()
     }
 
-    /// `wait_for_all: 0` and `no-quorum-policy=ignore` are the administrator's decision to act without them.
+    /// Whether this partition has to allow for commits that only absent nodes have.
+    ///
+    /// `wait_for_all: 0` and `no-quorum-policy=ignore` are the administrator's decision to act without those commits.
     pub fn minds_absent_commits(&self) -> bool {
         self.can_alternate() && !self.settings().conf.starts_alone && !self.ignores_quorum()
     }
 
-    /// Whether this partition has quorum, but must not use it: the absent node of a pair has quorum too, and may be serving.
+    /// Whether this partition has quorum, but must not use it: the absent node of a pair has quorum too, and may be
+    /// serving.
     pub fn is_outdated(&self) -> bool {
         let may_fence_peer = self.authority.has_waited_for_peer && self.fences_unknown_nodes();
-        let waits = self.is_stale() && self.is_two_node() && !may_fence_peer;
-        waits || (self.authority.is_forked && self.minds_absent_commits())
+        let waits_for_peer = self.is_stale() && self.is_two_node() && !may_fence_peer;
+        waits_for_peer || (self.authority.is_forked && self.minds_absent_commits())
     }
 
     /// Whether partitions without a common member can have quorum one after the other.
@@ -215,17 +232,20 @@ impl Context {
         self.properties().fences_unknown_nodes()
     }
 
-    /// Whether only time shows that a lost node has stopped its resources (R4).
+    /// Whether only the expiry of its lease shows that a lost node has stopped its resources (invariant R4: a partition
+    /// without quorum follows `no-quorum-policy`).
     pub fn relies_on_leases(&self) -> bool {
         self.properties().relies_on_leases() && !self.lacks_required_fencing()
     }
 
-    /// Whether nothing is managed, because fencing is off and the engine does not end a quorum promptly enough for leases.
+    /// Whether nothing is managed, because fencing is off and the engine does not end a quorum promptly enough for
+    /// leases.
     pub fn lacks_required_fencing(&self) -> bool {
         self.settings().conf.engine == EngineKind::Corosync && !self.is_fencing_enabled()
     }
 
-    /// Whether not even time shows it, because each of two nodes may keep quorum alone.
+    /// Whether an operator has to confirm that a lost node is off. An expired lease proves nothing if each of two nodes
+    /// may keep quorum alone.
     pub fn needs_confirmation(&self) -> bool {
         let is_mixed_pair = self.nodes().len() == 2 && self.other_tie_breakers().next().is_some();
         (self.is_two_node() || is_mixed_pair) && self.relies_on_leases()
@@ -249,36 +269,44 @@ impl Context {
 
     /// The nodes that were started with another tie-breaker, as while a witness is added node by node.
     fn other_tie_breakers(&self) -> impl Iterator<Item = (NodeId, &str)> {
-        let all = self.membership.capabilities().tie_breakers();
-        all.filter(|(_, theirs)| *theirs != self.tie_breaker())
+        let tie_breakers = self.membership.capabilities().tie_breakers();
+        tie_breakers.filter(|(_, theirs)| *theirs != self.tie_breaker())
     }
 
-    /// The warning about those nodes.
+    /// The warning about a node that was started with another tie-breaker than this one.
     pub fn mixed_quorum_warning(&self) -> Option<Trouble> {
         let (node, theirs) = self.other_tie_breakers().next()?;
-        // Every member must word it alike, or the status shows it twice.
+
+        // Every member must produce the same text, or the status shows the warning twice.
         let mut sides = [(self.name_of(node), theirs), (self.local_name(), self.tie_breaker())];
         sides.sort();
+
         let [(node, rule), (peer, peer_rule)] = sides.map(|(name, rule)| (name, rule.to_string()));
         Some(Trouble::MixedQuorum { node, rule, peer, peer_rule })
     }
 
     /// Whether another partition may fence this node although it has quorum.
     pub fn may_have_rival(&self) -> bool {
-        let conf = &self.settings().conf;
-        // Once an era is open without the other node, that node has ended. After a boot or a clean stop it waits for all,
-        // unless its Corosync has kept running.
-        let stays_down = |node: &NodeId| match self.standing(*node) {
-            Some(Standing::Left) => conf.engine != EngineKind::Corosync,
-            Some(Standing::Away | Standing::Lost) => false,
-            _ => true,
-        };
         let mut absent = self.nodes().keys().filter(|node| !self.membership.is_active(**node));
-        let is_open = conf.starts_alone || !self.is_in_sync() || !self.may_commit();
+        let any_absent_may_act =
+            self.settings().conf.starts_alone || !self.is_in_sync() || !self.may_commit();
 
         absent.any(|node| {
-            self.ignores_quorum() || (self.is_two_node() && (is_open || !stays_down(node)))
+            self.ignores_quorum()
+                || (self.is_two_node() && (any_absent_may_act || !self.stays_down(*node)))
         })
+    }
+
+    /// Whether the absent node of a pair cannot become active by itself, given that an era is open without it.
+    ///
+    /// Its daemon has then exited. After a boot or a clean stop, the next one waits for all nodes, unless its Corosync
+    /// has kept running.
+    fn stays_down(&self, node: NodeId) -> bool {
+        match self.standing(node) {
+            Some(Standing::Left) => self.settings().conf.engine != EngineKind::Corosync,
+            Some(Standing::Away | Standing::Lost) => false,
+            _ => true,
+        }
     }
 
     /// The quorum settings with which this daemon starts its ring.
@@ -302,22 +330,38 @@ impl Context {
 
     /// The warning while `wait_for_all` or an outdated configuration keeps resources from starting.
     pub fn outdated_warning(&self) -> Option<Trouble> {
-        let has_votes = |view: &View| self.is_two_node() || 2 * view.votes > view.expected_votes;
-        let waits = !self.has_quorum()
-            && !self.ignores_quorum()
-            && self.view().is_some_and(has_votes)
-            && self.settings().conf.quorum.wait_for_all;
-        let absent = self.cib.absent_nodes();
-        let is_unknown = |node: &NodeId| self.standing(*node).is_none_or(|s| s == Standing::Away);
-        if !self.is_in_sync() || !(self.is_outdated() || waits && absent.iter().any(is_unknown)) {
+        if !self.is_in_sync() {
             return None;
         }
+
+        let absent = self.cib.absent_nodes();
+        if self.is_outdated() {
+            return Some(Trouble::StartedAlone { nodes: self.roster.names(&absent) });
+        }
+
+        let is_unknown =
+            |node: &NodeId| matches!(self.standing(*node), None | Some(Standing::Away));
+        if !self.waits_for_all() || !absent.iter().any(is_unknown) {
+            return None;
+        }
+
         let nodes = self.roster.names(&absent);
         let have_stopped = absent.iter().all(|node| facts::has_departed(self.document(), node.0));
-        Some(match have_stopped && !self.is_outdated() {
-            true => Trouble::AwaitsStopped { nodes },
-            false => Trouble::StartedAlone { nodes },
-        })
+        if have_stopped {
+            Some(Trouble::AwaitsStopped { nodes })
+        } else {
+            Some(Trouble::StartedAlone { nodes })
+        }
+    }
+
+    /// Whether this partition has enough votes, but `wait_for_all` denies it the quorum that it needs.
+    fn waits_for_all(&self) -> bool {
+        let has_votes = |view: &View| self.is_two_node() || 2 * view.votes > view.expected_votes;
+
+        !self.has_quorum()
+            && !self.ignores_quorum()
+            && self.view().is_some_and(has_votes)
+            && self.settings().conf.quorum.wait_for_all
     }
 }
 

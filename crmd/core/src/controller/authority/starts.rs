@@ -17,14 +17,18 @@ impl Context {
 
     /// The absent nodes that have to be fenced before anything starts.
     pub(super) fn unclean_nodes(&self) -> Vec<NodeId> {
-        let is_unclean = |node: &NodeId| match self.standing(*node) {
-            None => self.fences_unknown_nodes(),
-            Some(standing) => {
-                standing == Standing::Lost && status::is_expected(self.document(), *node)
-            }
-        };
         let absent = self.cib.absent_nodes().into_iter();
-        absent.filter(|node| self.is_fencing_enabled() && is_unclean(node)).collect()
+        absent
+            .filter(|node| self.is_fencing_enabled() && self.is_unclean_if_absent(*node))
+            .collect()
+    }
+
+    fn is_unclean_if_absent(&self, node: NodeId) -> bool {
+        match self.standing(node) {
+            None => self.fences_unknown_nodes(),
+            Some(Standing::Lost) => status::is_expected(self.document(), node),
+            Some(_) => false,
+        }
     }
 
     /// What has to happen before this partition can start a resource that is stopped; none if it can now.
@@ -34,11 +38,16 @@ impl Context {
         }
 
         let unclean = self.unclean_nodes();
+        if unclean.is_empty() {
+            return None;
+        }
+
         let names = self.roster.names_of(&unclean);
-        (!unclean.is_empty()).then(|| format!("{names} is fenced, back or confirmed as off"))
+        Some(format!("{names} is fenced, back or confirmed as off"))
     }
 
-    /// The replicated clones that a stale partition does not promote. An instance that is promoted already keeps its role.
+    /// The replicated clones that a stale partition does not promote. An instance that is promoted already keeps its
+    /// role.
     pub fn withheld_promotions(&self) -> Vec<&str> {
         let clones = self.clones_with_stale_records().into_iter();
         clones.filter(|clone| !self.has_primary(clone)).filter_map(Element::id).collect()
@@ -46,19 +55,27 @@ impl Context {
 
     /// What has to happen before every resource that is stopped now could get its role back; none if it could at once.
     pub(super) fn condition_for_recovery(&self) -> Option<String> {
+        if let Some(condition) = self.condition_for_starts() {
+            return Some(condition);
+        }
+
+        // A stale partition could start such a primary again, but would not promote it.
         let clones = self.clones_with_stale_records();
         let has_stale_primary = clones.into_iter().any(|clone| self.has_primary(clone));
-        self.condition_for_starts()
-            .or_else(|| has_stale_primary.then(|| self.return_of_absent_nodes()))
+        has_stale_primary.then(|| self.return_of_absent_nodes())
     }
 
+    /// The text for the condition that the absent nodes return.
     fn return_of_absent_nodes(&self) -> String {
         format!("{} is back or confirmed as off", self.roster.names_of(&self.cib.absent_nodes()))
     }
 
+    /// All replicated clones if this partition [is stale](Context::is_stale), and otherwise none.
     fn clones_with_stale_records(&self) -> Vec<&Element> {
-        let configuration = self.document().child("configuration").filter(|_| self.is_stale());
-        configuration.map(replicated::clones).unwrap_or_default()
+        match self.document().child("configuration") {
+            Some(configuration) if self.is_stale() => replicated::clones(configuration),
+            _ => Vec::new(),
+        }
     }
 
     fn has_primary(&self, clone: &Element) -> bool {
@@ -69,7 +86,11 @@ impl Context {
     pub fn unpromoted_warning(&self) -> Option<Trouble> {
         let resources: Vec<String> =
             self.withheld_promotions().into_iter().map(String::from).collect();
+        if resources.is_empty() {
+            return None;
+        }
+
         let nodes = self.roster.names(&self.cib.absent_nodes());
-        (!resources.is_empty()).then_some(Trouble::UnpromotedAlone { resources, nodes })
+        Some(Trouble::UnpromotedAlone { resources, nodes })
     }
 }

@@ -41,7 +41,7 @@ pub struct RequestId(pub u64);
 pub enum Request {
     /// The document or a section of it.
     QueryCib {
-        /// Empty: all.
+        /// The name of the section; empty for the whole document.
         section: String,
     },
     /// Change the configuration.
@@ -66,7 +66,7 @@ pub enum Request {
     ReadFile(proto::FileQuery),
     /// What the members' observers have found.
     Observations,
-    /// Ask these members, or all, about their machines, in the name of this user.
+    /// Query members about their machines. The fields are the topic, the members (empty for all), and the user.
     QueryNodes(Box<crm_api::topic::Topic>, Vec<String>, String),
     /// Write a configuration file on members, for the named user.
     GiveFile(proto::FileGift, String),
@@ -76,9 +76,9 @@ pub enum Request {
     Reload(proto::ReloadRequest),
     /// Change the node list to that of this cluster.conf text.
     ChangeNodes(String),
-    /// The state now.
+    /// Report the current state.
     State,
-    /// The state when idle.
+    /// Report the state once the cluster is idle.
     WaitIdle,
 }
 
@@ -100,10 +100,10 @@ pub enum Input {
     SecretStored {
         /// What was written.
         secret: Box<Secret>,
-        /// Why it has failed. It is then repeated.
+        /// The error, if the write has failed. The write is then repeated.
         error: Option<String>,
     },
-    /// The offset of the local time has changed to so many seconds east of UTC.
+    /// The offset of the local time has changed. The value is in seconds east of UTC.
     UtcOffset(i32),
     /// The ring has a new membership.
     View(View),
@@ -162,19 +162,19 @@ pub enum Input {
     },
     /// This node's reply to an [`Effect::LookUp`] is ready.
     Found(Box<Finding>),
-    /// An event on this machine belongs into the history of every member.
+    /// An event on this machine has to be added to the history of every member.
     Share(Box<proto::Event>),
     /// The supervisor reports the state of this node's watchdog.
     Watchdog(Watchdog),
-    /// The problems of this machine that the driver has found have changed to these.
+    /// The problems that the driver has found on this machine have changed. This is the complete new list.
     Troubles(Vec<Trouble>),
-    /// This node's observer has news for all members.
+    /// This node's observer has a report for all members.
     Observed(Box<crm_messaging::proto::peer::Observation>),
     /// How busy this machine is.
     Load {
-        /// Of all its cores.
+        /// The load, as a percentage of all cores.
         percent: u32,
-        /// How many it has.
+        /// The number of cores.
         cores: u32,
     },
     /// This node list is in effect and in cluster.conf: no partition can gain quorum by an older one.
@@ -220,10 +220,10 @@ impl Durable {
     }
 }
 
-/// A plan.
+/// The result of a run of the scheduler.
 #[derive(Clone, Debug)]
 pub struct Planned {
-    /// Of the [`Effect::Plan`] it answers.
+    /// The generation of the [`Effect::Plan`] that this answers.
     pub generation: u64,
     /// The transition graph, or why the scheduler failed.
     pub graph: Result<Graph, String>,
@@ -244,7 +244,7 @@ impl Series {
     /// All series.
     pub const ALL: [Series; 3] = [Series::Input, Series::Warn, Series::Error];
 
-    /// What the names of its inputs begin with.
+    /// The prefix of the names of the inputs in this series.
     pub fn prefix(self) -> &'static str {
         match self {
             Series::Input => "pe-input",
@@ -258,7 +258,7 @@ impl Series {
         format!("{}-{number}", self.prefix())
     }
 
-    /// Series and number of an input of this name.
+    /// Splits the name of an input, such as `pe-warn-7`, into its series and number.
     pub fn parse(name: &str) -> Option<(Series, u64)> {
         let (prefix, number) = name.rsplit_once('-')?;
         let series = Series::ALL.into_iter().find(|s| s.prefix() == prefix)?;
@@ -270,7 +270,7 @@ impl Series {
 /// The result of running a fence device.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FenceVerdict {
-    /// The device reports success (R3: nothing else counts).
+    /// The device reports success. No other result counts as a fencing (invariant R3).
     Done,
     /// It failed.
     Failed(String),
@@ -285,7 +285,8 @@ pub enum FenceVerdict {
     Unusable(String),
     /// It does not know the target.
     NotMine,
-    /// [`Effect::CancelFence`] came in time, and the device has done nothing; or [`Effect::KillFence`] has ended the agent.
+    /// [`Effect::CancelFence`] came in time, and the device has done nothing; or [`Effect::KillFence`] has ended the
+    /// agent.
     Canceled,
 }
 
@@ -316,7 +317,7 @@ pub struct FenceTask {
     pub timeout: Duration,
 }
 
-/// A question to a fence device: whether a node has power.
+/// A query to a fence device for the power status of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PowerQuery {
     /// Shared by the queries that are sent together about one node.
@@ -345,8 +346,10 @@ pub struct Service {
 }
 
 impl Service {
-    /// The implementation that an action on it has to use. If the installed agent is removed, the substitute takes over,
-    /// but in a replicated clone only to find the instance and take it down.
+    /// The implementation that an action on this resource has to use; none if the choice is free.
+    ///
+    /// If the installed agent is removed, the built-in substitute takes over. In a replicated clone, the substitute may
+    /// only probe, demote and stop the instance.
     pub fn implementation_for(&self, action: &str, interval_ms: u64) -> Option<Implementation> {
         let allows_substitute = matches!((action, interval_ms), ("stop" | "demote" | "monitor", 0))
             || !calls::is_replicated(&self.meta);
@@ -372,7 +375,7 @@ pub struct Listing {
     pub nodes: Vec<NodeConf>,
     /// The cluster's name.
     pub name: String,
-    /// Its first name, which stays in the keys.
+    /// The name with which the cluster was founded, which stays in the keys.
     pub founded_as: String,
 }
 
@@ -411,10 +414,10 @@ pub enum Effect {
     },
     /// Run a fencing device.
     Fence(FenceTask),
-    /// Start no further agent for this job. One that is running is left to finish. If none has been started, the task ends
-    /// with [`FenceVerdict::Canceled`].
+    /// Start no further agent for this job. One that is running is left to finish. If none has been started, the task
+    /// ends with [`FenceVerdict::Canceled`].
     CancelFence(u64),
-    /// The same, and kill the agent if it is running.
+    /// Cancel this job as [`Effect::CancelFence`] does, and also kill its agent if that is running.
     KillFence(u64),
     /// Run the device of this job without waiting for the rest of its delay.
     EndFenceDelay(u64),
@@ -437,19 +440,19 @@ pub enum Effect {
     StopWaiting,
     /// An operator wants the members to have quorum without these nodes, which are confirmed as off.
     ContinueWithout(BTreeSet<NodeId>),
-    /// Tell the ring what the other nodes wait for before they take over the resources of this one.
+    /// Notify the ring of what the other nodes wait for before they take over the resources of this one.
     SetTakeover(Takeover),
     /// Whether the quorum server should prefer any other partition to this node's.
     YieldVote(bool),
-    /// Record this where the next daemon finds it, until the machine reboots.
+    /// Record the state of this run for the next daemon. The record lasts until the machine reboots.
     RecordRun(LastRun),
     /// Write a secret to the disk, or remove it.
     KeepSecret(Secret),
-    /// Write what a resource runs with where the next daemon finds it, or that it does not run.
+    /// Record for the next daemon how a resource was started, or that it does not run.
     KeepRunning {
         /// The resource.
         resource: String,
-        /// With what; none if it does not run.
+        /// Its agent and parameters; none if it does not run.
         service: Option<Service>,
     },
     /// Write or remove a file for the supervisor and the next daemon. It does not outlive a reboot.
@@ -471,9 +474,9 @@ pub enum Effect {
     Plan {
         /// Returned with the plan.
         generation: u64,
-        /// On this document.
+        /// The input of the scheduler.
         cib: Element,
-        /// At this time, in seconds of the epoch.
+        /// The time for which to plan, in seconds since the epoch.
         now_s: u64,
     },
     /// Answer a client.
@@ -489,7 +492,7 @@ pub enum Effect {
     },
     /// Keep the document that a plan was made from.
     KeepInput {
-        /// Of the plan.
+        /// The generation of the plan.
         generation: u64,
         /// Why it is kept.
         series: Series,
@@ -518,7 +521,7 @@ pub enum Refusal {
     Stale,
     /// Not possible now: there is no quorum or coordinator, the node is joining, or its disk has failed.
     NotNow,
-    /// It is not known whether it was done.
+    /// The outcome of the request is unknown.
     Unknown,
     /// The request is invalid.
     Invalid,
@@ -540,7 +543,7 @@ pub enum Reply {
     },
     /// The version after a commit.
     Committed(Version),
-    /// The version after a provisional commit, and a sentence that says where it is stored.
+    /// The version after a provisional commit, and a message that describes where the commit is stored.
     Provisional(Version, String),
     /// Past commits.
     Past(Box<Past>),
@@ -554,7 +557,7 @@ pub enum Reply {
     Fence(proto::FenceReply),
     /// The state.
     State(Box<proto::StateReply>),
-    /// A file as members have it.
+    /// The members' copies of a file.
     Files(Vec<proto::FileCopy>),
     /// What the members' observers have found.
     Observations(Box<proto::ObservationReply>),
@@ -570,8 +573,10 @@ pub enum LastRun {
     /// There was none, or it left the cluster: the other nodes may have continued without this one.
     #[default]
     Left,
-    /// It announced a restart, its disk had failed, or it had started alone. Its resources keep running, and it may lack commits.
+    /// It announced a restart, its disk had failed, or it had started alone. Its resources keep running, and it may
+    /// lack commits.
     Restarting,
-    /// It died as an active member, or restarted while it was alone. The other nodes cannot continue without fencing this one.
+    /// It died as an active member, or restarted while it was alone. The other nodes cannot continue without fencing
+    /// this one.
     Active,
 }

@@ -1,5 +1,7 @@
-//! The events that record which resources a commit has renamed or regrouped. Earlier events have their former IDs, and the
-//! new configuration does not tell which services they formed.
+//! Builds the events that record which resources a commit has renamed or regrouped.
+//!
+//! A *service* is a top-level resource: a group, a clone, or a primitive outside of those. Earlier events name
+//! resources by their former IDs, and the new configuration does not show which services those formed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,59 +14,63 @@ use crm_core::model::status::changes;
 /// The top-level resource of each primitive.
 type Services<'a> = BTreeMap<&'a str, &'a str>;
 
-/// `before` and `after` are whole documents.
+/// The events for a commit: first the regroupings, then the renames. `before` and `after` are whole documents.
 pub fn events(before: &Element, after: &Element, renames: &Renames) -> Vec<Event> {
     let former = services(before);
     let present = services(after);
 
+    // The primitives that have left each service.
     let mut departures: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (&primitive, &service) in &former {
-        // The history takes a deleted primitive for a service of its own.
-        let next = present.get(renames.new_id(primitive)).copied().unwrap_or(primitive);
-        if next != renames.new_id(service) {
+        // The event history treats a deleted primitive as a service of its own.
+        let new_service = present.get(renames.new_id(primitive)).copied().unwrap_or(primitive);
+        if new_service != renames.new_id(service) {
             departures.entry(service).or_default().push(primitive.into());
         }
     }
 
     let regroupings = departures.into_iter().map(|(service, members)| regrouping(service, members));
-    let mut all = Vec::from_iter(regroupings);
+    let mut events = Vec::from_iter(regroupings);
 
     let former_services = BTreeSet::from_iter(former.values().copied());
     for (old, new) in renames.iter() {
         if former.contains_key(old) {
-            all.push(rename(rename_code(after, old, new), old, new));
+            events.push(rename(rename_code(after, old, new), old, new));
         } else if former_services.contains(old) {
-            all.push(rename(Code::Regrouped, old, new));
+            events.push(rename(Code::Regrouped, old, new));
         }
     }
-    all
+    events
 }
 
-/// Adds the groups and clones whose members have passed to a new one. The rules of release 0.4 rename only primitives.
+/// `renames`, plus the groups and clones whose members have moved to a new group or clone.
+///
+/// The rules of release 0.4 rename only primitives.
 pub fn with_services(before: &Element, after: &Element, renames: &Renames) -> Renames {
-    let [Some(old), Some(new)] = [before, after].map(|cib| cib.child("configuration")) else {
-        return renames.clone();
-    };
+    let Some(old) = before.child("configuration") else { return renames.clone() };
+    let Some(new) = after.child("configuration") else { return renames.clone() };
 
-    let former = services(before);
-    let found = with_resembling(renames, old, new);
-    let containers = found.iter().filter(|(id, _)| !former.contains_key(id));
+    let former_primitives = services(before);
+    let detected = with_resembling(renames, old, new);
+    let containers = detected.iter().filter(|(id, _)| !former_primitives.contains_key(id));
     renames.iter().chain(containers).collect()
 }
 
 fn services(cib: &Element) -> Services<'_> {
-    let mut all = Services::new();
+    let mut services = Services::new();
     for top in cib.at(&["configuration", "resources"]).into_iter().flat_map(Element::children) {
         let Some(service) = top.id() else { continue };
-        all.extend(primitives(top).map(|primitive| (primitive, service)));
+        services.extend(primitives(top).map(|primitive| (primitive, service)));
     }
-    all
+    services
 }
 
+/// The event that `members` have left a service.
 fn regrouping(service: &str, members: Vec<String>) -> Event {
-    let text = match members == [service] {
-        true => format!("{service} is no longer the name of a service"),
-        false => format!("the service {service} no longer includes {}", members.join(", ")),
+    let text = if members == [service] {
+        format!("{service} is no longer the name of a service")
+    } else {
+        format!("the service {service} no longer includes {}", members.join(", "))
     };
     Event { resource: service.into(), active: members, ..Event::new(Code::Regrouped, "", text) }
 }

@@ -1,5 +1,8 @@
 //! Requests of local clients that belong to no other component: reading the CIB, cleanups, requests for the
 //! coordinator, and queries to other nodes.
+//!
+//! Most of them are sent to the members as a message with a request number. The client waits until the result with that
+//! number is delivered.
 
 mod node_queries;
 
@@ -41,7 +44,7 @@ pub enum Answered {
     NodeList(RequestId),
 }
 
-/// The clients that are waiting, mostly by the number of their message.
+/// The clients that are waiting for a reply. The keys of the maps are request numbers.
 #[derive(Clone, Debug, Default)]
 pub struct Requests {
     /// Reads of the CIB that came before this node could answer them, with the section.
@@ -49,7 +52,7 @@ pub struct Requests {
     cleanups: BTreeMap<u64, RequestId>,
     failures: BTreeMap<u64, RequestId>,
     for_coordinator: BTreeMap<u64, (RequestId, ask::What)>,
-    /// Those of them that the coordinator may not know, in ascending order.
+    /// The requests in `for_coordinator` that the coordinator may not know and that were not sent again yet, ascending.
     unrepeated: Vec<u64>,
     node_queries: node_queries::NodeQueries,
 }
@@ -69,12 +72,17 @@ impl Requests {
     }
 
     pub fn wake_at(&self, cx: &Context, readers_wait: Option<Duration>) -> Option<Duration> {
-        let reads =
-            reads_deferred_until(cx, readers_wait).filter(|_| !self.deferred_reads.is_empty());
-        reads.into_iter().chain(self.node_queries.wake_at()).min()
+        let reads_due_at = if self.deferred_reads.is_empty() {
+            None
+        } else {
+            reads_deferred_until(cx, readers_wait)
+        };
+        reads_due_at.into_iter().chain(self.node_queries.wake_at()).min()
     }
 
-    /// Answers with a section of the CIB. `readers_wait`: until when its version may be lower than one shown before.
+    /// Replies with a section of the CIB, or defers the reply.
+    ///
+    /// `readers_wait` is the time until which the version of the CIB may be lower than one that clients have seen.
     pub fn read_cib(
         &mut self,
         cx: &Context,
@@ -95,10 +103,12 @@ impl Requests {
         readers_wait: Option<Duration>,
         out: &mut Outbox,
     ) {
-        if reads_deferred_until(cx, readers_wait).is_none() {
-            self.deferred_reads
-                .drain(..)
-                .for_each(|(client, section)| out.reply(client, cib_section(cx, &section)));
+        if reads_deferred_until(cx, readers_wait).is_some() {
+            return;
+        }
+
+        for (client, section) in self.deferred_reads.drain(..) {
+            out.reply(client, cib_section(cx, &section));
         }
     }
 
@@ -110,22 +120,20 @@ impl Requests {
         cleanup: CleanupRequest,
         out: &mut Outbox,
     ) {
-        // The fencing history may have nodes that were removed since.
-        if !cleanup.fencing
-            && !cleanup.node.is_empty()
+        // The fencing history may have nodes that were removed since, so any name is valid there.
+        let needs_known_node = !cleanup.fencing && !cleanup.node.is_empty();
+        if needs_known_node
             && cx.node_named(&cleanup.node).is_none()
             && !cx.is_remote_node(&cleanup.node)
         {
-            return out.refuse(
-                client,
-                Refusal::NotFound,
-                format!("node '{}' is not known", cleanup.node),
-            );
+            let why = format!("node '{}' is not known", cleanup.node);
+            return out.refuse(client, Refusal::NotFound, why);
         }
         if !cleanup.others.is_empty() && !cx.all_support(Capability::Release03) {
             let why = "a member runs an older release, which cleans up one resource at a time";
             return out.refuse(client, Refusal::NotNow, why.to_string());
         }
+
         let request = out.next_request();
         self.cleanups.insert(request, client);
         out.send(Body::Forget(Forget {
@@ -155,8 +163,10 @@ impl Requests {
         failure: FailRequest,
         out: &mut Outbox,
     ) {
-        let (request, time_s) = (out.next_request(), cx.now.wall_ms / 1000);
+        let request = out.next_request();
         self.failures.insert(request, client);
+
+        let time_s = cx.now.wall_ms / 1000;
         let FailRequest { resource, node, reason, .. } = failure;
         out.send(Body::Failure(Failure {
             request,
@@ -174,10 +184,11 @@ impl Requests {
         outcome: Result<(), String>,
         out: &mut Outbox,
     ) {
-        match (self.failures.remove(&request), outcome) {
-            (Some(client), Ok(())) => out.reply(client, Reply::Done),
-            (Some(client), Err(why)) => out.refuse(client, Refusal::NotFound, why),
-            (None, _) => {}
+        let Some(client) = self.failures.remove(&request) else { return };
+
+        match outcome {
+            Ok(()) => out.reply(client, Reply::Done),
+            Err(why) => out.refuse(client, Refusal::NotFound, why),
         }
     }
 
@@ -199,10 +210,10 @@ impl Requests {
     }
 
     /// Sends a request to the coordinator.
-    pub fn ask(&mut self, client: RequestId, what: ask::What, out: &mut Outbox) {
+    pub fn ask(&mut self, client: RequestId, question: ask::What, out: &mut Outbox) {
         let request = out.next_request();
-        self.for_coordinator.insert(request, (client, what.clone()));
-        out.send(Body::Ask(Ask { request, what: Some(what) }));
+        self.for_coordinator.insert(request, (client, question.clone()));
+        out.send(Body::Ask(Ask { request, what: Some(question) }));
     }
 
     /// Sends the open requests to the coordinator again, except for fencing in progress, whose record will answer them.
@@ -211,33 +222,26 @@ impl Requests {
         self.repeat_rest(is_being_fenced, out);
     }
 
-    /// Sends those that [`Requests::repeat`] has held back for a fencing that has ended without a record.
+    /// Sends the requests that [`Requests::repeat`] has held back, if their fencing has ended without a record.
     pub fn repeat_rest(&mut self, is_being_fenced: impl Fn(&str) -> bool, out: &mut Outbox) {
-        self.unrepeated.retain(|&request| match self.for_coordinator.get(&request) {
-            Some((_, ask::What::Fence(fence)))
-                if fence.action != "on" && is_being_fenced(&fence.node) =>
-            {
-                true
+        for request in std::mem::take(&mut self.unrepeated) {
+            let Some((_, question)) = self.for_coordinator.get(&request) else { continue };
+
+            match question {
+                ask::What::Fence(fence) if fence.action != "on" && is_being_fenced(&fence.node) => {
+                    self.unrepeated.push(request);
+                }
+                _ => out.send(Body::Ask(Ask { request, what: Some(question.clone()) })),
             }
-            Some((_, what)) => {
-                out.send(Body::Ask(Ask { request, what: Some(what.clone()) }));
-                false
-            }
-            None => false,
-        });
+        }
     }
 
-    /// A successful fencing answers every local client that wants it. The coordinator may no longer know of them, and
-    /// would be asked again after the next view change.
+    /// Replies to every local client whose request a successful fencing fulfills. The coordinator may no longer know of
+    /// these requests, which would then be repeated after the next view change.
     pub fn on_fenced(&mut self, cx: &Context, fenced: &Fenced, out: &mut Outbox) {
-        let target = removed::find_node(cx, &fenced.target);
-        self.for_coordinator.retain(|_, (client, what)| {
-            let ask::What::Fence(ask) = what else { return true };
-            let is_answered = fenced.success
-                && !ask.confirm
-                && same_purpose(&ask.action, &fenced.action)
-                && removed::find_node(cx, &ask.node) == target
-                && (target.is_some() || ask.node == fenced.target);
+        self.for_coordinator.retain(|_, (client, question)| {
+            let ask::What::Fence(request) = question else { return true };
+            let is_answered = fulfills(cx, fenced, request);
             if is_answered {
                 out.reply(
                     *client,
@@ -248,7 +252,8 @@ impl Requests {
         });
     }
 
-    /// The coordinator has answered some member.
+    /// Handles an answer of the coordinator, which is delivered to all members. Returns the client if another component
+    /// has to complete the reply.
     pub fn on_answer(
         &mut self,
         cx: &Context,
@@ -258,9 +263,11 @@ impl Requests {
         if answer.to != cx.local().0 {
             return None;
         }
-        let (client, what) = self.for_coordinator.remove(&answer.request)?;
-        let (success, message) = (answer.success, answer.message.clone());
-        match what {
+
+        let (client, question) = self.for_coordinator.remove(&answer.request)?;
+        let success = answer.success;
+        let message = answer.message.clone();
+        match question {
             ask::What::State(_) => return Some(Answered::State(client)),
             ask::What::Nodes(_) if success => return Some(Answered::NodeList(client)),
             ask::What::Nodes(_) => out.refuse(client, Refusal::NotNow, message),
@@ -293,25 +300,45 @@ impl Requests {
     }
 }
 
-/// A daemon that has just started has only what reached its disk, which may be less than it has shown before (C2). The
-/// other members are about to send the rest.
+/// Whether a fencing fulfills a client's request.
+fn fulfills(cx: &Context, fenced: &Fenced, request: &AskFence) -> bool {
+    fenced.success
+        && !request.confirm
+        && same_purpose(&request.action, &fenced.action)
+        && is_same_node(cx, &request.node, &fenced.target)
+}
+
+/// Whether two names refer to the same node. Names that belong to no known node have to be equal.
+fn is_same_node(cx: &Context, name: &str, other_name: &str) -> bool {
+    let node = removed::find_node(cx, name);
+    node == removed::find_node(cx, other_name) && (node.is_some() || name == other_name)
+}
+
+/// Until when reads of the CIB have to wait; none if they can be answered at once.
+///
+/// The version that a node shows must never decrease (invariant C2). A daemon that has just started has only what
+/// reached its disk, which may be older than what it has shown before. The other members are about to send the rest.
 fn reads_deferred_until(cx: &Context, readers_wait: Option<Duration>) -> Option<Duration> {
     let is_starting = cx.membership.last_quorate() == 0 && cx.now.mono < STARTUP_DELAY;
-    is_starting.then_some(STARTUP_DELAY).max(readers_wait)
+    let startup_wait = is_starting.then_some(STARTUP_DELAY);
+    // `None` compares as less than any time, so this is the later of the waits that apply.
+    startup_wait.max(readers_wait)
 }
 
 fn cib_section(cx: &Context, section: &str) -> Reply {
     let mut cib = status::published(cx.document());
     removed::mark_unlisted(cx, &mut cib);
-    let found = match section {
+
+    let element = match section {
         "" | "all" | "cib" => Some(&cib),
         "status" => status::section(&cib),
         "configuration" => cib.child(section),
         other => cib.at(&["configuration", other]),
     };
-    match found {
-        Some(found) => Reply::Cib {
-            cib: found.clone(),
+
+    match element {
+        Some(element) => Reply::Cib {
+            cib: element.clone(),
             version: cx.replica().version(),
             quorate: cx.has_quorum(),
         },

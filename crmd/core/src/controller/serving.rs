@@ -32,14 +32,14 @@ struct Apart {
     store_at: Duration,
 }
 
-/// The state of this partition's service, as of the last time that this member was in sync.
+/// The state of this partition's service. Whether it serves is known as of the last time that this member was in sync.
 #[derive(Clone, Debug, Default)]
 pub struct Serving {
     /// When the partition began to serve.
     since: Option<Duration>,
     /// The partition may run services, and this node runs a resource other than a fence device.
     runs_services: bool,
-    /// The partition serves, and has a majority of the nodes.
+    /// The partition serves, and its members have a majority of the votes of all nodes.
     is_majority: bool,
     apart: Option<Apart>,
     /// The time within which the previous daemon has announced to be back.
@@ -109,8 +109,9 @@ impl Serving {
 
     /// Stores the time of service in the mark, at growing intervals, while some node is absent.
     ///
-    /// A minority also stores a *parting* if it continues on an operator's confirmation, or may start resources without
-    /// being able to commit. The absent nodes may then continue too, with a history of their own.
+    /// A partition without a majority, such as one node of a pair, also stores a *parting* if it continues on an
+    /// operator's confirmation, or may start resources without being able to commit. The absent nodes may then continue
+    /// too, with a history of their own.
     fn store_service(
         &mut self,
         cx: &mut Context,

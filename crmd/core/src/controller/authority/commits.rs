@@ -7,7 +7,7 @@
 //! - Under `no-quorum-policy=ignore`, it accepts other changes too.
 //! - A node that waits for its peer after a boot accepts holds and repairs of fencing.
 //!
-//! An *era* is comparable to a term in Raft. Commits are acknowledged only while one is open.
+//! An *era* is comparable to a term in Raft. If the members use eras, commits are acknowledged only while one is open.
 
 use std::sync::OnceLock;
 use std::time::Duration;

@@ -75,7 +75,7 @@ pub struct Command {
     pub aliases: &'static [&'static str],
     /// Names of old that still work, with a warning.
     pub old: &'static [&'static str],
-    /// How it is called.
+    /// How it is called. This also declares its options: the dispatcher refuses one that does not appear here.
     pub usage: &'static str,
     /// One line about it.
     pub about: &'static str,

@@ -13,7 +13,10 @@ use plan::{Benchmarks, Step, USAGE};
 use summary::{LOG, Summary};
 
 fn main() -> ExitCode {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap_or(Path::new("."));
+    // `cargo run` sets the variable. The path from the build is wrong in a copy of a checkout with its `target`.
+    let manifest_dir =
+        std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or(env!("CARGO_MANIFEST_DIR").into());
+    let root = Path::new(&manifest_dir).parent().unwrap_or(Path::new("."));
     let arguments: Vec<String> =
         std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();

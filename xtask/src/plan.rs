@@ -17,7 +17,8 @@ usage: cargo xtask COMMAND
                              as in published packages, or measures the executable that $CRM names
   package deb|rpm|tarball [--for-corosync] [--profile dev|release|dist]
                              builds a package in target/; the default profile is release
-  generate                   updates the protobuf code, the generated reference pages and the license notices";
+  generate                   updates the protobuf code, the generated reference pages and the license notices
+  generate pages             updates only the pages";
 
 /// What benchmarks measure unless `CRM` is set, relative to the repository.
 const PUBLISHED: &str = "target/dist/crm";
@@ -83,7 +84,10 @@ pub fn steps(
         ["bench", more @ ..] => bench(more, benchmarks, has_executable),
         ["package", more @ ..] => package(more),
         ["generate"] => Ok(generate()),
-        ["generate", extra, ..] => Err(format!("generate takes no argument, but got '{extra}'")),
+        ["generate", "pages"] => Ok(vec![reference_pages()]),
+        ["generate", .., extra] => {
+            Err(format!("generate takes 'pages' or no argument, but got '{extra}'"))
+        }
         [unknown, ..] => Err(format!("unknown command '{unknown}'\n\n{USAGE}")),
         [] => Err(format!("name a command\n\n{USAGE}")),
     }
@@ -154,18 +158,30 @@ fn package(arguments: &[&str]) -> Result<Vec<Step>, String> {
 
 fn generate() -> Vec<Step> {
     let protobuf = ["run", "--quiet", "--manifest-path", "crm-messaging/proto/Cargo.toml"];
-    let pages = Step::new("cargo", &["test", "--workspace", "--test", "cli", "reference::"], &[]);
-    let variable = Some(("CRM_UPDATE_REFERENCE", "1"));
+
     vec![
         Step::new("cargo", &protobuf, &[]),
-        Step { variable, ..pages },
+        reference_pages(),
         Step::new("packaging/notices", &[], &[]),
     ]
+}
+
+fn reference_pages() -> Step {
+    let step = Step::new("cargo", &["test", "--workspace", "--test", "cli", "reference::"], &[]);
+    Step { variable: Some(("CRM_UPDATE_REFERENCE", "1")), ..step }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_pages_can_be_generated_alone() {
+        let steps = planned("generate pages").unwrap();
+
+        assert!(steps.contains("reference::") && !steps.contains("proto"), "{steps}");
+        assert!(planned("generate all").unwrap_err().contains("'all'"));
+    }
 
     fn planned(line: &str) -> Result<String, String> {
         planned_with(line, false)

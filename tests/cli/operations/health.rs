@@ -342,6 +342,13 @@ fn every_code_has_exactly_one_alert_rule() {
         Code::ServiceInterrupted,
     ];
     let alerting = Code::ALL.iter().filter(|code| !silent.contains(code));
+    for code in alerting.clone() {
+        assert!(
+            covered.contains(code),
+            "add {} to an alert in packaging/prometheus/crm.rules.yml, or to `silent` in this test",
+            code.as_str()
+        );
+    }
     assert_eq!(covered, alerting.copied().collect::<Vec<_>>());
     assert_eq!(Code::ResourceAwaitsTicket.severity(), Severity::Notice);
 }

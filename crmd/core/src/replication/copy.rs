@@ -1,7 +1,16 @@
 //! Describes a node's copy of the replicated log, and ranks copies by era and length.
 //!
 //! A [`Mark`] is stored with each copy. When a view forms, each member sends a [`Claim`] about its copy, and all pick
-//! the same one. The [parent module](super) defines eras, branches and provisional entries.
+//! the same one.
+//!
+//! Terms of the [commit rule](super):
+//!
+//! - An *era* is a period in which one view may add entries, like a term in Raft.
+//! - An entry is *acknowledged* when enough members have it on disk in the current era. A *provisional* entry is
+//!   accepted although it cannot be acknowledged.
+//! - A *branch* consists of the provisional entries that were added outside an era.
+//! - A partition *serves* while it may run resources. It *parts* when it begins to serve although absent nodes could
+//!   have newer entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -43,7 +52,7 @@ pub struct Mark {
     pub whole: bool,
     /// The newest entry that is known to be acknowledged.
     pub acknowledged: Head,
-    /// The last entry that this copy has from its era, if further ones were added outside an era.
+    /// Where the branch begins, if the copy has one: the last entry before those that were added outside an era.
     pub branch: Option<Head>,
     /// The newest provisional entry, until it is acknowledged.
     pub provisional: Option<Head>,
@@ -117,7 +126,8 @@ pub struct Claim {
     pub mark: Mark,
     /// The newest entries, newest first; older ones are not remembered.
     pub log: Vec<Head>,
-    /// Breaks the tie between equal copies, whose owners may differ in other respects. The higher value wins.
+    /// Breaks the tie between equal copies; the higher value wins. The controller prefers the member that had quorum
+    /// last.
     pub preference: u64,
     /// Absent nodes that cannot have anything newer than this copy.
     pub excluded: BTreeSet<NodeId>,
@@ -141,7 +151,8 @@ impl Claim {
         self.mark.era == NO_ERA && self.head().index == Index::default()
     }
 
-    /// Whether this copy is evidence of what has been acknowledged: it is neither damaged nor blank.
+    /// Whether this copy is *evidence*: if its node has ever reported an entry as stored, the copy still has that
+    /// entry. A damaged copy may have lost it, and a blank one may be on a replaced disk.
     pub(super) fn is_evidence(&self) -> bool {
         self.mark.whole && !self.is_blank()
     }
@@ -154,6 +165,8 @@ impl Claim {
             return false;
         }
 
+        // The log is newest first, so this finds the entry at the acknowledged position, or the last one of a shorter
+        // log.
         match self.log.iter().find(|entry| entry.index <= acknowledged.index) {
             Some(entry) => *entry != acknowledged,
             // An entry that is older than all remembered ones is assumed to be here.
@@ -163,6 +176,9 @@ impl Claim {
 }
 
 /// The member with the newest copy, among copies whose eras can be compared.
+///
+/// The latest era wins, and then the longest log without its branch. Among equals, a copy with a branch wins, so that
+/// its provisional entries stay.
 pub fn best(claims: &BTreeMap<NodeId, Claim>) -> Option<NodeId> {
     let rank = |claim: &Claim| {
         (claim.mark.era, claim.head().index, claim.mark.branch.is_some(), claim.preference)

@@ -10,6 +10,19 @@
 //! - An *excluded* node cannot have newer entries. It was absent when the last era opened, or it was *bound* (its disk
 //!   makes it wait for its peers after a restart) and has since left or been fenced.
 //! - A node is *given up* when an operator has decided to continue without it, whatever entries it has.
+//!
+//! A majority has another obstacle: it needs enough copies that are *evidence* of what was acknowledged, that is,
+//! neither damaged nor on a new disk.
+//!
+//! Further terms:
+//!
+//! - An *era* is a period in which one view may add entries to the log, like a term in Raft. An entry is *acknowledged*
+//!   when enough members have reported in that era that it is on their disks.
+//! - The [`Mark`] is stored with a member's *copy* of the log. If it records an era with a single member, that node is
+//!   the *last* one, and may open an era alone after a restart. Any other node waits for its peers.
+//! - In a pair, a member whose disk has failed may *confirm from memory*, so that its peer's disk suffices. It must be
+//!   certain to wait after a restart, which loses those entries.
+//! - A *branch* consists of provisional entries, which are added outside an era and cannot be acknowledged yet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +85,7 @@ pub struct Member {
     next_votes: Option<BTreeMap<NodeId, u32>>,
     /// Members whose copy is evidence of what has been acknowledged.
     evidence: BTreeSet<NodeId>,
-    /// No member of the view has ever had an entry: the cluster is new.
+    /// No member of the view has ever had an entry, and none has a damaged disk: the cluster is new.
     blank: bool,
     /// Nodes whose disk records an era together with this node, so that they wait if they start alone.
     bound: BTreeSet<NodeId>,
@@ -85,7 +98,8 @@ pub struct Member {
     open: Option<Open>,
     /// Why the last attempt to open an era failed.
     refusal: Option<Closed>,
-    /// The local disk is known not to mark this node as the last member (see [`Mark::is_last`]).
+    /// The local disk is known not to mark this node as the last member (see [`Mark::is_last`]). Only then may this
+    /// member confirm from memory.
     waits_after_restart: bool,
     /// This member's last report was from memory. It then does not mark itself as the last one, so that it can still
     /// confirm from memory when its peer returns.
@@ -234,6 +248,9 @@ impl Member {
     }
 
     /// Records that a node outside the view is down. Returns the new mark if an era begins.
+    ///
+    /// A node that has left or was fenced is excluded only if it is bound. Otherwise its disk may still mark it as the
+    /// last node, and it could open an era alone when it restarts.
     pub fn exclude(&mut self, node: NodeId, evidence: DownEvidence, mark: &Mark) -> Option<Mark> {
         let is_member = self.is_in_view(node);
         if !invariant!(node != self.local && !is_member, "{node} is a member, and has not ended") {
@@ -255,8 +272,8 @@ impl Member {
 
         self.refusal = if self.open.is_some() { None } else { self.obstacle(&view) };
         if self.open.is_some() || self.refusal.is_some() {
-            // A mark that was adopted from another member is stored unchanged, and may name this node as the last
-            // member.
+            // No new mark is made, so the caller stores `mark` as it is. If it was adopted from a member that was alone
+            // in its era, the local disk then marks this node as the last one, and it would not wait after a restart.
             if mark.alone {
                 self.waits_after_restart = false;
             }
@@ -270,6 +287,7 @@ impl Member {
     fn open_era(&mut self, view: &Electorate, mark: &Mark) -> Mark {
         self.open =
             Some(Open { durable: BTreeMap::new(), in_memory: BTreeMap::new(), ended: false });
+        // All members have adopted the best copy, and the absent nodes have missed this era.
         self.evidence = view.members.clone();
         self.excluded = self.nodes_outside(view);
 
@@ -284,6 +302,7 @@ impl Member {
             self.waits_after_restart = false;
         }
 
+        // A parting records that this side has served apart from other nodes. It ends when all nodes have met again.
         let parting = if has_all_nodes { None } else { mark.parting };
         Mark { era: view.era, alone, whole: true, branch: None, parting, ..*mark }
     }
@@ -303,6 +322,7 @@ impl Member {
 
     /// A view without a majority must be sure that no absent node has continued without it.
     fn obstacle_to_minority(&self, view: &Electorate) -> Option<Closed> {
+        // A member runs an older release, which lets only a single node open an era without a majority.
         if !view.minorities && view.members.len() > 1 {
             return Some(Closed::Unsure(self.nodes_outside(view)));
         }
@@ -326,8 +346,8 @@ impl Member {
         let evidence_votes = self.votes_of(&with_evidence);
         let absent = self.absent();
 
-        // One intact copy must be from the majority that acknowledged an entry, unless there is no node left to wait
-        // for.
+        // Every acknowledged entry was on a majority of disks. If the intact copies overlap every majority, one of them
+        // has it. If no node is absent, waiting cannot bring a better copy, so any intact one suffices.
         let is_enough = view.overlaps_every_majority(evidence_votes) || absent.is_empty();
         if evidence_votes > 0 && is_enough { None } else { Some(Closed::Unknown(absent)) }
     }
@@ -379,6 +399,9 @@ impl Member {
     }
 
     /// Records the report of `node` that its disk has the log up to `index`, marked with `era`.
+    ///
+    /// A report from another era is ignored. One from this era also shows that the disk has the era's mark. In a view
+    /// of several members, that mark makes the node wait after a restart.
     pub fn stored(&mut self, node: NodeId, era: Era, index: Index) {
         let (Some(open), Some(view)) = (&mut self.open, &self.view) else { return };
         if view.era != era || !view.members.contains(&node) {
@@ -475,7 +498,8 @@ impl Member {
         let open = self.open.as_ref()?;
         let view = self.view.as_ref()?;
 
-        // `None` is less than any index: `max` needs one of two conditions to hold, and `min` needs both.
+        // While the node list changes, both lists must acknowledge an entry (`min`). Otherwise either the disks or a
+        // confirmation from memory suffice (`max`). `None` is less than any index.
         let by_current_list = open.newest_on_disks(&self.votes, self.votes_needed(view));
         let Some(next_votes) = &self.next_votes else {
             return by_current_list.max(self.acknowledged_from_memory(open));

@@ -18,28 +18,42 @@
 //! 4. An entry is acknowledged when members with a majority of the expected votes have reported, in the current
 //!    era, that they have it on disk ([`Member::acknowledged`]).
 //!
-//! **Why an acknowledged entry is in every later era.** Let `e` be acknowledged in era `A`, and `B` be the next
-//! era that opens. `e` is on the disks of a majority, all of them marked with `A` or later. The members of `B`
-//! are a majority, too, so one of them has `e`, marked `A`; no node has a later mark, since `B` is the next. All
-//! copies marked `A` are prefixes of one log (the ring's order has no gaps while an era accepts entries), so the
-//! longest of them has `e`, and `B` begins with that copy. The same argument applies to the era after `B`.
+//! **Why an acknowledged entry is in every later era.** Let `e` be acknowledged in era `E1`, and `E2` be the next
+//! era that opens. `e` is on the disks of a majority, all of them marked with `E1` or later. The members of `E2`
+//! are a majority, too, so one of them has `e`, marked `E1`; no node has a later mark, since `E2` is the next. All
+//! copies marked `E1` are prefixes of one log (the ring's order has no gaps while an era accepts entries), so the
+//! longest of them has `e`, and `E2` begins with that copy. The same argument applies to the era after `E2`.
 //!
-//! **Where half of the votes continue alone** (`two_node`, a quorum device, a tie-breaker) there is no second majority
-//! to rely on. Every later majority includes one of them, so they acknowledge an entry once all of them have it. The
-//! other half must be unable to do the same ([`Member::exclude`]): each of its nodes either was absent when the last
-//! era opened, or has that era on its disk, so that it waits after a restart, and has since been fenced or has left.
+//! **Where half of the votes continue alone** (`two_node`, a quorum device, a tie-breaker), a view without a majority
+//! opens an era. It acknowledges an entry once all of its members have it on disk. That is safe because every later
+//! majority includes one of those members, provided that the other half cannot open an era of its own. Each absent node
+//! must therefore be *excluded* ([`Member::exclude`]), in one of two ways:
 //!
-//! **A failed disk in a pair.** Every majority of two nodes includes both disks, so one disk suffices if the other node
-//! cannot continue alone without the entry: it has the entry in memory, and its disk makes it wait after a restart
-//! ([`Member::may_confirm_from_memory`]).
+//! - It was already absent when the last era opened.
+//! - Its disk has the last era, and it has since been fenced or has left. When it restarts, its disk shows that it was
+//!   not the last node, so it waits for its peers before it opens an era.
 //!
-//! **Provisional entries** are accepted although they cannot be acknowledged. Outside an era they form a *branch*,
-//! which adds nothing to the length of a copy in rule 2. If another copy wins, they are merged into it
-//! ([`Claim::must_merge`]).
+//! For example, A and B are in one era, and both have stored its mark. B fails, and A fences it. A opens an era alone,
+//! and acknowledges entries from its own disk. If B boots while A is unreachable, its disk shows an era of two members.
+//! B cannot know whether A has continued, and opens no era until they meet.
 //!
-//! **Serving without that guarantee.** An operator, a witness or a setting can let a partition serve although absent
-//! nodes may have newer entries. Its mark then has a [`Parting`], and its era cannot be compared with theirs. When they
-//! meet, the side that has been serving wins ([`winner`]), and the entries of the other side are merged.
+//! **A failed disk in a pair.** A majority of two nodes needs both disks, so the failure of one would stop all commits.
+//! Suppose that B's disk has failed. B then confirms an entry *from memory*, and the entry is acknowledged once it is
+//! on A's disk ([`Member::may_confirm_from_memory`]). No later era lacks the entry:
+//!
+//! - If A continues alone, it has the entry on disk.
+//! - If B continues alone without a restart, it has the entry in memory.
+//! - If B restarts, it has lost the entry. But its disk still shows an era of two members, so B opens no era until it
+//!   has met A and adopted A's copy.
+//!
+//! **Provisional entries** are accepted although they cannot be acknowledged, so that a partition that runs resources
+//! can still be operated. Outside an era they form a *branch*, which adds nothing to the length of a copy in rule 2. If
+//! another copy wins, they are merged into that copy ([`Claim::must_merge`]).
+//!
+//! **Serving without the guarantee that no acknowledged entry is missing.** An operator, a witness or a setting can let
+//! a partition *serve* (run resources) although absent nodes may have newer entries. The partition records that in its
+//! mark as a [`Parting`], and its eras can no longer be compared with those of the absent nodes. When the two sides
+//! meet, the one that has been serving wins ([`winner`]), and the entries of the other are merged.
 //!
 //! The model checker in [`check`] runs this code to verify these rules.
 

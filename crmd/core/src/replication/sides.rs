@@ -3,6 +3,19 @@
 //! A *side* is a group of nodes that have continued together. Normally the newest copy wins. A *rival* of that copy is
 //! one that the eras do not rank against it, because the two have diverged. The side of a rival wins if it has the
 //! higher [`ServiceRank`].
+//!
+//! For example, A and B are a pair. B commits alone in a later era, and is powered off. An operator confirms that B is
+//! off, so A serves (runs resources) from its older copy. When B returns, it has the newest copy, but A's is a rival,
+//! and wins because A is serving. B's entries are then merged into A's copy.
+//!
+//! Terms of the [commit rule](super):
+//!
+//! - A [`Claim`] is a member's description of its *copy* of the log. The *newest* copy has the latest *era* (a term, in
+//!   Raft), and then the longest log.
+//! - A copy has *parted* if its partition began to serve although absent nodes could have newer entries. Copies with
+//!   the same parting are on the same side.
+//! - A *branch* consists of provisional entries that were added outside an era.
+//! - A *blank* copy has never had an entry, nor been in an era.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +43,13 @@ impl Claim {
         }
     }
 
-    /// Whether the eras cannot rank this copy against `other`: one of them has parted, `other` lacks an acknowledged
-    /// entry, or they differ only in their branches.
+    /// Whether the eras cannot rank this copy against `other`, for one of these reasons:
+    ///
+    /// - They have different partings, or only one has parted.
+    /// - `other` lacks an entry that this copy knows to be acknowledged.
+    /// - They differ only in their branches.
+    ///
+    /// A blank copy has nothing to lose, and is never a rival.
     fn is_rival_of(&self, other: &Claim) -> bool {
         let is_equal_up_to_branch = self.mark.era == other.mark.era && self.head() == other.head();
         let has_other_branch = is_equal_up_to_branch && self.log.first() != other.log.first();
@@ -62,10 +80,12 @@ pub fn winner(claims: &BTreeMap<NodeId, Claim>) -> Option<NodeId> {
     else {
         return Some(newest);
     };
+    // The comparable copies, which include the newest, form its side. That side also wins a tie.
     if comparable.values().any(|claim| claim.service_rank() >= strongest_rival.service_rank()) {
         return Some(newest);
     }
 
+    // The rivals may belong to several sides. Within the strongest one's side, the eras can be compared again.
     rivals.retain(|_, claim| claim.is_on_side_of(&strongest_rival));
     best(&rivals).or(Some(newest))
 }
@@ -76,6 +96,7 @@ pub fn has_to_merge(claims: &BTreeMap<NodeId, Claim>, winner: NodeId, node: Node
     let (Some(winning), Some(losing)) = (claims.get(&winner), claims.get(&node)) else {
         return false;
     };
+    // If the newest copy has lost, the eras no longer show that the winner has the entries of any other copy.
     let is_overruled = best(claims) != Some(winner) && !losing.is_blank();
 
     is_overruled || winning.must_merge(losing) || losing.is_rival_of(winning)

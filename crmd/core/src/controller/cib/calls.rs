@@ -3,6 +3,10 @@
 //! An *order* asks a node to run one operation of a resource agent. It carries a *transition key*, which identifies the
 //! action and has the exit code that the plan expects. A result that differs from that expectation is a *failure*. Its
 //! `count` field says how the fail count changes: `++`, a score, or not at all if it is empty.
+//!
+//! A *probe* is a monitor that runs once, to find out whether a resource is active. A *recurring* operation has an
+//! interval, and returns many results for one order. Its failure is *lasting* while the history shows it as the current
+//! result.
 
 use std::collections::BTreeMap;
 
@@ -54,9 +58,10 @@ pub fn is_discovery(result: &OpResult) -> bool {
     is_probe && has_completed && ExitCode(result.rc).is_running() && is_failure(result)
 }
 
-/// Whether a resource is degraded, but in the role that the plan expects. As in Pacemaker, the transition continues and
-/// nothing is counted. An operation that has to end a role gets no such allowance, because the resource reports that
-/// it still runs.
+/// Whether a result differs from the expected one only by being degraded: for example, "running, degraded" where
+/// "running" is expected. As in Pacemaker, the transition continues and nothing is counted.
+///
+/// An operation that has to end a role gets no such allowance, because the resource reports that it still runs.
 pub fn is_degraded(result: &OpResult) -> bool {
     let ends_role = matches!(result.operation.as_str(), "stop" | "demote" | "migrate_to");
     let undegraded = ExitCode(result.rc).undegraded().0;
@@ -116,7 +121,8 @@ fn reason_of_same_failure<'a>(cib: &'a Element, node: &Host, result: &OpResult) 
     Some(failure.exit_reason().unwrap_or_default())
 }
 
-/// Whether the agent has failed in an operation that would be counted, were it not for `on-fail=ignore`.
+/// Whether the agent has failed in an operation that would be counted, were it not for `on-fail=ignore`. [`to_report`]
+/// has cleared the `count` of such a result.
 pub fn is_ignored_failure(result: &OpResult, is_first_run: bool) -> bool {
     let is_countable = matches!(result.operation.as_str(), "start" | "stop" | "promote" | "demote");
     let has_run = [ExecutionStatus::Done, ExecutionStatus::Timeout, ExecutionStatus::Error]
@@ -134,8 +140,11 @@ pub fn is_ignored_failure(result: &OpResult, is_first_run: bool) -> bool {
 /// order in the same way. [`history::Order`] describes each flag.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KeptHistory {
+    /// A stop keeps the last successful monitors on record. Release 0.1 does not.
     pub monitors: bool,
+    /// A demotion or stop keeps the monitor that has found the resource promoted. Release 0.2 does not.
     pub promotion: bool,
+    /// A reload keeps a promoted instance on record as promoted. Release 0.3 does not.
     pub role_in_reload: bool,
 }
 
@@ -183,7 +192,8 @@ pub struct Releases {
     /// All run 0.3 or later. Release 0.2 counts the instances of a unique clone together, and lets a result replace a
     /// later order.
     pub is_release_03: bool,
-    /// All run 0.5 or later, and therefore support [`Outcome::failure_keeps_role`].
+    /// All run 0.5 or later, so a failed reload leaves a promoted instance on record as promoted
+    /// ([`Outcome::failure_keeps_role`]).
     pub is_release_05: bool,
 }
 
@@ -197,6 +207,7 @@ pub fn record_result(
     releases: Releases,
 ) -> bool {
     let Releases { is_release_03, is_release_05 } = releases;
+    // Some operations leave no trace in the history. Their results are still valid.
     if !history::is_recorded(&result.operation) {
         return true;
     }
@@ -231,6 +242,7 @@ pub fn record_result(
         && is_failure(result)
     {
         let operation = (call.operation, call.interval_ms);
+        // `base` removes the instance number from the ID, as release 0.2 does.
         let resource = if is_release_03 { call.resource } else { history::base(call.resource) };
         status.count_failure(node, resource, operation, count, call.time_s);
     }

@@ -2,6 +2,17 @@
 //!
 //! Every member applies a commit on delivery, writes it to disk, and then broadcasts `Stored`. The commit is
 //! *acknowledged*, or durable, when these reports satisfy the [commit rule](crate::replication).
+//!
+//! Terms:
+//!
+//! - An *era* is a period in which one view may commit, like a term in Raft. The commit rule calls commits *entries*.
+//! - The *mark* is stored with the replica (this member's copy of the CIB), and names its latest era and its newest
+//!   acknowledged commit.
+//! - The *chain* is a digest of all commits so far. A [`Link`] identifies a commit by its version and its chain, and a
+//!   *revision* records its author and what it changed.
+//! - A commit with the `provisional` flag is applied although it cannot be acknowledged. Outside an era, such commits
+//!   form a *branch*.
+//! - A commit with the `merge` flag is applied even if its base is no longer current.
 
 use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
@@ -28,7 +39,9 @@ impl Cib {
         commit: &mut Commit,
         out: &mut Outbox,
     ) -> Result<Version, Rejection> {
-        // The commit may have been sent in an earlier view, whose members supported more than the current ones.
+        // The commit may have been sent in an earlier view, whose members supported more than the current ones. A flag
+        // that some member would ignore is cleared, so that all decide alike. Provisional commits came with release
+        // 0.4.
         commit.merge &= env.all_support(Capability::MergedCommits);
         commit.provisional &= env.all_support(Capability::Release04);
         self.check_acceptable(env, commit)?;
@@ -36,6 +49,7 @@ impl Cib {
         let origin = env.roster.name_of(from);
         let before = self.replica.head();
         let mut entry = self.replica.commit(commit, &origin).map_err(Rejection::Refused)?;
+        // The mark records the commit, so that it is merged instead of dropped if another replica wins later.
         if commit.provisional {
             let is_in_era = self.protocol.takes_entries();
             entry.mark = entry.mark.with_provisional(before, self.replica.head(), is_in_era);
@@ -59,7 +73,10 @@ impl Cib {
         let may_append = self.protocol.takes_entries()
             || (commit.provisional && self.protocol.takes_branch_entries());
         if !may_append {
-            // An era that is open and accepts no entries has a gap in its messages, so a new view follows.
+            // The view is ending in two cases, and the sender then tries again in the next one:
+            // - An era is open (`closed` is `None`), yet accepts no entries. This member has missed messages, which
+            //   happens only at the end of a ring.
+            // - The members are not in sync.
             let is_view_ending = self.protocol.closed().is_none() || !env.membership.is_in_sync();
             return Err(if is_view_ending { Rejection::TooLate } else { Rejection::ReadOnly });
         }
@@ -76,7 +93,8 @@ impl Cib {
         Ok(())
     }
 
-    /// A member reports what its disk has, or that its disk has failed.
+    /// Records a member's report of what its disk has. If `trouble` is set, the disk has failed, and the member of a
+    /// pair may report what it has in memory instead.
     pub fn on_stored(&mut self, from: NodeId, stored: &Stored) {
         let era = ring_from_wire(stored.era.as_ref());
         let index = Index(stored.admin_epoch, stored.epoch);
@@ -102,6 +120,7 @@ impl Cib {
         let durable = self.acknowledged()?;
         let mut mark =
             self.replica.mark().confirmed_up_to(Index(durable.admin_epoch, durable.epoch));
+        // `confirmed_up_to` has only cleared the record of provisional commits that are now acknowledged.
         if let Some(link) = self.newest_significant_commit(durable) {
             mark.acknowledged = head(link);
         }
@@ -113,8 +132,10 @@ impl Cib {
         Some(durable)
     }
 
-    /// The newest commit up to `durable`, apart from the cluster's empty ones. Nothing is lost with those, for example
-    /// with the commit of a cold start, so they must not count as a fork.
+    /// The newest commit up to `durable`, apart from the cluster's empty ones.
+    ///
+    /// If a replica lacks the commit that another's mark names as acknowledged, the two count as forked, and have to be
+    /// merged. Nothing is lost with an empty commit, for example that of a cold start, so the mark must not name one.
     fn newest_significant_commit(&self, durable: Version) -> Option<Link> {
         let mut links = self.replica.links().iter().copied();
         links.find(|&(version, _)| version <= durable && !self.is_empty_cluster_commit(version))

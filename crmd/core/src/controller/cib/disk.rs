@@ -6,6 +6,18 @@
 //!
 //! Each log record carries the era mark of its time, which cannot yet cover its own commit. The mark is therefore
 //! written once more when commits pause, so that the newest commit also counts as acknowledged after a restart.
+//!
+//! Terms, which belong to the [commit rule](crate::replication):
+//!
+//! - An *era* is a period in which one view may commit. The *mark* is stored with the replica (this member's copy of
+//!   the CIB), and names its latest era and its newest acknowledged commit.
+//! - A commit is *acknowledged* when enough members have reported it as `Stored` in the current era.
+//! - In a pair, a member whose disk has failed may *confirm from memory*: it reports what it has in memory, and its
+//!   peer's disk then suffices.
+//!
+//! A *snapshot* writes the whole replica. Some parts of the status are stored too: ticket changes, the terms of leases,
+//! and the nodes that are *away* in an announced restart. [`Durable`] describes what a completed write has left on the
+//! disk.
 
 use std::time::Duration;
 
@@ -113,7 +125,8 @@ impl Disk {
         }
     }
 
-    /// A newer commit has been acknowledged. The mark is written if no further one follows within [`MARK_DELAY`].
+    /// Called when a newer commit has been acknowledged. Schedules a write of the mark after [`MARK_DELAY`], which each
+    /// further acknowledgement postpones.
     pub(super) fn note_acknowledged(&mut self, now: Duration) {
         self.mark_at = Some(now + MARK_DELAY);
     }
@@ -184,8 +197,8 @@ impl Disk {
         out.share(Entry { reason: error, ..Entry::new(Code::DiskFailed, &node, text) });
     }
 
-    /// Reports the error to the members, if there is one. With a replica, the report also confirms its commits from
-    /// memory. An unchanged report is not sent again.
+    /// Reports the error to the members, if there is one. If a replica is passed as `confirmed`, the report also
+    /// confirms its commits from memory. An unchanged report is not sent again.
     pub(super) fn report_failure(&mut self, confirmed: Option<&Replica>, out: &mut Outbox) {
         let Some(trouble) = self.error.clone() else { return };
 
@@ -218,6 +231,23 @@ impl Disk {
         is_exiting: bool,
         out: &mut Outbox,
     ) {
+        self.write_mark_if_due(env, replica, is_exiting, out);
+
+        if self.timeout_at().is_some_and(|at| env.now >= at) {
+            self.fail(env, format!("it has not answered for {} s", TIMEOUT.as_secs()), out);
+        }
+
+        self.retry_if_due(env.now, out);
+    }
+
+    /// Writes the mark when commits have paused, or at once if the daemon is about to exit.
+    fn write_mark_if_due(
+        &mut self,
+        env: Env<'_>,
+        replica: &Replica,
+        is_exiting: bool,
+        out: &mut Outbox,
+    ) {
         let now = env.now;
 
         let is_mark_due = self.mark_at.take_if(|at| is_exiting || *at <= now).is_some();
@@ -226,11 +256,10 @@ impl Disk {
             // No client waits for this write, so it does not start the timeout.
             out.push(mark_of(replica));
         }
+    }
 
-        if self.timeout_at().is_some_and(|at| now >= at) {
-            self.fail(env, format!("it has not answered for {} s", TIMEOUT.as_secs()), out);
-        }
-
+    /// Tests a failed disk with a snapshot, unless the previous attempt is still outstanding.
+    fn retry_if_due(&mut self, now: Duration, out: &mut Outbox) {
         if self.retry_at.is_some_and(|at| now >= at) {
             self.retry_at = Some(now + RETRY_INTERVAL);
 

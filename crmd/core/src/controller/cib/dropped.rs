@@ -3,6 +3,10 @@
 //! If its disk records such a commit as acknowledged, the commit is [merged](super::reunion). If power failed
 //! before the mark was written, the node cannot know whether its newest commits were acknowledged. It then drops them,
 //! and logs an event that names them.
+//!
+//! The *mark* is the record on disk that names the newest acknowledged commit. A [`Replica`] remembers its recent
+//! commits in two lists, both newest first: the *links* only identify them, and the *revisions* also have the author
+//! and the command. The field `made` of a revision is the link of its commit.
 
 use crm_core::cib::Version;
 use crm_messaging::proto::peer::Revision;
@@ -18,6 +22,7 @@ const MAX_DESCRIBED: usize = 10;
 /// This node has replaced `before` by the replica of another member. Logs the commits that are gone.
 pub fn log_dropped_commits(cx: &Context, before: &Replica, out: &mut Outbox) {
     let is_dropped = |link: Link| !cx.replica().has(link);
+    // Both replicas share the older commits, so the dropped ones are at the front of each list.
     let dropped_links = before.links().iter().copied().take_while(|link| is_dropped(*link)).count();
     let dropped_revisions: Vec<&Revision> = before
         .revisions()
@@ -27,6 +32,7 @@ pub fn log_dropped_commits(cx: &Context, before: &Replica, out: &mut Outbox) {
 
     // Links and revisions are kept to different depths, so either may show more commits.
     let count = dropped_links.max(dropped_revisions.len());
+    // A node that has never had a commit has only the link of the empty document, and loses nothing.
     let was_unconfigured = before.version().configuration() == Version::default();
     if count == 0 || was_unconfigured {
         return;

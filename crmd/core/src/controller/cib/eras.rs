@@ -3,6 +3,18 @@
 //! A new view ends the *era*, the period in which the previous view could commit. The members then describe their
 //! replicas in a `Hello`, adopt the same replica, and begin a new era if the [commit rule](crate::replication) allows
 //! it. If it does not, an era can still begin later: when an absent node is ruled out, or the node list changes.
+//!
+//! A view change calls [`Cib::end_era`]. If nodes have joined, [`Cib::compare`], [`Cib::adopt`] (on the members that
+//! receive the winning replica) and [`Cib::finish_exchange`] follow. [`Cib::begin_era`] comes last.
+//!
+//! Terms:
+//!
+//! - The *replica*, or copy, is a member's CIB. Its [`Mark`] is stored with it, and names its latest era.
+//! - The *exchange* is the transfer of the winning replica to the *receivers*, the members that had another one.
+//! - An absent node is *ruled out* if it cannot have newer commits. A view without a majority needs that, or an
+//!   operator's confirmation, for every absent node.
+//! - A partition *serves* while it may run resources. When partitions meet and none is serving, the one that served
+//!   last wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,13 +40,14 @@ impl Cib {
         self.disk.repeat_report();
     }
 
-    /// A node has departed from the view.
+    /// Forgets what a node that has left the view had reported about its disk.
     pub fn forget_disk_of(&mut self, node: NodeId) {
         self.stored.remove(&node);
         self.failed_disks.remove(&node);
     }
 
-    /// Messages are missing until the next view, so no further commit is accepted.
+    /// Records that this member has missed messages that others may have applied. It accepts no further commit until
+    /// the next view.
     pub fn note_gap(&mut self) {
         self.protocol.gap();
     }
@@ -54,6 +67,7 @@ impl Cib {
 
     /// Completes the state transfer, after which all members have the same replica.
     pub fn finish_exchange(&mut self, exchange: &Exchange, membership: &Membership, local: NodeId) {
+        // A member of release 0.1 would not do this, and all members must have the same count.
         if membership.capabilities().all_support(Capability::UniformStatus) {
             self.adopt_highest_update_count(&exchange.hellos);
         }
@@ -126,10 +140,12 @@ impl Cib {
                 has_begun = true;
             }
         } else if view.quorate && before.era != NO_ERA {
-            // This copy continues under the rule without eras, and is newer than those that do not.
+            // A member's release has no eras, so this copy continues under the older rule. Its mark still advances to
+            // this ring, so that it outranks the copies of absent nodes when eras are compared again.
             self.replica.set_mark(Mark { era: view.ring, alone: false, branch: None, ..before });
         }
 
+        // An adopted replica does not continue the log on disk, so it is written whole.
         if is_adopted {
             self.disk.write(env.now, Effect::Snapshot, out);
         } else if has_begun || self.replica.mark() != before {
@@ -140,6 +156,7 @@ impl Cib {
 
     /// Describes a synchronized view for the commit rule.
     fn electorate(&self, env: Env<'_>, view: &View) -> Electorate {
+        // Since release 0.2, several nodes without a majority may open an era. Before, only a single node could.
         let minorities = env.all_support(Capability::Release02);
 
         // A quorum device has votes, but no copy of the configuration. Older releases count it as a missing disk.
@@ -158,7 +175,8 @@ impl Cib {
         }
     }
 
-    /// An absent node cannot have newer commits, because it has left, was fenced or is confirmed as off.
+    /// Passes on the evidence that an absent node is down, and stores the new mark if an era can then begin. The commit
+    /// rule decides whether the evidence suffices to rule the node out.
     pub fn rule_out(
         &mut self,
         now: Duration,
@@ -171,7 +189,7 @@ impl Cib {
         }
     }
 
-    /// A fenced member that is outside the view is ruled out.
+    /// Calls [`Cib::rule_out`] for a fenced cluster node that is outside the view. Does nothing for other targets.
     pub fn on_fenced(&mut self, now: Duration, target: &FencedNode, out: &mut Outbox) {
         if let Some(node) = target.member()
             && let Some(evidence) = target.confirmed_down

@@ -1,12 +1,26 @@
 //! The replicated CIB: this member's replica, its disk, and which commits are durable.
 //!
-//! The commit rule is in [`crate::replication`]; this component connects it to the ring and the disk. While a member
-//! does not support eras, all members follow the rule of that member's release instead. `eras.rs` handles view
-//! changes, and `commit.rs` applies and acknowledges commits.
+//! The commit rule is in [`crate::replication`]; this component connects it to the ring and the disk:
 //!
-//! An *era* is a period in which one view may commit, like a term in Raft. The *mark* is stored beside the replica, and
-//! names its latest era and its newest acknowledged commit. A *provisional* commit is applied although it cannot be
-//! acknowledged. A node is *ruled out* if it cannot have newer commits than this one.
+//! - `eras.rs` handles changes of the view and of the node list.
+//! - `commit.rs` applies the commits that the ring delivers, and acknowledges them.
+//! - `disk.rs` tracks the local writes, and reports their results to the members.
+//! - [`reunion`] merges the replicas of partitions that meet again.
+//!
+//! While a member's release does not support eras, all members follow the simpler rule of that release instead.
+//!
+//! Terms:
+//!
+//! - The *replica* is this member's copy of the CIB.
+//! - An *era* is a period in which one view may commit, like a term in Raft.
+//! - A commit is *acknowledged*, or durable, when enough members have it on disk. A *provisional* commit is applied
+//!   although it cannot be acknowledged.
+//! - The [`Mark`] is stored beside the replica, and names its latest era and its newest acknowledged commit.
+//! - An absent node is *ruled out* if it cannot have newer commits than this one. The commit rule calls that
+//!   *excluded*.
+//! - A partition *parts* when it begins to serve (run resources) although absent nodes could have newer commits.
+//! - In a pair, a member whose disk has failed may *confirm from memory*: it reports that it has a commit in memory,
+//!   and its peer's disk then suffices.
 
 pub mod calls;
 mod commit;
@@ -59,7 +73,8 @@ pub enum Rejection {
     Refused(CommitError),
     /// The view may not commit.
     ReadOnly,
-    /// It arrived at the end of a view, and has to be sent again in the next one.
+    /// The view is ending, so members could disagree on whether the commit was applied. It has to be sent again in the
+    /// next view.
     TooLate,
 }
 
@@ -97,7 +112,7 @@ impl Cib {
         &self.replica
     }
 
-    /// Why no era is open.
+    /// Why no era is open, or `None` if one is.
     pub fn closed(&self) -> Option<Closed> {
         self.protocol.closed()
     }
@@ -147,12 +162,13 @@ impl Cib {
         self.stored.get(&node).is_some_and(|stored| *stored >= version)
     }
 
-    /// The stamp of the newest ticket change on the local disk.
+    /// The stamp of the newest ticket change on the local disk. All revocations of tickets up to that stamp are stored.
     pub fn stored_ticket_stamp(&self) -> u64 {
         self.disk.ticket_stamp()
     }
 
-    /// Whether the local disk has the terms that the replica has for a member's lease.
+    /// Whether the local disk has the same terms for a member's [lease](super::leases) as the replica. Without fencing,
+    /// the lease is how long the others wait before they recover the resources of that member.
     pub fn has_stored_lease(&self, node: NodeId) -> bool {
         let stored = self.disk.leases().iter().find(|lease| lease.member() == Some(node.0));
         stored == crm_core::model::status::holds::lease(self.replica.cib(), node).as_ref()
@@ -207,10 +223,12 @@ impl Cib {
 
     // The status section. Other components reach these through `StatusWriter`.
 
+    /// Changes the status, and returns whether it differs afterwards.
     pub fn update_status(&mut self, change: impl FnOnce(&mut StatusMut<'_>)) -> bool {
         self.replica.update_status(change)
     }
 
+    /// Like [`Cib::update_status`], but without the comparison, for a change that is known to make a difference.
     pub fn change_status(&mut self, change: impl FnOnce(&mut StatusMut<'_>)) {
         self.replica.change_status(change);
     }
@@ -236,15 +254,18 @@ impl Cib {
         self.write_mark(now, out);
     }
 
-    /// Stores that this partition is serving without some node. `parts_in` is its ring, if absent nodes could have
-    /// newer commits.
-    pub fn note_service(&mut self, now: Now, parts_in: Option<RingId>, out: &mut Outbox) {
+    /// Stores in the mark when this partition was last serving without some node. That helps to choose the winning
+    /// replica when the nodes meet again.
+    ///
+    /// `parting_ring` is the partition's ring if it is parting, that is, if absent nodes could have newer commits.
+    pub fn note_service(&mut self, now: Now, parting_ring: Option<RingId>, out: &mut Outbox) {
         let mut mark = self.replica.mark();
 
         // The first parting is kept until all nodes have met again.
-        if let Some(ring) = parts_in
+        if let Some(ring) = parting_ring
             && mark.parting.is_none()
         {
+            // `branch` is the last commit before any provisional ones that were made outside an era.
             let head = mark.branch.unwrap_or(self.replica.head());
             mark.parting = Some(Parting { ring, head });
         }
@@ -261,13 +282,16 @@ impl Cib {
         self.disk.on_written(env, &self.replica, result, out);
     }
 
-    /// Notifies the members that the local disk has failed. If this node `waits_for_peer` whenever it starts alone, it
-    /// also confirms commits from memory.
+    /// Notifies the members that the local disk has failed, and confirms commits from memory if that is safe.
+    ///
+    /// `waits_for_peer`: after a restart, this node would not trust its disk until it has met its peer. Otherwise it
+    /// could continue alone without the commits that it had only in memory.
     pub fn report_disk_failure(&mut self, env: Env<'_>, waits_for_peer: bool, out: &mut Outbox) {
         if !env.membership.is_in_sync() {
             return;
         }
 
+        // Members older than release 0.4 do not count confirmations from memory.
         let confirms_from_memory = waits_for_peer
             && env.all_support(Capability::Release04)
             && self.protocol.may_confirm_from_memory();

@@ -4,6 +4,18 @@
 //! adds a *revision*, which has the inverse patch and so can reconstruct the configuration before it. A change of the
 //! status raises only `num_updates`. All members apply the same commits, so the checks here must give the same result
 //! on each.
+//!
+//! Terms:
+//!
+//! - A [`Link`] identifies a commit by its version and its chain digest. The *head* is the newest commit.
+//! - The [`Mark`] belongs to the [commit rule](crate::replication). It names the latest *era* (a period in which one
+//!   view may commit) and the newest acknowledged commit, and is only kept here.
+//! - A *provisional* commit is applied although it cannot be acknowledged.
+//! - "Merge" has two senses. A commit with the `merge` flag, which sets a node attribute, applies to whatever version
+//!   is current. `Replica::commit_merged` records the reunion of two partitions.
+//!
+//! A commit reaches the replica in one of three ways: from the ring ([`Replica::commit`]), from the log on disk
+//! ([`Replica::replay`]), or from a reunion. All three end in `Replica::advance`.
 
 mod chain;
 mod entry;
@@ -86,8 +98,8 @@ pub fn empty_cib() -> Element {
 }
 
 impl Replica {
-    /// A replica with the configuration that was on disk. Of the status, only the nodes in an announced restart are
-    /// kept.
+    /// A replica with the configuration that was on disk. Of the status, only the nodes that have announced a restart
+    /// of their daemons are kept, because their resources keep running.
     pub fn from_disk(mut cib: Element, chain: Chain, links: VecDeque<Link>) -> Replica {
         StatusMut::new(&mut cib).keep_only_restarts();
 
@@ -109,7 +121,7 @@ impl Replica {
         StatusMut::new(&mut self.cib).forget_node(node);
     }
 
-    /// Adopts the revisions that were on disk, as far as they lead to this document.
+    /// Adopts the revisions that were on disk, without those that are newer than this document.
     pub fn restore_revisions(&mut self, mut revisions: Revisions) {
         revisions.back_to(self.chain);
         self.revisions = revisions;
@@ -219,6 +231,7 @@ impl Replica {
             return Err(CommitError::Stale { base, current });
         }
 
+        // The `merge` flag lets the patch apply to another document than the one from which it was made.
         let is_rebased = commit.merge && (base != current || commit.chain[..] != self.chain.0);
         let (new, inverse) = match self.apply_patch(commit) {
             Ok(applied) => applied,
@@ -256,6 +269,7 @@ impl Replica {
         let commit =
             peer::Commit { admin_epoch: base.admin_epoch, epoch: base.epoch, patch, ..note };
 
+        // The revision that `append` records leads back to the document's version, which must be the base of the patch.
         base.write(&mut self.cib);
         self.append(&commit, origin, base.next_epoch(), new, &inverse);
         self.revisions.note_merged(other.chain);
@@ -313,6 +327,7 @@ impl Replica {
         self.chain = entry.chain;
         self.links.push_front((entry.version, entry.chain));
         self.links.truncate(KEPT_LINKS);
+        // While a `commit confirmed` is open, all revisions since are needed to revert it. This bounds their number.
         self.revisions.merge_surplus(&self.cib, self.chain);
     }
 
@@ -412,7 +427,8 @@ fn schema_of(cib: &Element) -> Schema {
     }
 }
 
-/// Why a change cannot be proposed while a member runs an older release, which would refuse or misread it.
+/// Why a change cannot be proposed while a member runs an older release, which would refuse or misread it. Such a
+/// release knows neither the schemas of Pacemaker 3 nor the newer names of some cluster properties.
 pub(crate) fn too_new(before: &Element, new: &Element) -> Option<String> {
     const PROBLEM: &str = "a member of the cluster has an older release, which does not know";
 
@@ -438,8 +454,10 @@ fn renamed_properties(cib: &Element) -> Vec<&'static str> {
     written::pairs(cib).filter_map(|(name, _)| older_name(name)).collect()
 }
 
-/// `new` with the feature set that the cluster accepts. Unless it `may_change`, that is the current one: an older
-/// member would plan by other rules, and its upgrade would then move resources.
+/// `new` with the feature set (`crm_feature_set`) that the cluster accepts.
+///
+/// The feature set selects the scheduler's rules. `may_change` is false while a member runs an older release, and the
+/// current feature set then stays: that member would plan by other rules, and its upgrade would move resources.
 pub(crate) fn with_feature_set(before: &Element, mut new: Element, may_change: bool) -> Element {
     let current = before.attr("crm_feature_set");
     let requested = new.attr("crm_feature_set");

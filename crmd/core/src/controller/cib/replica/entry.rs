@@ -1,4 +1,8 @@
 //! A commit in the form in which it is logged to disk: its patch, and a note of who made it and why.
+//!
+//! `trial_s`, `awaited` and `settles` belong to `commit confirmed`, which the cluster reverts unless it is confirmed in
+//! time. Each entry also has the [`Chain`], a digest of all commits so far, and the [`Mark`], which is the state that
+//! the [commit rule](crate::replication) keeps on disk.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! Converts the links and the era mark of a replica to and from the fields of messages.
+//!
+//! A [`Link`] and a [`Head`] both identify a commit by its version and the digest of all commits up to it, so they
+//! share the message `peer::Link`. The [`Mark`] is the state that the [commit rule](crate::replication) stores with a
+//! replica. Its message is `peer::Copy`.
 
 use crm_core::cib::Version;
 use crm_messaging::proto::peer;

@@ -1,6 +1,9 @@
 //! Finds out whether a change of the configuration would disturb a service, by planning with and without the change.
 //!
 //! Nothing runs yet after a power failure, so the comparison also covers what would be started and promoted.
+//!
+//! A [reunion](super) applies the changes of a returning partition only if they disturb nothing. [`find`] runs the
+//! scheduler on both configurations, and compares the two [`Outcome`]s, so whatever would happen anyway does not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -49,6 +52,7 @@ pub(super) fn find(before: Element, after: Element, now: Moment) -> Option<Distu
         return Some(Disturbance::Fencing);
     }
 
+    // `published` gives the document as the scheduler normally sees it, without the private parts of the status.
     let before = status::published(&with_promotion_scores(before));
     let after = status::published(&with_promotion_scores(after));
     let old = Outcome::of(&schedule(&Input::new(&before, now)));
@@ -61,6 +65,7 @@ pub(super) fn find(before: Element, after: Element, now: Moment) -> Option<Distu
         return Some(Disturbance::Interruption(id.clone()));
     }
 
+    // A changed agent or parameter counts even if the plan has no stop for it, as with a reload.
     let redefined =
         old.roles.keys().find(|id| definition(&before, id) != definition(&after, id))?;
     Some(Disturbance::Interruption(redefined.clone()))
@@ -99,6 +104,7 @@ impl Outcome {
         let cluster: &Cluster = &plan.constraints;
 
         for (resource, planned) in cluster.resources.iter().zip(&plan.resources) {
+            // Only primitives count. `has_other_fencing` covers the fence devices.
             if !resource.children.is_empty() || resource.is_fence_device {
                 continue;
             }

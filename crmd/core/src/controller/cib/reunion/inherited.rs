@@ -1,13 +1,19 @@
-//! The conflicts that the returning side has recorded in reunions of its own.
+//! Carries over the conflicts that the returning side has recorded in reunions of its own.
 //!
-//! Each conflict names a revision in the history of that side, and the winner's history replaces that history. The list
-//! of conflicts is therefore not merged like other configuration: the changes behind each entry are set aside again,
-//! under a new revision.
+//! In a [reunion](super), the replica of a returning side ("theirs") is merged into the winning one ("ours"). Changes
+//! that cannot be applied are *set aside*: one commit applies them and the next reverts them, so that only the history
+//! has them. A *conflict* is an entry in the configuration that names the *revision* (the version) of that second
+//! commit. An operator *dismisses* a conflict by removing the entry.
+//!
+//! For example, B has set aside the changes of C in its revision 12, and then meets A, whose replica wins. A's history
+//! replaces B's, so "revision 12" would name another commit. The list of conflicts is therefore not merged like other
+//! configuration. The changes of C are read from B's history, and set aside again under a new revision.
 
 use crm_core::cib::Element;
 use crm_core::model::ownership::conflict;
+use crm_messaging::proto::peer;
 
-use super::Versions;
+use super::ThreeWayMerge;
 use crate::controller::cib::replica::Replica;
 use crate::revisions::{name, version_of};
 
@@ -26,34 +32,39 @@ struct Documents {
 }
 
 impl Inherited {
-    /// The present document of `replica` with these changes, if they are still known.
+    /// The present document of `replica` with the changes that were set aside, by a three-way merge in which those
+    /// changes prevail. `None` if they are no longer known.
     pub(super) fn applied_to(&self, replica: &Replica) -> Option<Element> {
         let Documents { with_changes, without_changes } = self.documents.clone()?;
-        let versions = Versions::new(Some(without_changes), replica.cib().clone(), with_changes);
-        Some(versions.kept(replica))
+
+        // With the document without the changes as the base, "their changes" are exactly those that were set aside.
+        let merge = ThreeWayMerge::new(Some(without_changes), replica.cib().clone(), with_changes);
+        Some(merge.document_for_history(replica))
     }
 }
 
-/// The conflicts that `theirs` has recorded since `base`, oldest first.
+/// The conflicts that `theirs` has recorded since `base`, the common ancestor of both replicas, oldest first.
 pub(super) fn added(base: Option<&Element>, ours: &Replica, theirs: &Replica) -> Vec<Inherited> {
     let known = known_conflicts(base);
     let mut entries = conflict::listed(theirs.cib());
     entries.retain(|entry| !known.contains(entry));
 
     let mut added = Vec::new();
-    for (number, description) in entries {
-        let mut links = theirs.revisions().iter().filter_map(|revision| revision.made.as_ref());
-        let Some(link) = links.find(|link| name(version_of(Some(*link))) == number) else {
+    for (revision_name, description) in entries {
+        let Some(link) = commit_named(theirs, revision_name) else {
             added.push(Inherited { description: description.into(), documents: None });
             continue;
         };
 
+        // If our history has the same commit, the conflict is not theirs alone: our own list has it, unless it was
+        // dismissed here.
         let is_in_our_history =
             ours.revisions().iter().any(|revision| revision.made.as_ref() == Some(link));
         if is_in_our_history {
             continue;
         }
 
+        // The commit has reverted the changes, so the document before it has them.
         let documents = theirs
             .revisions()
             .around(theirs.cib(), theirs.chain(), version_of(Some(link)))
@@ -62,6 +73,12 @@ pub(super) fn added(base: Option<&Element>, ours: &Replica, theirs: &Replica) ->
         added.push(Inherited { description: description.into(), documents });
     }
     added
+}
+
+/// The version and digest of the commit that has this revision name, if the history of `replica` still has it.
+fn commit_named<'a>(replica: &'a Replica, revision_name: &str) -> Option<&'a peer::Link> {
+    let mut links = replica.revisions().iter().filter_map(|revision| revision.made.as_ref());
+    links.find(|link| name(version_of(Some(*link))) == revision_name)
 }
 
 /// The revision and description of each conflict in the common ancestor. Without an ancestor, none counts as known.

@@ -9,6 +9,22 @@
 //! one commit applies them and the next reverts them, so that the history keeps them, and they are listed as a
 //! *conflict*. The records about a replicated clone follow its [primary](primaries). Changes that the returning side
 //! has itself set aside earlier are [inherited].
+//!
+//! For example, A and B were apart, and A's replica wins. B has changed the IP address of a resource that runs on A.
+//! That change would restart the resource, so it is set aside. The configuration stays as A had it, and lists a
+//! conflict, which names the revision whose undo would apply B's change.
+//!
+//! Further terms:
+//!
+//! - A *revision* is the history's record of one commit. Its field `made` identifies the commit, `before` is the chain
+//!   before it, and `merged` is the chain of the replica that it has merged, if any.
+//! - The [mark](crate::replication::Mark) of a replica shows where it began to differ from others. `parting` is the
+//!   commit at which its partition began to serve although absent nodes could have newer commits. `branch` is the last
+//!   commit before those that were made while the partition could not open an era. `provisional` is the newest commit
+//!   that was accepted without being acknowledged.
+//! - *Records* are what agents have written into the configuration about a resource's data. *Facts* are properties that
+//!   describe the cluster itself, such as `dc-version`.
+//! - A [`Branch`] is what one returning node has sent: its replica and its status.
 
 mod disturbance;
 mod inherited;
@@ -41,6 +57,7 @@ pub fn merge(
     out: &mut Outbox,
 ) -> Replica {
     let mut sides: BTreeMap<&[u8], Vec<(NodeId, &Branch)>> = BTreeMap::new();
+    // Nodes with the same chain have the same replica, and form one side.
     for (node, branch) in branches {
         sides.entry(&branch.replica.chain).or_default().push((*node, branch));
     }
@@ -50,6 +67,7 @@ pub fn merge(
         let names = cx.roster.names_of(returning.iter().map(|(node, _)| node));
         let (first_node, branch) = returning[0];
 
+        // `adopt` parses the replica that was sent, and replaces this copy by it.
         let mut other = cx.replica().clone();
         if let Err(why) = other.adopt(&branch.replica) {
             // A member has serialized this replica, so it was damaged in a way that the ring did not detect.
@@ -138,7 +156,11 @@ fn with_configuration_of(cib: &Element, source: &Element) -> Element {
     new
 }
 
-/// Whether `theirs` ends before anything that `ours` remembers, and there is no sign that it has changes of its own.
+/// Whether `theirs` is only an old state of `ours`, for replicas without a known common ancestor. All of these hold:
+///
+/// - It has no provisional commits.
+/// - It ends before the point at which `ours` has parted, if there is one.
+/// - Its newest commit is in `ours`, or is older than all that `ours` remembers.
 fn is_far_behind(theirs: &Replica, ours: &Replica) -> bool {
     let head = theirs.head();
     let precedes_parting =
@@ -163,27 +185,28 @@ fn merge_base(ours: &Replica, theirs: &Replica) -> Option<Element> {
 }
 
 /// The three documents of a three-way merge. Only their schemas and configurations matter.
-struct Versions {
+struct ThreeWayMerge {
     /// Their common ancestor, if it is known.
     base: Option<Element>,
     ours: Element,
     theirs: Element,
 }
 
-impl Versions {
-    /// Prepares the documents, so that restart requests, durable facts and conflicts are not taken for their changes.
-    fn new(base: Option<Element>, ours: Element, theirs: Element) -> Versions {
-        let mut versions = Versions { base, ours, theirs };
+impl ThreeWayMerge {
+    /// Prepares the documents, so that restart requests, facts and the list of conflicts do not count as changes of the
+    /// returning side.
+    fn new(base: Option<Element>, ours: Element, theirs: Element) -> ThreeWayMerge {
+        let mut documents = ThreeWayMerge { base, ours, theirs };
 
         // The other side's restarts have ended with that partition, and the cluster maintains its facts by itself.
-        let current = configuration(&versions.ours);
-        for document in versions.base.iter_mut().chain([&mut versions.theirs]) {
+        let current = configuration(&documents.ours);
+        for document in documents.base.iter_mut().chain([&mut documents.theirs]) {
             restart::finish_all(document);
             keep_facts(&current, document.child_or_insert("configuration"));
             // The conflicts of these documents name revisions of another history.
             conflict::replace(document.child_or_insert("configuration"), &[]);
         }
-        versions
+        documents
     }
 
     /// Copies one side's records about a clone into all three documents, so that the records cannot conflict.
@@ -220,7 +243,7 @@ impl Versions {
     ///
     /// It has the changes of both sides, and theirs prevail in a conflict. If there is no base, or that combination is
     /// invalid, it is their whole document.
-    fn kept(&self, replica: &Replica) -> Element {
+    fn document_for_history(&self, replica: &Replica) -> Element {
         let Some(base) = &self.base else { return self.theirs.clone() };
 
         let ours = configuration(&self.ours);
@@ -250,8 +273,8 @@ impl Reunion<'_> {
         let conflicts = inherited::added(base.as_ref(), &replica, self.other);
         let ours = inherited::without_dismissed(base.as_ref(), &replica, self.other);
 
-        let versions = Versions::new(base, ours, self.other.cib().clone());
-        self.merge_changes(&mut replica, versions);
+        let documents = ThreeWayMerge::new(base, ours, self.other.cib().clone());
+        self.merge_changes(&mut replica, documents);
         for conflict in &conflicts {
             self.inherit(&mut replica, conflict, out);
         }
@@ -259,17 +282,20 @@ impl Reunion<'_> {
     }
 
     /// Applies the changes that are in force on the returning side, or sets them aside.
-    fn merge_changes(&self, replica: &mut Replica, mut versions: Versions) {
+    fn merge_changes(&self, replica: &mut Replica, mut documents: ThreeWayMerge) {
         let joint = self.joint_status(replica.cib());
-        let kept = versions.kept(replica);
+        // This comes before `settle_records`, so that the history keeps even the records that are dropped.
+        let for_history = documents.document_for_history(replica);
 
-        let rulings = primaries::decide(self, &versions, &joint, replica);
+        let rulings = primaries::decide(self, &documents, &joint, replica);
         for ruling in &rulings {
-            versions.settle_records(&ruling.clone, ruling.keeps_theirs);
+            documents.settle_records(&ruling.clone, ruling.keeps_theirs);
         }
 
-        let outcome = self.harmless_merge(&versions, &joint, replica);
-        let mut result = outcome.clone().unwrap_or_else(|_| versions.ours.clone());
+        // The result has the changes of both sides if that is harmless, and otherwise only ours. The bans on promotion
+        // apply in both cases.
+        let outcome = self.harmless_merge(&documents, &joint, replica);
+        let mut result = outcome.clone().unwrap_or_else(|_| documents.ours.clone());
         for ruling in &rulings {
             ruling.write_ban(self.cx, &mut result);
         }
@@ -277,6 +303,8 @@ impl Reunion<'_> {
         let names = self.names;
         let drops_their_records = rulings.iter().any(|ruling| ruling.drops_their_records);
         if outcome.is_ok() && !drops_their_records {
+            // Even without a change, one commit is made unless the history already includes their replica. It records
+            // their chain as merged.
             let is_unchanged =
                 result.child("configuration") == replica.cib().child("configuration");
             let is_already_merged = is_unchanged && includes(replica, self.other);
@@ -286,19 +314,19 @@ impl Reunion<'_> {
             return;
         }
 
-        // If only their records are dropped, no conflict is listed.
+        // Something of theirs is not applied, and is set aside. If that is only their records, no conflict is listed.
         let description = outcome.err().map(|reason| {
             format!(
                 "the changes that {names} has made meanwhile ({}) are not applied, because {reason}",
-                changes_of_theirs(&versions)
+                changes_of_theirs(&documents)
             )
         });
-        self.set_aside(replica, kept, result, description.as_deref());
+        self.set_aside(replica, for_history, result, description.as_deref());
     }
 
     /// Sets aside again the changes that the returning side has set aside, unless all of them are in force here.
     fn inherit(&self, replica: &mut Replica, conflict: &Inherited, out: &mut Outbox) {
-        let Some(kept) = conflict.applied_to(replica) else {
+        let Some(for_history) = conflict.applied_to(replica) else {
             let text = format!(
                 "a conflict is no longer listed, because the history of {} does not have its revision: {}",
                 self.names, conflict.description
@@ -308,16 +336,18 @@ impl Reunion<'_> {
         };
 
         let current = replica.cib().clone();
-        if with_configuration_of(&current, &kept) != current {
-            self.set_aside(replica, kept, current, Some(&conflict.description));
+        if with_configuration_of(&current, &for_history) != current {
+            self.set_aside(replica, for_history, current, Some(&conflict.description));
         }
     }
 
-    /// Commits `kept` and then `result`. With a description, the second commit is listed as a conflict.
+    /// Makes two commits: `for_history`, which has the changes that are set aside, and then `result`, which stays in
+    /// force. An operator can apply those changes by undoing the second commit. With a description, that commit is
+    /// listed as a conflict.
     fn set_aside(
         &self,
         replica: &mut Replica,
-        mut kept: Element,
+        mut for_history: Element,
         mut result: Element,
         description: Option<&str>,
     ) {
@@ -327,31 +357,36 @@ impl Reunion<'_> {
             let revision = name(newest.next_epoch().next_epoch());
             conflict::record(result.child_or_insert("configuration"), &revision, description);
         }
-        // Both commits get the same list of conflicts. If the second changed it, a later entry would prevent its undo.
-        conflict::replace(kept.child_or_insert("configuration"), &conflict::listed(&result));
+        // Both commits get the same list of conflicts, so that the second does not touch the list. If it did, its undo
+        // would fail as soon as a later conflict has changed the list again.
+        conflict::replace(for_history.child_or_insert("configuration"), &conflict::listed(&result));
 
         let names = self.names;
         let command = match description {
             Some(_) => format!("crmd: set aside the changes of {names}"),
             None => format!("crmd: set aside what the agents on {names} have recorded"),
         };
-        self.commit(replica, &kept, format!("crmd: keep the changes of {names} in the history"));
+        self.commit(
+            replica,
+            &for_history,
+            format!("crmd: keep the changes of {names} in the history"),
+        );
         self.commit(replica, &result, command);
     }
 
     /// The document with the changes of both sides, or why theirs are not applied.
     fn harmless_merge(
         &self,
-        versions: &Versions,
+        documents: &ThreeWayMerge,
         joint: &Element,
         replica: &Replica,
     ) -> Result<Element, String> {
-        let merged = versions.merged()?;
+        let merged = documents.merged()?;
         if !replica.would_accept(&merged) {
             return Err("they do not fit the present configuration".into());
         }
 
-        let before = with_configuration_of(joint, &versions.ours);
+        let before = with_configuration_of(joint, &documents.ours);
         let after = with_configuration_of(joint, &merged);
         match disturbance::find(before, after, self.cx.moment()) {
             Some(disturbance) => Err(format!("they would {disturbance}")),
@@ -359,7 +394,8 @@ impl Reunion<'_> {
         }
     }
 
-    /// `cib` with the status that the members will have together.
+    /// `cib` with the status that the members will have together: with quorum, all of them online, and with the state
+    /// that each returning node has sent. A node whose daemon has just started sends none.
     fn joint_status(&self, cib: &Element) -> Element {
         let mut joint = cib.clone();
         let mut status = StatusMut::new(&mut joint);
@@ -393,9 +429,9 @@ impl Reunion<'_> {
 }
 
 /// The names of the objects that the returning side has changed.
-fn changes_of_theirs(versions: &Versions) -> String {
-    let base = configuration(versions.base.as_ref().unwrap_or(&versions.ours));
-    let objects = changed_objects(&base, &configuration(&versions.theirs));
+fn changes_of_theirs(documents: &ThreeWayMerge) -> String {
+    let base = configuration(documents.base.as_ref().unwrap_or(&documents.ours));
+    let objects = changed_objects(&base, &configuration(&documents.theirs));
     let names = objects.iter().map(|object| object.trim_start_matches(['+', '-', '~']));
     Vec::from_iter(names).join(", ")
 }

@@ -3,6 +3,22 @@
 //!
 //! The *records* of a clone are what its agents have written into the configuration. They follow the primary. If both
 //! sides may have taken writes, a constraint (the *ban*) keeps the other side's copies from being promoted.
+//!
+//! This is part of a [reunion](super): "ours" is the side whose replica has won, whose nodes are the *holders*, and
+//! "theirs" is the returning side. The primary may stay on either. [`decide`] makes a [`Ruling`] for each clone during
+//! the merge, and [`lifted_ban`] finds a ban that can be removed later.
+//!
+//! For example, A and B have each promoted their DRBD copy while they were apart, and both are still primary. If
+//! nothing else distinguishes them, ours (A) stays. B is banned, and therefore demoted, until A reports that B is up to
+//! date again.
+//!
+//! Further terms:
+//!
+//! - A *replicated clone* is a promotable clone that may have data.
+//! - A *durable [fact](Fact)* is a note in the status that outlasts the operation history, here that a node has been
+//!   promoted. A returning node sends its facts in its [`Memory`].
+//! - A side has *parted* if it began to serve although absent nodes could have newer commits. Its replica's mark
+//!   records where.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +33,7 @@ use crm_core::model::status::{self, NodeState, Standing, history};
 use crm_core::scalar::gtid::Position;
 use crm_messaging::group::NodeId;
 
-use super::{Reunion, Versions, configuration};
+use super::{Reunion, ThreeWayMerge, configuration};
 use crate::controller::Observations;
 use crate::controller::context::Context;
 use crate::controller::facts::promotions::is_promoted;
@@ -55,7 +71,7 @@ struct Side {
     /// The nodes that currently have a promoted instance.
     primaries: Vec<NodeId>,
     /// The daemon of a primary is restarting. Its instance cannot be demoted meanwhile, so the other primary would be.
-    is_held: bool,
+    is_primary_restarting: bool,
     /// The side has a primary, or a durable fact shows that it had one.
     has_promoted: bool,
     /// The side has changed the records, and they differ from those of the other side.
@@ -78,14 +94,19 @@ impl Side {
                 if nodes.contains(node) && primitives(clone).any(|id| id == resource))
         };
         let has_promoted = !primaries.is_empty() || facts.iter().any(is_promotion);
-        let is_held = primaries.iter().any(|node| restarting.contains(node));
+        let is_primary_restarting = primaries.iter().any(|node| restarting.contains(node));
 
-        Side { nodes, primaries, is_held, has_promoted, has_recorded }
+        Side { nodes, primaries, is_primary_restarting, has_promoted, has_recorded }
     }
 
     /// The criteria for keeping the primary, most important first, so that the arrays of two sides can be compared.
-    fn evidence(&self) -> [bool; 4] {
-        [!self.primaries.is_empty(), self.is_held, self.has_promoted, self.has_recorded]
+    fn precedence(&self) -> [bool; 4] {
+        [
+            !self.primaries.is_empty(),
+            self.is_primary_restarting,
+            self.has_promoted,
+            self.has_recorded,
+        ]
     }
 
     /// Whether the primary of this side is known to have all transactions of the other primary, and more.
@@ -98,7 +119,7 @@ impl Side {
 
     /// The transactions that the primary of this side has committed, if the agent publishes them.
     fn position(&self, clone: &Element, joint: &Element) -> Option<Position> {
-        let attribute = format!("{}-position", database(clone)?);
+        let attribute = format!("{}-position", mysql_primitive(clone)?);
         Position::published(status::transient(joint, self.primaries.first()?, &attribute)?)
     }
 }
@@ -106,7 +127,7 @@ impl Side {
 /// Decides about every replicated clone. `joint` has the status of both sides.
 pub(super) fn decide(
     reunion: &Reunion<'_>,
-    versions: &Versions,
+    documents: &ThreeWayMerge,
     joint: &Element,
     replica: &Replica,
 ) -> Vec<Ruling> {
@@ -115,16 +136,18 @@ pub(super) fn decide(
     let their_facts: Vec<Fact> =
         memories.flat_map(|memory| Vec::from_iter(memory.facts())).collect();
     let restarting = restarting_nodes(reunion, replica);
-    // If the sides have not parted, the second promotion has followed a fencing, as in any failover.
+    // Equal partings mean that neither side has served without the other's knowledge. If both have promoted all the
+    // same, the second promotion has followed a fencing, as in any failover, and needs no ban.
     let have_parted = replica.mark().parting != reunion.other.mark().parting;
 
-    let base = versions.base.as_ref().map(configuration);
-    let ours = configuration(&versions.ours);
-    let theirs = configuration(&versions.theirs);
+    let base = documents.base.as_ref().map(configuration);
+    let ours = configuration(&documents.ours);
+    let theirs = configuration(&documents.theirs);
 
     let mut rulings = Vec::new();
     for clone in replicated::clones(&ours) {
         let records_differ = replicated::records_differ(&ours, &theirs, clone);
+        // Without a common ancestor, it is unknown who has changed the records, so both sides count as having done so.
         let has_recorded = |side: &Element| {
             records_differ
                 && base.as_ref().is_none_or(|base| replicated::records_differ(base, side, clone))
@@ -142,10 +165,11 @@ pub(super) fn decide(
     rulings
 }
 
-/// Decides about one clone.
+/// Decides about one clone. Their primary stays if it has strictly more transactions, or if their side has the higher
+/// [precedence](Side::precedence). Ours wins a tie.
 fn rule(clone: &Element, ours: Side, theirs: Side, joint: &Element, have_parted: bool) -> Ruling {
     let keeps_theirs =
-        theirs.is_ahead_of(&ours, clone, joint) || theirs.evidence() > ours.evidence();
+        theirs.is_ahead_of(&ours, clone, joint) || theirs.precedence() > ours.precedence();
     let drops_their_records = theirs.has_recorded && !keeps_theirs;
 
     let both_have_promoted = have_parted && ours.has_promoted && theirs.has_promoted;
@@ -155,8 +179,9 @@ fn rule(clone: &Element, ours: Side, theirs: Side, joint: &Element, have_parted:
     let loser = if keeps_theirs { ours } else { theirs };
     let banned = if !both_may_have_written {
         Vec::new()
-    } else if database(clone).is_some() {
-        // The `mysql` agent refuses to promote a copy that is not current. The ban only chooses the instance to demote.
+    } else if mysql_primitive(clone).is_some() {
+        // The `mysql` agent itself refuses to promote a copy that is not current, so the other copies need no ban. The
+        // ban only chooses the instance to demote.
         loser.primaries
     } else {
         loser.nodes
@@ -165,7 +190,8 @@ fn rule(clone: &Element, ours: Side, theirs: Side, joint: &Element, have_parted:
     Ruling { clone: clone.clone(), keeps_theirs, drops_their_records, banned }
 }
 
-/// The members of both sides that have announced a restart of their daemons, and have not left yet.
+/// The members of both sides that have announced a restart of their daemons ([`Standing::Away`]), and have not left
+/// yet.
 fn restarting_nodes(reunion: &Reunion<'_>, replica: &Replica) -> BTreeSet<NodeId> {
     let ours = reunion.holders.iter().map(|node| (*node, status::standing(replica.cib(), *node)));
     let theirs = reunion.returning.iter().map(|(node, branch)| {
@@ -178,7 +204,7 @@ fn restarting_nodes(reunion: &Reunion<'_>, replica: &Replica) -> BTreeSet<NodeId
 }
 
 /// The primitive of a clone that the built-in `mysql` agent runs.
-fn database(clone: &Element) -> Option<&str> {
+fn mysql_primitive(clone: &Element) -> Option<&str> {
     let is_built_in = |part: &&Element| {
         part.attr("provider") == Some("crm") && part.attr("type") == Some("mysql")
     };
@@ -200,13 +226,16 @@ fn can_lift(cx: &Context, ban: &Ban<'_>, observations: &Observations) -> bool {
         ban.nodes.iter().map(|name| cx.node_named(name)).collect();
     let Some(nodes) = nodes.filter(|nodes| !nodes.is_empty()) else { return false };
 
-    match database(clone) {
+    match mysql_primitive(clone) {
         Some(id) => nodes.iter().all(|node| has_stepped_down(cx, *node, clone, id)),
         None => is_drbd_in_sync(cx, clone, observations),
     }
 }
 
-/// Whether the server on a node has been demoted, and its agent has withdrawn the score of a primary.
+/// Whether the MySQL server `id` on a node has been demoted, and its agent has withdrawn the score of a primary:
+///
+/// - The node is a member, and the last operation of the server there has completed.
+/// - The server is not promoted there, and every primary has a higher promotion score. A missing score is the lowest.
 fn has_stepped_down(cx: &Context, node: NodeId, clone: &Element, id: &str) -> bool {
     let cib = cx.document();
     let score =

@@ -4,6 +4,11 @@
 //! adopts the majority's replica, it makes empty commits until the version exceeds any that it has shown. That upholds
 //! invariant C2: no reader sees the version decrease, and a version identifies one configuration, so a change that is
 //! based on a dropped commit is never applied to another commit with the same version.
+//!
+//! For example, node A shows version 7 for a commit that only it has, and then adopts the replica of B, which is at
+//! version 6. A makes the empty commits 7 and 8. Meanwhile its *readers*, the clients that query the CIB, have to wait.
+//!
+//! The *replica* is a member's copy of the CIB, and its [`Chain`] is a digest of all commits so far.
 
 use std::time::Duration;
 
@@ -40,7 +45,9 @@ impl DroppedVersions {
         let shown = before.version().configuration();
         let current = cx.replica().version().configuration();
 
+        // If the adopted version is higher, it exceeds all that were shown, and nothing has to be skipped.
         let has_dropped = shown >= current && before.chain() != cx.replica().chain();
+        // An empty commit raises only `epoch`, so it cannot catch up with a higher `admin_epoch`.
         let can_skip = shown.admin_epoch == current.admin_epoch
             && shown.epoch < current.epoch.saturating_add(MAX_SKIPPED);
         if !has_dropped || !can_skip {
@@ -64,8 +71,10 @@ impl DroppedVersions {
         !self.covers(cx.replica().version().configuration())
     }
 
-    /// Returns whether the caller has to send an empty commit, and records it as sent. It returns true once for each
-    /// ring and base.
+    /// Returns whether the caller has to send an empty commit, and records it as sent.
+    ///
+    /// Only one is in flight at a time. The next is due when the chain has advanced, or in a new ring, which may never
+    /// apply the previous one.
     pub(super) fn claim_next_commit(&mut self, cx: &Context) -> bool {
         let base = (cx.ring(), cx.replica().chain());
         let previous = self.sent.replace(base);

@@ -7,6 +7,22 @@
 //!    commit came first, it is rebuilt on the new version, unless the client has named the base.
 //! 3. The client is answered when the CIB component reports the commit as *durable*, that is, on enough disks. A
 //!    partition that cannot acknowledge commits may accept it *provisionally* instead (`provisional.rs`).
+//!
+//! Three further parts support these stages:
+//!
+//! - The [pipeline] predicts the result of the local commits in flight, so that the next one can build on them.
+//! - [Dropped versions](dropped) are those that this node has shown to clients for commits that the cluster has not
+//!   kept. They are skipped with empty commits, so that no version has two meanings.
+//! - The [size] limit refuses requests that would make the CIB too large. It counts the bytes of all local requests in
+//!   flight, and resets that count when there are none. Several functions therefore take `other_requests`, the number
+//!   of local requests that wait in other components.
+//!
+//! Terms:
+//!
+//! - The *replica* is this member's copy of the CIB. A [`Link`] identifies one of its commits by the version and the
+//!   *chain*, a digest of all commits so far.
+//! - An *era* is a period in which one view [may acknowledge commits](crate::replication), like a term in Raft.
+//! - The *metadata* of a commit are its author, command and so on: a [`Commit`] without its base and patch.
 
 mod dropped;
 mod pipeline;
@@ -40,7 +56,7 @@ pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often a change without a base is rebuilt because another commit came first.
 const MAX_TRIES: u32 = 16;
 
-/// The note of a commit that the cluster makes by itself. A *note* is a commit without its base and patch.
+/// The metadata of a commit that the cluster makes by itself.
 pub fn by_cluster(command: impl Into<String>) -> Commit {
     Commit { author: CLUSTER_USER.into(), command: command.into(), ..Commit::default() }
 }
@@ -68,7 +84,7 @@ struct Attempt {
     client: RequestId,
     /// How many earlier attempts have lost against another commit.
     tries: u32,
-    /// How many requests are waiting in other components.
+    /// How many local requests wait in other components, for [`Commits::is_quiet`].
     other_requests: usize,
 }
 
@@ -119,12 +135,13 @@ impl Commits {
     }
 
     /// Sends a change of the current configuration for which no client waits.
-    pub fn send_own(&mut self, cx: &Context, patch: &Patch, note: Commit, out: &mut Outbox) {
+    pub fn send_own(&mut self, cx: &Context, patch: &Patch, metadata: Commit, out: &mut Outbox) {
+        // The pipeline has not predicted this commit, so its prediction no longer holds.
         self.pipeline.clear();
-        out.send(Body::Commit(build(cx, cx.replica(), patch, note)));
+        out.send(Body::Commit(build(cx, cx.replica(), patch, metadata)));
     }
 
-    /// Whether no request of a local client is in flight.
+    /// Whether no request of a local client is in flight. The size limit then resets its count of bytes in flight.
     fn is_quiet(&self, other_requests: usize) -> bool {
         other_requests == 0 && self.pending.is_empty()
     }
@@ -141,6 +158,7 @@ impl Commits {
         out: &mut Outbox,
     ) {
         let is_own = from == cx.local();
+        // The pipeline predicts only successful local commits. Anything else ends the prediction.
         if is_own && outcome.is_ok() {
             self.pipeline.on_own_commit_applied(commit.request, cx.replica().chain());
         } else {
@@ -151,6 +169,9 @@ impl Commits {
         }
 
         match outcome {
+            // The commit arrived while its view was ending, and was not applied. The ring delivers the copy in the next
+            // view, so a further retry takes a further view change, and needs no limit. The client's timeout keeps
+            // running.
             Err(Rejection::TooLate) => out.send(Body::Commit(commit)),
             Err(Rejection::ReadOnly) if self.may_become_provisional(cx, &commit) => {
                 out.send(Body::Commit(Commit { provisional: true, ..commit }));
@@ -159,7 +180,8 @@ impl Commits {
         }
     }
 
-    /// Whether a commit that was sent before this partition lost its era may be sent again as a provisional one.
+    /// Whether a regular commit, which was rejected because this partition has lost its era since it was sent, may be
+    /// sent again as a provisional one. That happens at most once, and only while its client still waits.
     fn may_become_provisional(&self, cx: &Context, commit: &Commit) -> bool {
         let pending = self.pending.get(&commit.request);
         !commit.provisional && pending.is_some_and(|pending| pending.is_accepted_provisionally(cx))
@@ -187,9 +209,11 @@ impl Commits {
                     is_provisional: commit.provisional,
                 };
                 self.pending.insert(commit.request, Pending { stage, ..pending });
+                // This leads to `on_durable` if the commit is durable already.
                 out.raise(Event::DurabilityAwaited);
             }
             Err(Rejection::Refused(stale @ CommitError::Stale { .. })) => {
+                // Another commit came first. The change is rebuilt on the new version, unless it is pinned.
                 let retry = Attempt { client, tries: tries + 1, other_requests };
                 match intent {
                     Intent::Configuration(request) if tries < MAX_TRIES => {
@@ -204,14 +228,17 @@ impl Commits {
             Err(Rejection::Refused(invalid)) => {
                 out.refuse(client, Refusal::Invalid, invalid.to_string())
             }
+            // `TooLate` only completes the match: `on_delivered` has sent such a commit again.
             Err(Rejection::ReadOnly | Rejection::TooLate) => {
                 out.refuse(client, Refusal::NotNow, cx.why_read_only())
             }
         }
     }
 
-    /// Answers the clients whose commits have a version up to `durable`. Such a commit is either on enough disks, or
-    /// was replaced by another one that is.
+    /// Answers the clients whose commits have a version up to `durable`, the newest version on enough disks.
+    ///
+    /// The version alone does not prove success. If this node was cut off and has adopted the majority's replica,
+    /// another commit may have taken that version.
     pub fn on_durable(&mut self, cx: &Context, durable: Version, out: &mut Outbox) {
         self.pending.retain(|_, pending| {
             let Stage::Applied { link, is_attribute, .. } = pending.stage else { return true };
@@ -231,19 +258,20 @@ impl Commits {
         });
     }
 
-    /// Too few disks work to acknowledge a commit. Gives up on the applied commits that cannot become provisional
-    /// either.
+    /// Called when too few disks work to acknowledge a commit. Reports an unknown outcome for the applied commits that
+    /// cannot become provisional either.
     pub fn abandon_unconfirmed(&mut self, cx: &Context, out: &mut Outbox) {
         self.give_up(cx, |pending| cx.accept(&pending.edit).is_err(), out);
     }
 
-    /// Gives up on all applied commits: they were merged into another replica, where they may have lost a conflict.
+    /// Called when this node's replica has been [merged](super::cib::reunion) into that of another partition. Reports
+    /// an unknown outcome for all applied commits, because the merge may have reverted them.
     pub fn note_merged(&mut self, cx: &Context, out: &mut Outbox) {
         self.give_up(cx, |_| true, out);
     }
 
-    /// Reports an unknown outcome to the clients whose timeout has expired, and to those whose applied commit
-    /// `is_abandoned`.
+    /// Reports an unknown outcome to the clients whose timeout has expired, and to those whose commit has been applied
+    /// and satisfies `is_abandoned`.
     fn give_up(&mut self, cx: &Context, is_abandoned: impl Fn(&Pending) -> bool, out: &mut Outbox) {
         const NOT_DELIVERED: &str =
             "the cluster has not accepted the change in time; it may still do so";
@@ -283,8 +311,8 @@ impl Commits {
         let can_commit = cx.is_in_sync() && cx.may_commit() && !lifecycle.has_left();
         let Some(dropped) = &mut self.dropped else { return };
         if can_commit && dropped.claim_next_commit(cx) {
-            let note = by_cluster("crmd: skip the version of a commit that was not kept");
-            self.send_own(cx, &Patch::default(), note, out);
+            let metadata = by_cluster("crmd: skip the version of a commit that was not kept");
+            self.send_own(cx, &Patch::default(), metadata, out);
         }
     }
 
@@ -293,7 +321,8 @@ impl Commits {
         self.pipeline.clear();
     }
 
-    /// Checks whether versions were dropped when the replica `before` was replaced by another member's.
+    /// Called when the replica `before` has been replaced by another member's. Records the versions that have to be
+    /// skipped, if any.
     pub fn note_dropped(&mut self, cx: &Context, before: &Replica) {
         if let Some(dropped) = dropped::DroppedVersions::detect(cx, before, self.dropped.as_ref()) {
             self.dropped = Some(dropped);
@@ -320,12 +349,12 @@ impl Commits {
         self.size.admit_request(cx, self.is_quiet(other_requests), request)
     }
 
-    /// A message of this length has been applied.
+    /// Counts an applied message of any kind, which is `bytes` long, towards the estimated size of the CIB.
     pub fn note_delivered(&mut self, cx: &Context, from: NodeId, bytes: usize) {
         self.size.note_delivered(cx, bytes, from == cx.local());
     }
 
-    /// The replica has been replaced by one of this length.
+    /// Records the size of the CIB, after the replica has been replaced by one that is `bytes` long.
     pub fn note_replaced(&mut self, cx: &Context, bytes: usize) {
         self.size.note_replaced(cx, bytes);
     }
@@ -346,8 +375,8 @@ fn success(version: Version, is_attribute: bool) -> Reply {
     if is_attribute { Reply::Done } else { Reply::Committed(version) }
 }
 
-/// The commit that applies `patch` to `base`, with the author and other metadata of `note`. It has no request number.
-fn build(cx: &Context, base: &Replica, patch: &Patch, note: Commit) -> Commit {
+/// The commit that applies `patch` to `base`, with this `metadata`. It has no request number.
+fn build(cx: &Context, base: &Replica, patch: &Patch, metadata: Commit) -> Commit {
     let version = base.version();
     Commit {
         request: 0,
@@ -356,13 +385,14 @@ fn build(cx: &Context, base: &Replica, patch: &Patch, note: Commit) -> Commit {
         patch: patch.to_xml(version, version.next_epoch()),
         time_ms: cx.now.wall_ms,
         chain: base.chain().0.to_vec().into(),
-        ..note
+        ..metadata
     }
 }
 
 /// The document that results from applying a request to `base`.
 fn changed_document(base: &Element, request: &CommitRequest) -> Result<Element, String> {
     match &request.change {
+        // The client wants a new version although nothing changes.
         None if request.always => Ok(base.clone()),
         None => Err("the request has no change".into()),
         Some(commit_request::Change::Patch(xml)) => with_patch(base, xml),
@@ -403,7 +433,8 @@ fn with_configuration(
     Ok(cib)
 }
 
-/// The first remote node whose entry in the `nodes` section has the same ID as its connection resource.
+/// The first remote node whose entry in the `nodes` section has the same ID as its connection resource. A release
+/// without remote nodes would reject that ID as a duplicate.
 fn remote_entry_with_connection_id(cib: &Element) -> Option<&str> {
     let remote_entries = node_entries(cib).filter(|entry| entry.attr("type") == Some("remote"));
     remote_entries.filter_map(Element::id).find(|id| remote::connection(cib, id).is_some())

@@ -2,6 +2,12 @@
 //!
 //! A commit names its base, so two commits from the same base exclude each other. Clients of one member therefore
 //! build on each other's commits: as long as no other member commits, all of them succeed in one round.
+//!
+//! For example, the replica is at version 5, and two clients commit at once. The first commit is based on 5. The
+//! pipeline applies it to a copy of the replica, the *tip*, and the second commit is based on that tip, version 6. If
+//! another member's commit is delivered first, both are rejected as stale and rebuilt, and the pipeline starts afresh.
+//!
+//! The *replica* is this member's copy of the CIB, and its [`Chain`] is a digest of all commits so far.
 
 use std::collections::VecDeque;
 
@@ -12,7 +18,7 @@ use crate::controller::replica::{Chain, Replica};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pipeline {
-    /// The replica as it will be when all commits in flight have been applied.
+    /// The replica as it will be when all commits in flight have been applied. `None` if there are none.
     tip: Option<Box<Replica>>,
     /// Those commits, oldest first.
     in_flight: VecDeque<InFlight>,

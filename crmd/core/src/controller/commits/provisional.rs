@@ -3,6 +3,9 @@
 //! A partition that may run resources, but has too few members or working disks to acknowledge a commit, can accept it
 //! as *provisional*. If another replica wins when the nodes meet again, the commit is merged into that replica, or
 //! kept as a revision (invariant C7).
+//!
+//! Whether a change may be provisional depends on its kind, and is decided by [`Context::accept`]. Its client is
+//! answered when every working disk of the partition has the commit. The reply warns that it is not acknowledged.
 
 use crm_core::cib::Patch;
 use crm_messaging::proto::peer::Commit;
@@ -29,6 +32,8 @@ impl Commits {
 }
 
 /// Makes an applied commit provisional if it may be, and returns the client's reply once it is stored as such.
+///
+/// `None` means that the client keeps waiting: for a later call, for a regular acknowledgement, or for its timeout.
 fn advance_provisionally(
     cx: &Context,
     request: u64,
@@ -36,13 +41,15 @@ fn advance_provisionally(
     out: &mut Outbox,
 ) -> Option<Reply> {
     let Stage::Applied { link, is_attribute, is_provisional } = pending.stage else { return None };
+    // The replica lacks the commit if it has since been replaced by another member's.
     if !cx.replica().has(link) || !pending.is_accepted_provisionally(cx) {
         return None;
     }
 
     if !is_provisional {
         // The commit was applied as a regular one just before a node or a disk failed. A provisional commit preserves
-        // those before it too, so the client waits for an empty one instead.
+        // those before it too, so an empty one is sent under the same request number, and the client waits for that.
+        // `Pinned` keeps it from being rebuilt.
         send_empty_provisional(cx, request, out);
         pending.stage = Stage::Sent { intent: Intent::Pinned, tries: 0 };
         return None;
@@ -55,13 +62,14 @@ fn advance_provisionally(
 
     match cx.provisional_notice(&pending.edit) {
         Some(notice) => Some(Reply::Provisional(version, notice)),
-        // The client has changed nothing.
+        // The replica has no unacknowledged provisional commit to warn about: the client has changed nothing.
         None => Some(success(version, is_attribute)),
     }
 }
 
+/// Broadcasts an empty provisional commit. Its `merge` flag lets it apply even if another commit comes first.
 fn send_empty_provisional(cx: &Context, request: u64, out: &mut Outbox) {
-    let note = by_cluster("crmd: keep a commit that cannot be acknowledged");
-    let empty = build(cx, cx.replica(), &Patch::default(), note);
+    let metadata = by_cluster("crmd: keep a commit that cannot be acknowledged");
+    let empty = build(cx, cx.replica(), &Patch::default(), metadata);
     out.send(Body::Commit(Commit { request, merge: true, provisional: true, ..empty }));
 }

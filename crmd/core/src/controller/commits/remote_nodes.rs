@@ -2,6 +2,9 @@
 //!
 //! Such a node is defined by a resource. That resource must not be cloned, the node must not have a member's name, and
 //! the node must not be deleted while it may still have to be fenced.
+//!
+//! That resource is the node's *connection*. The member that runs it *holds* the connection, and passes orders on to
+//! the node. The node's *history* is the record of its resource operations in the status section.
 
 use std::collections::BTreeSet;
 
@@ -19,6 +22,7 @@ pub(super) fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
 
     let unclean = remote_state::all(current).filter(|state| is_unclean(cx, *state));
     let name = unclean.map(RemoteState::name).find(is_deleted)?;
+    // With fencing disabled, the node would never be fenced, so its deletion is not held up.
     if !cx.is_fencing_enabled() {
         return None;
     }
@@ -29,7 +33,8 @@ pub(super) fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
     ))
 }
 
-/// Whether a remote node may run resources that its history lacks, and no member holds its connection.
+/// Whether a remote node may run resources that its history lacks, and no member holds its connection. A node of which
+/// nothing is known (`None`) does not count.
 fn is_unclean(cx: &Context, state: RemoteState<'_>) -> bool {
     state.phase().is_accounted_for() == Some(false) && cx.holder_of(state).is_none()
 }

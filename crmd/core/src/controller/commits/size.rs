@@ -3,6 +3,10 @@
 //! The member that receives a request checks it before anything is sent, so members of different releases never
 //! disagree on a change that was delivered. Measuring the CIB takes time in proportion to its size. It is therefore
 //! repeated only after enough messages have been delivered, or before a request is refused.
+//!
+//! Between measurements, the size is estimated as the sum of the last measurement, the messages delivered since, and
+//! the local requests in flight. A request is *admitted* if the estimate stays within the limit with it. `is_quiet`
+//! means that no other local request is in flight.
 
 use std::time::Duration;
 
@@ -111,13 +115,14 @@ impl SizeLimit {
         self.delivered = 0;
     }
 
-    /// The replica has been replaced by one whose length is known to be `bytes`.
+    /// Takes `bytes` as a new measurement, after the replica has been replaced by one of that length.
     pub(super) fn note_replaced(&mut self, cx: &Context, bytes: usize) {
         self.measured = Some(Measurement { bytes, version: cx.replica().version() });
         self.delivered = 0;
     }
 
-    /// A message of this length has been applied. `is_own`: this node sent it.
+    /// Adds an applied message to the estimate, and measures the CIB if that is due. `is_own`: this node sent the
+    /// message, so its bytes are no longer in flight.
     pub(super) fn note_delivered(&mut self, cx: &Context, bytes: usize, is_own: bool) {
         self.delivered += bytes;
         if is_own {
@@ -130,9 +135,10 @@ impl SizeLimit {
         }
     }
 
-    /// Accepts a change that may add `bytes` to the CIB, or gives the reason for refusing it. `is_quiet`: no other
-    /// request is in flight.
+    /// Accepts a change that may add `bytes` to the CIB and counts them as in flight, or gives the reason for refusing
+    /// it.
     fn admit(&mut self, cx: &Context, is_quiet: bool, bytes: usize) -> Result<(), String> {
+        // An admitted request is not always delivered, or not with the length that was counted. This resets the error.
         if is_quiet {
             self.in_flight = 0;
         }
@@ -209,7 +215,8 @@ impl SizeLimit {
             return Ok(());
         }
 
-        // The length of the patch overstates the growth, which is costlier to compute.
+        // The length of the patch overstates the growth. The real growth is costlier to compute, and so is tried only
+        // after a refusal.
         let growth = configuration_length(new).saturating_sub(configuration_length(cx.document()));
         if growth == 0 {
             return Ok(());

@@ -3,6 +3,15 @@
 //! The request is first applied to a *base* replica, which gives a [`Proposal`]. If the client has named a version, the
 //! base is the current replica. Otherwise it is the tip of the [pipeline](super::pipeline), which includes the local
 //! commits that are still in flight.
+//!
+//! Terms:
+//!
+//! - A change is *pinned* if its client has named the base. It fails if another commit comes first; any other change is
+//!   then rebuilt in a further [`Attempt`].
+//! - An [`Edit`] classifies a change. A partition that cannot acknowledge commits accepts only some kinds, and those
+//!   [provisionally](super::provisional).
+//! - `other_requests` is the number of local requests that wait in other components. Only the [size limit](super::size)
+//!   needs it, to know when nothing is in flight.
 
 use crm_api::proto::{AttributeUpdate, CommitRequest};
 use crm_core::cib::{Element, Patch, Version};
@@ -28,8 +37,8 @@ use crate::controller::{Refusal, RequestId};
 struct Proposal {
     new: Element,
     edit: Edit,
-    /// The commit without its base and patch.
-    note: Commit,
+    /// The author, command and so on: the commit without its base and patch.
+    metadata: Commit,
     /// A commit is made even if the document equals its base.
     even_if_empty: bool,
     intent: Intent,
@@ -56,7 +65,7 @@ impl Refused {
 }
 
 impl Commits {
-    /// Sends a client's change of the configuration. `other_requests`: how many are waiting in other components.
+    /// Sends a client's change of the configuration.
     pub fn submit(
         &mut self,
         cx: &Context,
@@ -132,19 +141,24 @@ impl Commits {
         let is_pinned = request.base.is_some();
         let base = if is_pinned { cx.replica() } else { self.pipeline.tip(cx) };
         let new = changed_document(base.cib(), &request).map_err(Refused::invalid)?;
+        // The feature set selects the scheduler's rules. A member older than release 0.3 would plan by other rules than
+        // the rest, so the feature set stays as it is until all are upgraded.
         let may_change_feature_set = cx.all_support(Capability::Release03);
         let new = with_feature_set(base.cib(), new, may_change_feature_set);
         check_configuration(cx, base.cib(), &new)?;
 
-        let note = note_of(&request, &new);
+        let metadata = metadata_of(&request, &new);
         let edit = edit_of(&request, base.cib(), &new);
         let even_if_empty = request.always;
         let intent = if is_pinned { Intent::Pinned } else { Intent::Configuration(request) };
-        Ok(Proposal { new, edit, note, even_if_empty, intent })
+        Ok(Proposal { new, edit, metadata, even_if_empty, intent })
     }
 
-    /// Refuses a request that names a base other than the current version, or one under which the client may have read
-    /// a commit that was not kept.
+    /// Refuses a pinned request as stale in two cases:
+    ///
+    /// - Its base is not the current version.
+    /// - Its base is a [dropped version](super::dropped), so the client may have read a different configuration under
+    ///   the same number.
     fn check_named_base(&self, cx: &Context, request: &CommitRequest) -> Result<(), Refused> {
         let Some(named) = &request.base else { return Ok(()) };
 
@@ -178,13 +192,20 @@ impl Commits {
             return Err(Refused { kind: Refusal::NotFound, text });
         }
 
-        let note = note_of_attribute(&update);
+        let metadata = metadata_of_attribute(&update);
+        // Whatever a resource agent writes counts as a record about its resource's data.
         let edit = if update.by_agent {
             Edit::with_purpose(Purpose::Record)
         } else {
             Edit::between(base, &new)
         };
-        Ok(Proposal { new, edit, note, even_if_empty: false, intent: Intent::Attribute(update) })
+        Ok(Proposal {
+            new,
+            edit,
+            metadata,
+            even_if_empty: false,
+            intent: Intent::Attribute(update),
+        })
     }
 
     /// Broadcasts a proposal as a commit, and registers its client as waiting.
@@ -195,7 +216,7 @@ impl Commits {
         proposal: Proposal,
         out: &mut Outbox,
     ) -> Result<(), Refused> {
-        let Proposal { new, edit, note, even_if_empty, intent } = proposal;
+        let Proposal { new, edit, metadata, even_if_empty, intent } = proposal;
         let client = attempt.client;
         let deadline = cx.now.mono + COMMIT_TIMEOUT;
 
@@ -218,7 +239,7 @@ impl Commits {
             return Ok(());
         }
 
-        let mut commit = build(cx, base, &patch, note);
+        let mut commit = build(cx, base, &patch, metadata);
         let is_quiet = self.is_quiet(attempt.other_requests);
         self.size
             .admit_commit(cx, is_quiet, &new, &patch, commit.patch.len())
@@ -227,6 +248,9 @@ impl Commits {
         commit.request = out.next_request();
         commit.provisional = is_provisional;
         commit.merge = may_merge(cx, &intent, &patch);
+        // The pipeline can predict only a commit that is applied exactly on its tip. A pinned commit is based on the
+        // real replica, and so ends the prediction. One with the `merge` flag applies to whatever is current on
+        // delivery.
         if is_pinned {
             self.pipeline.clear();
         } else if !commit.merge {
@@ -240,10 +264,11 @@ impl Commits {
     }
 }
 
-/// Whether a commit may be applied even if its base is no longer current.
+/// Whether a commit gets the `merge` flag, with which it is applied even if its base is no longer current.
 ///
 /// The absolute value of an attribute is right whatever others commit. That does not hold for an increment, or for a
-/// patch with several changes, which replaces more than that value.
+/// patch with several changes, which replaces more than that value. All members must know the flag, or some would
+/// reject the commit as stale.
 fn may_merge(cx: &Context, intent: &Intent, patch: &Patch) -> bool {
     let sets_value = matches!(intent, Intent::Attribute(update) if update.delta.is_none());
     cx.all_support(Capability::MergedCommits) && sets_value && patch.changes().len() == 1
@@ -284,7 +309,7 @@ fn check_remote_entries(cx: &Context, new: &Element) -> Result<(), Refused> {
 }
 
 /// The metadata of the commit for a request. Secrets that `new` declares are concealed in the command.
-fn note_of(request: &CommitRequest, new: &Element) -> Commit {
+fn metadata_of(request: &CommitRequest, new: &Element) -> Commit {
     let settles = request.settles.map(|version| peer::Link {
         admin_epoch: version.admin_epoch,
         epoch: version.epoch,
@@ -305,7 +330,7 @@ fn note_of(request: &CommitRequest, new: &Element) -> Commit {
     }
 }
 
-fn note_of_attribute(update: &AttributeUpdate) -> Commit {
+fn metadata_of_attribute(update: &AttributeUpdate) -> Commit {
     let author = if update.author.is_empty() { "root" } else { &update.author };
     let command = if update.command.is_empty() {
         format!("attribute {} of {}", update.name, update.node)
@@ -317,6 +342,9 @@ fn note_of_attribute(update: &AttributeUpdate) -> Commit {
 }
 
 /// Classifies the change from `base` to `new` that a request asks for.
+///
+/// Whatever a resource agent commits counts as a record about its resource's data. A change *involves confirmation* if
+/// it is a `commit confirmed` (`trial_s`), or confirms or reverts one (`settles`). Such a change is never provisional.
 fn edit_of(request: &CommitRequest, base: &Element, new: &Element) -> Edit {
     let asks_for_empty_commit = request.always && request.change.is_none();
     let mut edit = if request.by_agent {

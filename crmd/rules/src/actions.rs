@@ -11,8 +11,8 @@ use crm_messaging::group::NodeId;
 
 use crate::nodes;
 
-/// The remote or guest node on which an action takes place. `None` if it takes place on one of the `members`, or on
-/// no node.
+/// The name of the remote or guest node on which an action takes place. `None` if it takes place on a cluster node,
+/// which `members` lists, or on no node.
 pub fn node_among<'a>(members: &BTreeMap<NodeId, String>, action: &'a Action) -> Option<&'a str> {
     let node = action.node.as_ref()?;
 

@@ -2,6 +2,9 @@
 //!
 //! A node's *lease* is the time that it has to stop its resources after it has lost contact with the cluster. A *hold*
 //! records that a resource was left running on an offline node.
+//!
+//! The status records the [`Standing`] of each node. `Leased` means that it is unreachable and its lease has not
+//! expired, `Away` that its daemon has announced a restart, and `Left` that it has left cleanly or has been fenced.
 
 use std::time::Duration;
 
@@ -22,6 +25,7 @@ pub fn holds_in_force(cib: &Element, node: NodeId) -> Vec<Hold<'_>> {
     }
 
     let are_in_force = match status::standing(cib, node) {
+        // The node's operation history still shows what it runs.
         Some(Standing::Member | Standing::Leased | Standing::Away) => false,
         Some(Standing::Left) => true,
         // With fencing, a node that did not leave cleanly is fenced instead.

@@ -2,6 +2,9 @@
 //!
 //! A *tie* is a set of IDs that the configuration joins directly, such as the members of a group or the resources of a
 //! constraint. Two resources are related if a chain of ties connects them.
+//!
+//! The coordinator uses this to plan while operations are still running: it omits the actions of their relatives, and
+//! lets all other resources proceed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -3,6 +3,13 @@
 //! The *target* is the node to be fenced, and an *executor* is a member that may run a device. Fencing makes one
 //! *attempt* after another until one succeeds. An attempt consists of *steps*, each of which runs one device.
 //! *Unfencing* is the action `on` of a device that restores the access of a node, for example to a shared disk.
+//!
+//! A *job* is the whole fencing of one target. A *level* of the fencing [`topology`] lists devices that all have to
+//! succeed, and becomes one attempt. In a *fence race*, the two sides of a split cluster try to fence each other;
+//! [`delay`] lets one side win.
+//!
+//! [`attempts`] is the entry point. It prepares each enabled device for the job, groups the devices into attempts, and
+//! expands those into steps. Nothing here runs a device.
 
 mod levels;
 
@@ -46,7 +53,7 @@ impl Device {
     /// A pseudo device with which `executor` waits until the target's own watchdog must have reset the target.
     fn watchdog(wait: Duration, executor: NodeId) -> Device {
         let time = format!("{}ms", wait.as_millis());
-        // The coordinator derives its timeout from these.
+        // The first is the wait itself. The coordinator derives its timeout for the step from the other two.
         let timeout_params = [WAIT_PARAM, "pcmk_off_timeout", "pcmk_reboot_timeout"];
         Device {
             id: WATCHDOG.to_string(),
@@ -59,7 +66,8 @@ impl Device {
         }
     }
 
-    /// A device that has been ordered to run, of which only the ID and the executor are known. It cannot be run again.
+    /// A placeholder for a device that has already been ordered to run, of which only the ID and the executor are
+    /// known. It lacks the agent and the parameters, so it cannot be run again.
     pub fn running_on(id: &str, executor: NodeId) -> Device {
         Device { id: id.to_string(), executors: vec![executor], ..Device::default() }
     }
@@ -398,7 +406,8 @@ fn ranked_executors<'a>(
         .filter(|executor| !executor.score.is_forbidden())
         .collect();
 
-    // The criteria in order of importance; `false` sorts first.
+    // The criteria in order of importance; `false` sorts first. The target is a candidate only where `may_run` allows
+    // that, as for unfencing, and is then preferred.
     executors.sort_by_key(|executor| {
         let is_target = request.is_target(executor.name);
         let is_avoided = executor.score < Score::ZERO;
@@ -432,7 +441,8 @@ fn params_on(
 ) -> Params {
     let mut params = device.params(member);
 
-    // A host that is not a node is fenced only by a device that lists it.
+    // A host that is not a node is fenced only by a device that lists it. A device without a static list is therefore
+    // made to ask its agent for the list, instead of accepting any name.
     if request.kind == TargetKind::OtherHost && host_check(&params, None) != HostCheck::StaticList {
         params.insert("pcmk_host_check".into(), "dynamic-list".into());
     }

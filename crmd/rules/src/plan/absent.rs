@@ -1,7 +1,13 @@
 //! Rules for *absent* nodes, which cannot take orders, and whose resources must not be recovered yet.
 //!
-//! A node is absent while its lease runs, while its daemon restarts, or while it is offline with *holds*. A hold
-//! records that a resource was left running there.
+//! A node is absent in three cases (see [`crate::leases`]):
+//!
+//! - It is unreachable in a cluster without fencing, and its *lease* runs: the time that it has to stop its resources.
+//! - Its daemon has announced a restart, during which its resources keep running.
+//! - It is offline with *holds*. A hold records that a resource was left running there.
+//!
+//! The scheduler knows none of these states, and would start the resources elsewhere. The rules therefore show it such
+//! a node as a member in maintenance, in its copy of the CIB (`input`), and omit what it still plans for that node.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +40,8 @@ pub(super) fn show_holds(situation: &Situation<'_>, input: &mut Element) {
     let mut status = StatusMut::new(input);
     for (&node, name) in situation.nodes {
         let held = holds_in_force(situation.cib, node);
-        // The history of a node that left cleanly is still valid, and has its shutdown locks.
+        // The holds replace the history, which may be outdated. The history of a node that left cleanly is kept: it is
+        // still valid, and has the records of `shutdown-lock`.
         if !held.is_empty() && status::standing(situation.cib, node) != Some(Standing::Left) {
             status.node(node, name).erase_history();
         }

@@ -1,4 +1,8 @@
 //! What a plan has to omit because of operations that are still running, or that have ended since its input was taken.
+//!
+//! The coordinator plans again without waiting for slow operations. If the start of a database is still running, for
+//! example, the new plan must not act on the database or on anything [`Related`] to it by a group, clone or constraint.
+//! Other resources proceed. The result of the start triggers another plan, which has the omitted actions.
 
 use std::collections::BTreeSet;
 
@@ -39,6 +43,7 @@ pub(super) fn omit_related(situation: &Situation<'_>, selection: &mut Selection)
     selection.omit(|action| {
         let node = action.node.as_ref().map(|node| &node.name);
         match action.operation.as_str() {
+            // The plan does not know that this node has just been fenced, and would fence it again.
             "stonith" => node.is_some_and(|node| busy.fenced.contains(node)),
             // The node would leave with an operation whose outcome is unknown.
             "do_shutdown" => node.is_some_and(|node| busy.nodes.contains(node)),

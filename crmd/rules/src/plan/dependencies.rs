@@ -1,4 +1,7 @@
 //! Follows the dependencies between the actions of a graph.
+//!
+//! The *inputs* of an action are the actions that it waits for directly. Rules use this to avoid closing a cycle when
+//! they add an order, and to find the probes that a start waits for.
 
 use std::collections::BTreeSet;
 

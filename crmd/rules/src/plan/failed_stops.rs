@@ -29,11 +29,13 @@ pub(super) fn withhold_promotions(situation: &Situation<'_>, input: &mut Element
 
     for &top in &cluster.top {
         let clone = &cluster[top];
+        // Only a clone with a single primary is at risk from a second one.
         if !clone.clone_data().is_some_and(|data| data.promotable && data.promoted_max == 1) {
             continue;
         }
 
         let instances = || cluster.leaves(top).into_iter().map(|leaf| &cluster[leaf]);
+        // If an instance is promoted already, forbidding promotions would demote it.
         let is_promoted = instances().any(|instance| instance.role == Role::Promoted);
         if !is_promoted
             && instances().any(|instance| is_stuck_primary(situation, &cluster, instance))
@@ -54,6 +56,7 @@ fn is_stuck_primary(situation: &Situation<'_>, cluster: &Cluster, instance: &Res
         return false;
     }
 
+    // The first word of the property is the name of the primary's node.
     let record = situation.properties().text(&format!("{}-primary", instance.xml_id));
     let primary = record.and_then(|record| record.split_whitespace().next());
     let mut nodes = instance.active_on.iter().map(|&node| &*cluster[node].name);

@@ -1,4 +1,8 @@
 //! Finds the rule that holds back an action, for `crm why`.
+//!
+//! A [plan rule](super) can do that in two ways: it rewrites the scheduler's input so that the action is not planned,
+//! or it omits the planned action or one that it waits for. Both are found by applying the rules one at a time. The
+//! *selected* actions are those that the user asks about, such as the start of one resource.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,18 @@
 //! The rules, in the order in which they apply. A later rewrite of the input overrides an earlier one.
 //!
 //! Each entry has the name of the rule, a summary for users, and its [`Stage`] with the function that implements it.
+//!
+//! `Shared` rules also run in clients (the predictor and `crm why`). `DaemonOnly` and `Daemon` rules run only on the
+//! coordinator, and the latter are implemented there, behind [`DaemonRules`](super::DaemonRules).
+//!
+//! docs/design/plan-rules.md gives the condition and the reason for each rule. The summaries use these terms:
+//!
+//! - A *minority* is a partition without quorum. A *frozen* partition keeps its resources, but starts nothing new.
+//! - A node's *lease* is the time that it has to stop its resources after it has lost contact, in a cluster without
+//!   fencing.
+//! - A node *holds* the resources that were left running when it went offline.
+//! - A *successor* is a resource that a commit has added or changed while it removed another one.
+//! - The *records* of replicated data are what its agent has stored in the CIB about which copy is the newest.
 
 use crm_core::model::properties::clock;
 use crm_core::model::status::planning;

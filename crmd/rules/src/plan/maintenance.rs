@@ -9,6 +9,10 @@
 //! - If the source of a live migration is lost, the resource would be stopped on the target even in maintenance
 //!   (against invariant R6: a resource in maintenance is left alone).
 //! - The stop that concludes a migration would run on its source even in maintenance (also against invariant R6).
+//!
+//! A node is *absent* while it cannot take orders and its resources must not be recovered yet ([`is_left_alone`]). A
+//! live migration is `migrate_to` on the *source*, `migrate_from` on the *target*, and a *concluding* stop on the
+//! source.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -80,6 +84,7 @@ fn concluding_stop(cluster: &Cluster, action: &Action) -> Option<OnSource> {
 
     let resource = &cluster[cluster.resource(action.owner.as_deref()?)?];
     let node = cluster.node_named(&action.node.as_ref()?.name)?;
+    // `dangling` has the sources of migrations whose concluding stop is outstanding.
     if !cluster[node].maintenance || !resource.dangling.contains(&node) {
         return None;
     }
@@ -133,6 +138,8 @@ pub(super) fn omit_for_duplicates(situation: &Situation<'_>, selection: &mut Sel
     }
 
     let Analysis { input, cluster } = situation.analysis();
+    // A duplicate is unmanaged, so its stop will not happen. The nodes that run it must not shut down either, unless a
+    // hold would record that it keeps running there.
     let mut blocked_stops = Vec::new();
     let mut nodes_that_must_stay = BTreeSet::new();
     for duplicate in cluster.resources.iter().filter(|resource| is_duplicate(cluster, resource)) {
@@ -153,6 +160,7 @@ pub(super) fn omit_for_duplicates(situation: &Situation<'_>, selection: &mut Sel
         blocked_stops.clear();
     }
 
+    // By the constraints, these stops and demotions may only follow the stop of a duplicate.
     let input = Input::new(input, situation.now);
     let order = StopOrder::of(&scheduler::constraints(Arc::clone(cluster), &input));
     let waiting = order.waiting_for(blocked_stops.iter().map(String::as_str));
@@ -179,7 +187,8 @@ fn is_duplicate(cluster: &Cluster, resource: &Resource) -> bool {
         && resource.active_on.iter().any(|&node| !cluster[node].maintenance)
 }
 
-/// Whether the cluster would remember that a resource runs on a node after that node has left.
+/// Whether a node has a hold for a resource: the record by which the cluster remembers that it runs there after the
+/// node has left.
 fn would_be_held(situation: &Situation<'_>, node: &str, resource: &str) -> bool {
     let Some(member) = nodes::find(situation.nodes, node) else { return false };
     holds::on_member(situation.cib, member).any(|hold| base(hold.resource) == resource)

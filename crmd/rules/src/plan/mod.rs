@@ -6,6 +6,9 @@
 //! 1. [`Situation::scheduler_input`] rewrites a copy of the CIB, from which the scheduler computes a graph.
 //! 2. [`Situation::revise`] changes that graph before it is reported.
 //! 3. [`Situation::executor`] adds ordering, and omits the actions that have to wait for a later plan.
+//!
+//! An omitted action is not lost: the scheduler plans it again when what it waits for has happened. A [`Verdict`]
+//! reports whether a rule has omitted anything. The *predictor* is the part of the client that simulates failures.
 
 mod absent;
 mod busy;
@@ -133,7 +136,7 @@ impl Selection {
 }
 
 impl Situation<'_> {
-    /// The rules that apply.
+    /// The rules that apply: all of them, unless a test has disabled one.
     fn rules(&self) -> impl Iterator<Item = &'static Rule> {
         RULES.iter().filter(|rule| self.left_out != Some(rule.name))
     }
@@ -152,6 +155,7 @@ impl Situation<'_> {
 
     /// The document that the scheduler gets.
     pub fn scheduler_input(&self) -> Element {
+        // This copy lacks the private parts of the status. Rules that need those read `self.cib`.
         let mut input = status::published(self.cib);
         for rule in self.rules() {
             self.rewrite(rule, &mut input);
@@ -179,7 +183,7 @@ impl Situation<'_> {
         verdict
     }
 
-    /// The executor for a revised graph.
+    /// Applies the last two stages to a revised graph, and returns an executor that never starts the omitted actions.
     pub fn executor(&self, graph: Graph, limits: Limits) -> (Executor, Verdict) {
         let mut verdict = Verdict::Complete;
         let Selection { graph, omitted } =
@@ -190,7 +194,8 @@ impl Situation<'_> {
         (executor, verdict)
     }
 
-    /// Applies the last two stages. `observe` is called after each rule that may omit actions.
+    /// Applies the stages `Order` and `Omit`. After each rule that may omit actions, `observe` gets that rule, the
+    /// selection so far, and the rule's verdict.
     pub fn select(
         &self,
         graph: Graph,

@@ -1,5 +1,8 @@
 //! Rules that order actions after probes. Until a probe has reported, the scheduler assumes that its resource is
 //! stopped on that node.
+//!
+//! `graph.order(first, then, Presence::Trigger)` makes `then` wait until `first` is complete. A probe that finds its
+//! resource running aborts the transition, so an action that waits for it never runs on the wrong assumption.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,6 +55,7 @@ pub(super) fn before_restarting(graph: &mut Graph) {
         return;
     }
 
+    // The actions by operation, resource and node, to find the start that matches a stop.
     let mut operations = BTreeMap::new();
     for (ix, action) in graph.included() {
         if let Some(resource) = &action.resource

@@ -2,6 +2,13 @@
 //!
 //! A *minority* is a partition without quorum. It has to follow `no-quorum-policy` (invariant R4), even if it can
 //! neither reach nor fence the other nodes. A *frozen* partition keeps its resources running, but starts nothing new.
+//!
+//! A partition is frozen while an absent node may be serving with a quorum of its own, as in a two-node cluster.
+//!
+//! Without fencing, a node that has lost contact has a limited time, its *lease*, to stop its resources; the majority
+//! then recovers them. A *hold* records that a resource was left running on an offline node. See [`crate::leases`].
+//!
+//! The rules read the real CIB (`situation.cib`), and change `input`, the copy that the scheduler gets.
 
 use std::collections::BTreeSet;
 
@@ -27,6 +34,8 @@ fn must_stop_with_fencing(situation: &Situation<'_>) -> bool {
 }
 
 /// The rule `lease-policy`: without fencing, a minority stops its resources under every policy but `ignore`.
+///
+/// The majority starts them when the lease expires, so neither freezing nor demoting them would be safe.
 pub(super) fn stop_within_lease(situation: &Situation<'_>, input: &mut Element) {
     let properties = situation.properties();
     if !situation.has_quorum
@@ -45,8 +54,9 @@ pub(super) fn freeze(situation: &Situation<'_>, input: &mut Element) {
     }
 }
 
-/// The rule `outdated-fencing`: a frozen partition fences no node. The scheduler is shown no quorum there, but would
-/// still fence a member on which a stop has failed.
+/// The rule `outdated-fencing`: a frozen partition that has quorum fences no node, because its configuration may be
+/// outdated. [`freeze`] hides the quorum from the scheduler, which would still fence a member on which a stop has
+/// failed.
 pub(super) fn omit_fencing(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
     if !(situation.has_quorum && situation.is_frozen) {
         return Verdict::Complete;
@@ -84,8 +94,10 @@ pub(super) fn hide_unreachable_resources(situation: &Situation<'_>, input: &mut 
     );
 }
 
-/// An earlier rule shows a node whose daemon restarts as a member in maintenance. That would make a resource unmanaged
-/// that has been migrating to or from the node.
+/// Shows the nodes whose daemon restarts ([`Standing::Away`]) as lost.
+///
+/// The earlier rule `absent-in-maintenance` has shown them as members in maintenance. A resource that has been
+/// migrating to or from such a node would then be unmanaged, and the minority could not stop it.
 fn show_restarting_nodes_as_lost(cib: &Element, input: &mut Element) {
     for state in cluster_node_states(cib) {
         if state.standing() == Some(Standing::Away)

@@ -3,6 +3,15 @@
 //! A *removal* is the record of the resources that one commit has deleted from the configuration. It stays in the
 //! status until they have stopped. A *successor* is a resource that the same commit has added or changed, and that may
 //! need the same address, port or device. It is a *twin* if it manages the same thing as a removed resource.
+//!
+//! Suppose that one commit deletes `old-ip` and adds `new-ip` with the same address. The rules then apply in this
+//! order:
+//!
+//! 1. [`define`] gives the scheduler the old definition of `old-ip`, disabled, so that it plans a proper stop.
+//! 2. [`mark_successors`] marks `new-ip` as waiting.
+//! 3. [`waive_probes`] skips the probe of `new-ip`, which would find the address of `old-ip`.
+//! 4. [`order_stops`] orders the stop of `old-ip` as its old group and constraints did.
+//! 5. [`omit_followers`] omits the start of `new-ip`, which a later plan has again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -97,6 +106,8 @@ pub(super) fn mark_successors(situation: &Situation<'_>, input: &mut Element) {
         let is_progressing = removal.is_progressing();
 
         for (id, wait) in removal.waiting() {
+            // A twin always waits. Any other successor waits only as a precaution, and so only while the removal can
+            // advance.
             let mark = match wait {
                 Wait::Twin => TWIN,
                 Wait::Precaution if is_progressing => "true",
@@ -133,6 +144,7 @@ enum Progress {
     Stuck,
 }
 
+/// Whether the removals can advance, judged by the running operations and by this graph.
 fn progress(situation: &Situation<'_>, graph: &Graph) -> Progress {
     let removed: BTreeSet<_> = removals(situation.cib).flat_map(Recorded::resources).collect();
     let replaced: BTreeSet<_> = removals(situation.cib).flat_map(Recorded::replaced).collect();
@@ -185,6 +197,7 @@ fn stop_order(removal: Recorded<'_>, is_stopping: impl Fn(&str) -> bool) -> BTre
         started_before.entry(then).or_default().push(first);
     }
 
+    // The search starts from each removed resource that is stopping, and follows the old start order both ways.
     let mut origins = removal.resources();
     origins.retain(|id| is_stopping(id));
 

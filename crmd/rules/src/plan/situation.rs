@@ -1,4 +1,7 @@
 //! The facts about a partition on which the plan rules decide.
+//!
+//! The coordinator builds a [`Situation`] for its own partition, and a client builds one for a real or simulated CIB.
+//! The methods that apply the rules to it are in the [parent module](super).
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -15,14 +18,17 @@ use super::{Busy, DaemonRules};
 
 /// The state of a partition for which a plan is made.
 pub struct Situation<'a> {
+    /// The unchanged CIB. Rules read this, and rewrite a copy for the scheduler.
     pub(super) cib: &'a Element,
+    /// The names of all cluster nodes, whether or not they are members of this partition.
     pub(super) nodes: &'a BTreeMap<NodeId, String>,
     pub(super) now: Moment,
     pub(super) has_quorum: bool,
     /// The partition waits for an absent node, and must start nothing new.
     pub(super) is_frozen: bool,
+    /// The operations in progress, whose outcomes the plan does not know.
     pub(super) busy: Busy,
-    /// `None` in a client.
+    /// The rules that need the coordinator's own state; `None` in a client.
     pub(super) daemon: Option<&'a dyn DaemonRules>,
     /// The name of a rule that a test has disabled.
     pub(super) left_out: Option<&'a str>,
@@ -84,6 +90,8 @@ impl<'a> Situation<'a> {
     }
 
     /// Analyzes the cluster as the scheduler would. The first call is expensive: it repeats a part of a scheduler run.
+    ///
+    /// A rule that rewrites the input must not call this, because the analysis applies those rules itself.
     pub(super) fn analysis(&self) -> &Analysis {
         self.analysis.get_or_init(|| {
             let input = self.scheduler_input();

@@ -3,6 +3,9 @@
 //! The scheduler orders a clone's actions as demote, stop, promote, so clients would wait while a read-only server
 //! flushes its buffers. The built-in `mysql` agent needs only the demotion, as in a move of the promoted role. Other
 //! agents may rely on the scheduler's order of notifications, and keep it.
+//!
+//! The rule moves the clone's whole stop [`Phase`], with its notifications, behind its promote phase: demote, promote,
+//! stop. It works on a copy of the graph, and keeps the original if the new order cannot run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -97,10 +100,12 @@ fn reordered(original: &Graph, clone: &str) -> Option<Graph> {
     let promote = Phase::find(original, clone, "promote", "promoted")?;
 
     let mut graph = original.clone();
+    // The scheduler links the two phases twice: through their notifications, and through their operations.
     graph.remove_order(stop.confirmed, promote.announce);
     graph.remove_order(stop.end, promote.begin);
 
-    // The promotions still wait for whatever precedes the stops.
+    // The promotions still wait for whatever precedes the stops, such as the demotion. The notifications that announce
+    // the stops are the exception, because they move with the stops.
     for input in [original.inputs(stop.announce), original.inputs(stop.begin)].concat() {
         if input != stop.announced {
             graph.order(input, promote.begin, Presence::Trigger);

@@ -2,6 +2,10 @@
 //!
 //! Events are referred to by their IDs. A [`Step`] is the message with which the coordinator reports the beginning or
 //! the end of a transition, and every member turns it into an event.
+//!
+//! An event passes through the fields of [`PlanCauses`]. The failure of a monitor, for example, is `due` until the
+//! scheduler starts, is then `planned`, and finally becomes a cause of the resulting transition. That transition is
+//! `unfinished` while it runs. If it ends with work left, it becomes a cause of the next one, which forms a chain.
 
 use crm_api::event::Code;
 use crm_api::proto::Event;
@@ -34,7 +38,7 @@ impl PlanCauses {
     }
 
     /// Ends the chain of causes, because the newest plan has found nothing to do.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn end_chain(&mut self) {
         self.planned.take();
         self.unfinished = None;
     }
@@ -59,6 +63,7 @@ impl PlanCauses {
     pub(super) fn follow(&mut self, step: &Step) {
         self.forget_plans();
         match code_of(step) {
+            // An ID of 0 means that the step has none.
             Code::TransitionBegun => self.unfinished = (step.id != 0).then_some(step.id),
             Code::TransitionEnded => self.end_transition(step.is_continued),
             _ => {}
@@ -82,7 +87,8 @@ impl PlanCauses {
     }
 }
 
-/// The kind of a step. Only those of a transition have a number, and only its beginning names the scheduler's input.
+/// The kind of a step: the beginning or the end of a transition, or the report that a resource is active on several
+/// nodes. Only the first two have a number, and only a beginning names the file with the scheduler's input.
 fn code_of(step: &Step) -> Code {
     if step.number == 0 {
         Code::MultiplyActive

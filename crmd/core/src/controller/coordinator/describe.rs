@@ -1,4 +1,7 @@
 //! The description of a transition in the event history.
+//!
+//! The coordinator broadcasts a [`Step`] when a transition begins, and every member logs it. This file derives its list
+//! of actions from the graph, and finds the resources that are active on several nodes, which get events of their own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,6 +34,7 @@ pub(super) fn describe(graph: &Graph) -> Step {
 
     let mut lines: Vec<String> =
         actions.iter().copied().take(MAX_LISTED).map(describe_action).collect();
+    // The count is sent only if the list is cut short.
     let mut action_count = None;
     if actions.len() > MAX_LISTED {
         lines.push(format!("and {} more", actions.len() - MAX_LISTED));
@@ -91,6 +95,7 @@ fn in_execution_order(graph: &Graph) -> Vec<ActionIx> {
 pub(super) fn multiply_active(cib: &Element, graph: &Graph) -> Vec<MultiplyActive> {
     let mut resources = Vec::new();
     for (resource, mut nodes) in stops_by_resource(graph) {
+        // The stop that concludes a migration does not mean that the resource is active on its source.
         if nodes.len() > 1 {
             nodes.retain(|node| !has_migrated(cib, node, resource));
         }

@@ -1,6 +1,16 @@
 //! Holds: periods in which nothing is planned, because absent nodes may be about to join or may still run resources.
 //!
-//! A *cold start* is a view in which no member has had quorum since its daemon started.
+//! - A *cold start* is a view in which no member has had quorum since its daemon started.
+//! - An *absent* node is not a member, and has not been confirmed as off. Its [`Standing`] is what the status records
+//!   of it, such as `Lost` or `Left` (cleanly). It has none if nothing is known of it.
+//! - A *silent* member is in the ring, but was excluded because it did not synchronize in time. Its daemon probably
+//!   hangs.
+//! - A node's [*lease*](crate::controller::leases) is the time that it has to stop its resources after it has lost
+//!   contact. Without fencing, the others wait for that time instead.
+//! - In the [`Exchange`] after a view change, the members compare their replicas of the CIB. All adopt the *winning*
+//!   one.
+//!
+//! These holds are unrelated to those of resources, which record what was left running on an offline node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,7 +51,7 @@ impl Hold {
         self.until.into_iter().chain(self.restarting.values().copied()).min()
     }
 
-    /// Whether planning has to wait.
+    /// Whether planning has to wait. A restarting node delays it only while the status shows the node as lost.
     pub(super) fn is_active(&self, cx: &Context) -> bool {
         let now = cx.now.mono;
         if self.until.is_some_and(|until| now < until) {
@@ -67,7 +77,7 @@ impl Hold {
         }
     }
 
-    /// Waits for absent nodes that may have a newer configuration.
+    /// Waits for absent nodes that may have a newer configuration. A cluster without resources does not wait.
     pub(super) fn await_current_nodes(&mut self, cx: &Context) {
         if configuration::has_resources(cx.document()) {
             let wait = cx.properties().cold_start_wait().unwrap_or(DEADTIME);
@@ -112,10 +122,12 @@ impl Hold {
             self.extend_until(now + stopped_within(cx, absent_nodes(cx)));
         }
 
+        // With all nodes present or off, none of the waits above is needed.
         if absent_nodes(cx).next().is_none() {
             self.until = None;
         }
 
+        // This comes last, so that nothing above can cancel the wait for a silent member.
         if !cx.membership.silent_members().is_empty()
             && let Some(silent_until) = self.silent_until
         {
@@ -134,8 +146,9 @@ impl Hold {
     }
 
     fn after_gaining_quorum(&mut self, cx: &Context) {
-        // The node that ran last may gain quorum soon after its start. An unknown node still gets the whole wait of the
-        // cold start before it is fenced.
+        // Gaining quorum normally ends the wait of a cold start. The exception is a node that was the last one running
+        // (`is_last`), which may gain quorum soon after its start. A node of which nothing is known still gets the
+        // whole wait then, before it is fenced.
         let continues_cold_start = cx.replica().mark().is_last()
             && absent_nodes(cx).any(|node| cx.standing(*node).is_none());
         if !continues_cold_start {
@@ -146,11 +159,12 @@ impl Hold {
         self.extend_until(cx.now.mono + STRAGGLER_WAIT);
     }
 
-    /// Decides how long planning waits if the members have synchronized without one that hangs.
+    /// Decides how long planning waits if the members have synchronized without a silent one.
     ///
-    /// The resources of that member are known only if the winning status has had quorum up to this view. Otherwise the
-    /// member may have been in another quorum, of which no replica has a trace. Nothing is then planned until its
-    /// supervisor has stopped its resources or replaced its daemon.
+    /// Suppose that A and B have synchronized, and C is silent. If the winning replica comes from the newest ring that
+    /// had quorum, its status shows what C runs. Otherwise C may have been in another quorum, of which neither A nor B
+    /// has a trace. Nothing is then planned until C's supervisor must have stopped its resources or replaced its
+    /// daemon. No wait is needed if unknown nodes are fenced.
     pub(super) fn after_exchange(&mut self, cx: &Context, exchange: &Exchange) {
         let silent = cx.membership.silent_members();
         if !is_winning_status_current(exchange) && !silent.is_empty() && !cx.fences_unknown_nodes()
@@ -177,6 +191,7 @@ fn cold_start_wait(cx: &Context, elapsed: Duration) -> Duration {
         return DEADTIME;
     }
 
+    // In these two cases, the absent nodes may be running resources in a partition of their own.
     let may_act_beside_others = cx.ignores_quorum() || (cx.has_quorum() && cx.is_two_node());
     if may_act_beside_others {
         // Every view of a partition that never gains quorum is a cold start. The time therefore counts from the first
@@ -190,7 +205,8 @@ fn keeps_resources_without_quorum(cx: &Context) -> bool {
     cx.ignores_quorum() || cx.freezes_without_quorum()
 }
 
-/// Whether the holders of the winning replica come straight from the newest ring in which any member had quorum.
+/// Whether the members that have the winning replica (its holders) come straight from the newest ring in which any
+/// member had quorum. Rings are compared by their sequence numbers.
 fn is_winning_status_current(exchange: &Exchange) -> bool {
     let Some(holder) = exchange.holders().next() else { return false };
     let Some(position) = &holder.position else { return false };

@@ -1,4 +1,10 @@
 //! What the coordinator reads from the CIB, and what it adds to the configuration.
+//!
+//! - Queries that decide when to plan: which operations are pending, and whether a node has to be fenced.
+//! - The *cluster facts*: the `node` entries and the properties that the cluster writes itself.
+//! - A reduced input for the scheduler, with which fencing can start before the full plan is ready.
+//!
+//! A node is *listed* if it is in the cluster's node list. A removed node is not, although it may still be a member.
 
 use crm_core::cib::Element;
 use crm_core::cib::attributes::value_of;
@@ -40,14 +46,15 @@ pub(super) fn has_lost_node(cx: &Context) -> bool {
     cx.may_act() && cx.is_fencing_enabled() && cx.nodes().keys().any(|&node| is_lost(cx, node))
 }
 
+/// Whether a node is unreachable, although it had not announced that it would leave.
 fn is_lost(cx: &Context, node: NodeId) -> bool {
     !cx.is_member(node)
         && cx.standing(node) == Some(Standing::Lost)
         && status::is_expected(cx.document(), node)
 }
 
-/// Whether the configuration lacks the `node` entry of a member, and this view may restore it. No sensible plan can be
-/// made until it has.
+/// Whether the configuration lacks the `node` entry of a member, and this partition may commit it. Planning waits for
+/// that commit, because no sensible plan can be made without the entry.
 pub(super) fn is_member_entry_missing(cx: &Context) -> bool {
     // A removed node stays a member until it has handed over its resources, and needs no entry.
     let mut listed_members = cx.members().iter().filter(|node| cx.cib.is_listed(**node));
@@ -87,8 +94,8 @@ pub(super) fn add_cluster_facts(
     ];
     for (property, value) in properties {
         // The administrator may have given the cluster another name.
-        let replaces = property != name::CLUSTER_NAME;
-        written::maintain(configuration, property, value, replaces);
+        let overwrites_existing = property != name::CLUSTER_NAME;
+        written::maintain(configuration, property, value, overwrites_existing);
     }
 }
 

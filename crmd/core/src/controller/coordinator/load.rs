@@ -17,7 +17,9 @@ pub(super) const UNLIMITED: u32 = 0;
 
 /// How many operations each busy member accepts at a time.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Loads(BTreeMap<NodeId, u32>);
+pub(super) struct Loads {
+    by_node: BTreeMap<NodeId, u32>,
+}
 
 impl Loads {
     /// Broadcasts this node's limit at a load of `percent` of its cores, if that limit has changed.
@@ -26,9 +28,10 @@ impl Loads {
             Some(threshold) => limit(percent, threshold, cores),
             None => UNLIMITED,
         };
-        let published = self.0.get(&cx.local()).copied().unwrap_or(UNLIMITED);
+        let published = self.by_node.get(&cx.local()).copied().unwrap_or(UNLIMITED);
 
-        // A release from before eras does not know this message.
+        // The `Load` message came with `Capability::Eras`, and an older member does not know it. `published` changes
+        // only when the message is delivered, so one that is not sent here is sent by a later call.
         if cx.all_support(Capability::Eras) && cx.is_in_sync() && operations != published {
             out.send(Body::Load(Load { operations }));
         }
@@ -37,16 +40,16 @@ impl Loads {
     /// Records the limit of a member, which may be [`UNLIMITED`].
     pub(super) fn set(&mut self, node: NodeId, operations: u32) {
         if operations == UNLIMITED {
-            self.0.remove(&node);
+            self.by_node.remove(&node);
         } else {
-            self.0.insert(node, operations);
+            self.by_node.insert(node, operations);
         }
     }
 
     /// The limits by node name.
     pub(super) fn limits(&self, cx: &Context) -> BTreeMap<String, usize> {
         let mut limits = BTreeMap::new();
-        for (&node, &operations) in &self.0 {
+        for (&node, &operations) in &self.by_node {
             limits.insert(cx.name_of(node), usize::try_from(operations).unwrap_or(usize::MAX));
         }
         limits

@@ -1,13 +1,22 @@
 //! The coordinator (DC): it plans when something has changed, and executes the resulting transitions.
 //!
-//! A *plan* is one run of the scheduler, and a *transition* is the execution of its graph. A *hold* is a period in
-//! which nothing is planned.
+//! A *plan* is one run of the scheduler, and a *transition* is the execution of its graph. A *hold* ([`hold`]) is a
+//! period in which nothing is planned. A *view* is the list of members of one ring; they *synchronize* their CIBs
+//! before one of them coordinates. The *causes* of a plan ([`causes`]) are the events that led to it, for the event
+//! history.
 //!
 //! [`Coordinator`] exists only on the member that coordinates, and starts from scratch after every view change. That is
 //! safe because pending operations are in the status, so they are not ordered again (invariant D4). Only their clone
 //! notifications do not follow from the status, and are carried over.
 //!
-//! [`Coordination`] is the interface on every member, with the little that has to outlive a coordinator.
+//! [`Coordination`] is the interface on every member, with the little that has to outlive a coordinator. The controller
+//! drives it in a cycle:
+//!
+//! 1. [`Coordination::on_change`] makes a plan due.
+//! 2. [`Coordination::start_planning`] has the scheduler run, outside the controller.
+//! 3. [`Coordination::on_planned`] turns the scheduler's graph into a transition.
+//! 4. [`Coordination::start_actions`] orders the actions that are ready, whose results come back as changes.
+//! 5. [`Coordination::end_transitions`] ends the transition, after which the next plan can start.
 
 mod active;
 mod causes;
@@ -57,13 +66,13 @@ pub enum Activity {
     Idle,
 }
 
-/// What plans and transitions continue from one coordinator to the next.
+/// The counters and causes that continue from one coordinator to the next.
 #[derive(Clone, Debug)]
-struct Lineage {
+struct Continuity {
     causes: causes::PlanCauses,
     /// The number of the newest transition that this member knows of.
     last_transition: u64,
-    /// The generation of this daemon's newest plan.
+    /// The generation of this daemon's newest plan: a serial number that matches the scheduler's result to its run.
     last_plan: u64,
 }
 
@@ -73,7 +82,7 @@ pub struct Coordination {
     active: Option<Coordinator>,
     /// The transitions that this member was executing when it stepped down, until the next view is synchronized.
     interrupted: Transitions,
-    lineage: Lineage,
+    continuity: Continuity,
     hold: hold::Hold,
     loads: load::Loads,
     /// The last ring in which this member has handed over.
@@ -89,7 +98,7 @@ impl Coordination {
         Coordination {
             active: None,
             interrupted: Transitions::default(),
-            lineage: Lineage {
+            continuity: Continuity {
                 causes: causes::PlanCauses::default(),
                 last_transition,
                 last_plan: 0,
@@ -140,7 +149,7 @@ impl Coordination {
         self.active.as_ref()?.scheduler_error()
     }
 
-    // On every member.
+    // The following methods run on every member.
 
     /// Decides how long planning waits in a view that has just been synchronized.
     pub fn hold_after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
@@ -160,12 +169,14 @@ impl Coordination {
         self.hold.is_active(cx)
     }
 
-    /// Decides whether planning has to wait for members that were excluded from an exchange for their silence.
+    /// Decides whether planning has to wait for silent members: those that are in the ring, but were excluded because
+    /// they did not synchronize in time. `exchange` has what the other members reported when they synchronized.
     pub fn hold_for_silent_members(&mut self, cx: &Context, exchange: &Exchange) {
         self.hold.after_exchange(cx, exchange);
     }
 
-    /// Holds planning for at most `remaining`, because the next view drops a node whose new daemon has been heard.
+    /// Holds planning for a node whose daemon has restarted, for at most the `remaining` part of its failure timeout.
+    /// The next view drops the node because its new daemon has been heard, and it would otherwise be fenced early.
     pub fn hold_for_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
         self.hold.await_new_daemon(cx, node, remaining);
     }
@@ -181,9 +192,10 @@ impl Coordination {
         }
     }
 
-    /// Begins to coordinate if the view's agreement names this member. `events` are the IDs of the view's events.
+    /// Begins to coordinate if the members have agreed on this one for the new view. `events` are the IDs of the events
+    /// that the view change has logged.
     pub fn take_over_after_view(&mut self, cx: &Context, is_cold_start: bool, events: Vec<u64>) {
-        self.note_takeover(cx, &events);
+        self.set_takeover_causes(cx, &events);
         self.is_cold_start = is_cold_start;
 
         let interrupted = std::mem::take(&mut self.interrupted);
@@ -202,17 +214,17 @@ impl Coordination {
 
     /// Begins to coordinate if the previous coordinator has named this member.
     pub fn take_over_after_hand_over(&mut self, cx: &Context, events: &[u64]) {
-        self.note_takeover(cx, events);
+        self.set_takeover_causes(cx, events);
         self.active =
             cx.is_coordinator().then(|| Coordinator::new("the coordinator has handed over"));
     }
 
     /// Makes `events` the causes of the first plan, if this member is the new coordinator.
-    fn note_takeover(&mut self, cx: &Context, events: &[u64]) {
+    fn set_takeover_causes(&mut self, cx: &Context, events: &[u64]) {
         if cx.is_coordinator() {
-            self.lineage.causes.add(events);
+            self.continuity.causes.add(events);
         } else {
-            self.lineage.causes.forget_plans();
+            self.continuity.causes.forget_plans();
         }
     }
 
@@ -221,22 +233,22 @@ impl Coordination {
         let is_in_transition =
             self.active.as_ref().is_some_and(|coordinator| coordinator.transitions().has_current());
         if is_in_transition {
-            self.lineage.causes.of_transition_action()
+            self.continuity.causes.of_transition_action()
         } else {
-            self.lineage.causes.of_coming_plan()
+            self.continuity.causes.of_coming_plan()
         }
     }
 
-    /// Records the coordinator's report of the start or the end of a transition.
+    /// Records a [`Step`], the coordinator's report of the start or the end of a transition.
     pub fn on_step(&mut self, cx: &Context, from: NodeId, step: Step, out: &mut Outbox) {
         if !cx.is_from_coordinator(from, step.ring.as_ref()) {
             return;
         }
 
         // A successor continues the count.
-        self.lineage.last_transition = self.lineage.last_transition.max(step.number);
+        self.continuity.last_transition = self.continuity.last_transition.max(step.number);
         if from != cx.local() {
-            self.lineage.causes.follow(&step);
+            self.continuity.causes.follow(&step);
         }
         out.record(causes::event(&cx.name_of(from), step));
     }
@@ -264,7 +276,7 @@ impl Coordination {
         if must_stop { BTreeMap::new() } else { self.loads.limits(cx) }
     }
 
-    // On the coordinator. Elsewhere these do nothing.
+    // The following methods act only on the coordinator, and do nothing on other members.
 
     /// Reacts to a change in the cluster. If that requests a plan, the current events become its causes.
     pub fn on_change(&mut self, cx: &Context, change: Change, out: &mut Outbox) {
@@ -273,14 +285,14 @@ impl Coordination {
         let requests_before = coordinator.plan_requests();
         coordinator.on_change(cx, change, &mut self.hold, out);
         if coordinator.plan_requests() != requests_before {
-            self.lineage.causes.add(out.recorder.current());
+            self.continuity.causes.add(out.recorder.current());
         }
     }
 
     /// Takes the scheduler's result.
     pub fn on_planned(&mut self, cx: &Context, planned: Planned, out: &mut Outbox) {
         if let Some(coordinator) = &mut self.active {
-            coordinator.on_planned(cx, planned, &mut self.lineage, out);
+            coordinator.on_planned(cx, planned, &mut self.continuity, out);
         }
     }
 
@@ -291,7 +303,7 @@ impl Coordination {
             return;
         }
 
-        // A release from before eras would ignore the message.
+        // The `HandOver` message came with `Capability::Eras`. An older member would ignore it.
         let is_supported = cx.all_support(Capability::Eras);
         let has_handed_over = self.handed_over_in == Some(cx.ring());
         if !is_supported || is_device_running || has_handed_over {
@@ -353,12 +365,15 @@ impl Coordination {
     /// Aborts the current transition if a due plan cannot wait any longer, and ends the transitions that have finished.
     pub fn end_transitions(&mut self, cx: &Context, out: &mut Outbox) {
         if let Some(coordinator) = &mut self.active {
-            coordinator.end_transitions(cx, &mut self.hold, &mut self.lineage, out);
+            coordinator.end_transitions(cx, &mut self.hold, &mut self.continuity, out);
         }
     }
 
-    /// Runs the scheduler if a plan is due. A partition that `must_stop` its resources does not wait for anything. The
-    /// members `to_evacuate` are planned as if in standby.
+    /// Runs the scheduler if a plan is due.
+    ///
+    /// - `must_stop`: this partition has lost quorum, and has little time to stop its resources. The plan is then not
+    ///   delayed to collect further changes.
+    /// - `to_evacuate`: the members that have rejoined while they are being fenced. They are planned as if in standby.
     pub fn start_planning(
         &mut self,
         cx: &Context,
@@ -372,14 +387,14 @@ impl Coordination {
                 &self.hold,
                 must_stop,
                 to_evacuate,
-                &mut self.lineage,
+                &mut self.continuity,
                 out,
             );
         }
     }
 
-    /// The attributes that record a planned unfencing: its time, and the digests by which the scheduler detects that
-    /// the devices have changed.
+    /// The node attributes that record a planned unfencing of `target`: its time, and the digests by which the
+    /// scheduler detects that the devices have changed. Empty unless the current transition is unfencing that node.
     pub fn unfencing_attributes(&self, cx: &Context, target: &str) -> Vec<AttributeChange> {
         let Some(coordinator) = &self.active else { return Vec::new() };
         let Some(action) = coordinator.transitions().unfencing_of(target) else {

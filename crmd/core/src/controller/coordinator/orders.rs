@@ -1,4 +1,8 @@
 //! Turns the actions of a transition graph into the messages that have them executed.
+//!
+//! An [`Order`] has one member run an operation, on itself or on a remote node that it is connected to. A [`Forget`]
+//! has all members erase fail counts or an operation history. Both carry a [`TransitionKey`], which comes back with the
+//! result and identifies the action. Fencing actions do not pass through here.
 
 use crm_core::model::status::history::{self, TransitionKey};
 use crm_core::scheduler::digest::recorded;
@@ -113,6 +117,7 @@ fn fail_count_update(action: &Action, current_graph: Option<&Graph>) -> String {
         _ if action.interval_ms() == 0 => String::new(),
         _ => INCREMENT.into(),
     };
+    // In the settings of a graph, an offset of 1 means an increment, not a fail count of 1.
     if update == "1" { INCREMENT.into() } else { update }
 }
 
@@ -159,8 +164,9 @@ fn build_order(
 
 /// The name under which the resource of an action runs on a node.
 ///
-/// An instance of a clone that was globally unique keeps its number until it stops. The scheduler does not always know
-/// that number and, as in Pacemaker, would keep stopping the wrong name forever.
+/// That is normally its ID. But if a clone is changed from globally unique to anonymous, a running instance keeps its
+/// numbered name, such as `ip:1`, until it stops. The scheduler does not always know that number and, as in Pacemaker,
+/// would keep stopping `ip` forever.
 fn running_name<'a>(cx: &'a Context, host: &Host, action: &'a Action) -> Option<&'a str> {
     let id = action.resource.as_ref()?.id.as_str();
     if action.meta("globally_unique") != Some("false") {

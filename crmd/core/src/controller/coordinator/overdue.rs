@@ -3,6 +3,10 @@
 //! The resource's state is then unknown, and it is probed again. A stop on a member counts as failed instead, because
 //! that node cannot be relied on to probe either. That keeps invariant R8: after a stop with an unknown result, the
 //! resource is blocked or its node is fenced.
+//!
+//! A transition times out the operations that it has ordered, and calls [`give_up`]. [`Overdue`] does the same for
+//! *inherited* operations, which the status shows as pending although no transition here waits for them, typically
+//! because an earlier coordinator ordered them. Each is identified by its transition key, which is unique to one order.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -111,6 +115,7 @@ pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbo
         "{node_name} did not report the result of the {operation_name} of {resource} in time"
     );
 
+    // Only members of release 0.4 or later understand `stop_key`, which records the pending stop as timed out.
     let is_failed_stop = operation_name == "stop"
         && matches!(node, Host::Member(_))
         && cx.all_support(Capability::Release04);
@@ -124,6 +129,7 @@ pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbo
             ..Failure::default()
         }));
     } else {
+        // This erases the history of the resource on that node, so that it is probed, or else records a failure.
         operations::abandon(cx, node, resource, reason, out);
     }
 }

@@ -3,6 +3,13 @@
 //! A change makes a plan *due*. The planner delays the scheduler briefly, so that one plan serves a burst of changes,
 //! and discards a plan that an urgent change has outdated meanwhile. Both are limited, so that every change is planned
 //! for within a bounded time.
+//!
+//! The scheduler runs outside the controller, one plan at a time:
+//!
+//! 1. [`Planner::request`] makes a plan due. Further requests merge into it.
+//! 2. [`Planner::try_start`] starts it under a *generation*, the serial number that its result will carry.
+//! 3. While it runs, the `mark_*` methods collect what it cannot know ([`Stale`]).
+//! 4. [`Planner::finish`] accepts or discards the result.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -75,7 +82,8 @@ impl Clocks {
     }
 }
 
-/// What has changed since the input of the newest plan was taken.
+/// What has changed since the input of the newest plan was taken. The plan rule `related-operation` omits the actions
+/// that may depend on it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stale {
     /// Resources with results, failures, or an erased history.
@@ -98,7 +106,7 @@ pub(super) struct Planner {
 
     /// The generation of the plan that the scheduler is working on.
     running: Option<u64>,
-    /// When the first scheduler run since the last usable plan began.
+    /// When the first scheduler run since the last usable plan began. [`RERUN_LIMIT`] counts from here.
     trying_since: Option<Duration>,
     /// Why that run began.
     reason: String,
@@ -198,7 +206,7 @@ impl Planner {
     }
 
     /// Marks a resource as stale in the plan that is being made, which does not know what has just happened to it.
-    pub(super) fn note_resource(&mut self, resource: &str) {
+    pub(super) fn mark_stale(&mut self, resource: &str) {
         if self.running.is_some() {
             self.stale.resources.insert(history::base(resource).to_string());
         }
@@ -206,15 +214,15 @@ impl Planner {
 
     /// Handles the first result of a resource's monitor. A plan that is being made has seen that monitor as pending,
     /// and would order it again, so the resource is left to the following plan.
-    pub(super) fn note_first_run(&mut self, cx: &Context, resource: &str) {
+    pub(super) fn mark_first_run(&mut self, cx: &Context, resource: &str) {
         if self.running.is_some() {
-            self.note_resource(resource);
+            self.mark_stale(resource);
             self.request(cx, "a monitor of an earlier transition has started", Urgency::Soon);
         }
     }
 
     /// Records that a node has just been fenced, because a plan that is being made may fence it again.
-    pub(super) fn note_fenced(&mut self, node: &str) {
+    pub(super) fn mark_fenced(&mut self, node: &str) {
         if self.running.is_some() {
             self.stale.fenced.insert(node.to_string());
         }
@@ -297,6 +305,7 @@ impl Planner {
         if self.trying_since.is_none() {
             earliest += cx.properties().transition_delay();
         }
+        // Most running operations finish within this time, and one plan then covers their results too.
         if has_pending_operations(cx) {
             earliest = earliest.max(due.since + DRAIN_TIME);
         }
@@ -331,6 +340,7 @@ impl Planner {
         let now = cx.now.mono;
         let is_outdated = self.due.as_ref().is_some_and(|due| due.urgency == Urgency::Now);
         let may_rerun = self.trying_since.is_none_or(|since| now < since + RERUN_LIMIT);
+        // The urgent change has already made the next plan due.
         if is_outdated && may_rerun {
             return None;
         }

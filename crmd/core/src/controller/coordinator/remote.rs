@@ -1,4 +1,8 @@
 //! The actions of a plan that concern remote and guest nodes.
+//!
+//! The scheduler has only pseudo actions for the fencing of a guest (the stop of its virtual machine) and for a remote
+//! node that enters or leaves maintenance. Those leave no trace, so the [plan rule](super::plan_rules) `announcements`
+//! adds an [`ANNOUNCE`] action after each. It is broadcast from here, and every member records it in the status.
 
 use crm_core::transition::Action;
 use crm_messaging::proto::peer::RemoteChange;
@@ -19,10 +23,12 @@ pub(super) fn node_of<'a>(cx: &Context, action: &'a Action) -> Option<&'a str> {
 
 /// Executes an [`ANNOUNCE`] action: broadcasts that its guest is fenced, and which nodes enter or leave maintenance.
 pub(super) fn announce(cx: &Context, action: &Action, out: &mut Outbox) {
+    // A member from before remote nodes does not know the message.
     if !cx.supports_remote_nodes() {
         return;
     }
 
+    // Only the announcement of a fencing has a node.
     if let Some(guest) = node_of(cx, action) {
         send_change(cx, guest, Kind::GuestFenced, out);
     }

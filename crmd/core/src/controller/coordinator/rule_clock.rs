@@ -1,6 +1,7 @@
 //! Puts the date rules of cluster property sets into effect, by a commit whenever one has a new result.
 //!
-//! `crm_core::model::properties::clock` explains why that takes a commit.
+//! A property set can have a rule such as "on weekends". All members must use the same values, so they do not evaluate
+//! it by their own clocks, but for a time that the coordinator commits. [`clock`] has the details.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// When the rules of the property sets have to be evaluated.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RuleClock {
-    /// The configuration that was examined last.
+    /// The configuration that was examined last, as the digest of all commits up to it.
     examined: Option<Chain>,
     /// When it is examined again; none if its property sets have no rules.
     due: Option<Duration>,
@@ -48,6 +49,7 @@ impl RuleClock {
             return;
         }
 
+        // There is nothing to commit while the rules give the same results at the present time.
         let Some(updated) = clock::advanced(cib, cx.moment()) else { return };
         let patch = Patch::between(cib, &updated);
         let mut note = by_cluster("crmd");

@@ -3,6 +3,11 @@
 //! - At most one transition is *current*. The next plan is made only after it has ended.
 //! - An aborted transition *drains*: its actions in flight get a short time to finish.
 //! - If some are still running after that, it ends and continues as a *tail*, beside the next transition.
+//! - A transition is *reduced* if the [plan rules](crm_rules::plan) have left some of its actions to a later one.
+//!
+//! An action is *in flight* from its start until its result. Its order and its result carry a *transition key*
+//! ([`TransitionKey`], the `key` parameters here), which names the action, its transition and the daemon that ordered
+//! it. The [`Executor`] of a transition only tracks which actions are ready; the messages are sent from here.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -39,7 +44,7 @@ struct Transition {
     is_reduced: bool,
     /// When each action that awaits a result times out.
     deadlines: BTreeMap<ActionIx, Duration>,
-    /// Until when it may start probes although it is aborted.
+    /// Until when it may start probes although it is aborted. See [`Transitions::on_discovery`].
     probes_until: Option<Duration>,
     /// When it began to drain. Only the current transition drains.
     draining_since: Option<Duration>,
@@ -75,7 +80,8 @@ impl Transition {
         !selected.is_empty()
     }
 
-    /// Stops waiting for fencing. The jobs continue by themselves after an abort, and the next plan finds them running.
+    /// Stops waiting for fencing actions. The `fencing` component completes them by itself after an abort, and the next
+    /// plan finds them running.
     fn abandon_fencing(&mut self) {
         self.executor.abandon(|action| action.operation == "stonith");
 
@@ -90,6 +96,7 @@ impl Transition {
             self.executor.abort(ABORT_ALL, "the probes take long");
         }
 
+        // Draining begins only after an abort, and after the probes that the abort has let continue.
         if self.executor.aborted().is_none() || self.executor.has_spared_probes() {
             return false;
         }
@@ -103,8 +110,11 @@ impl Transition {
         self.draining_since = None;
     }
 
-    /// Aborts the transition after a view change, and fails its actions in flight, except those that are still
-    /// `running` and that the instances of a clone have to be notified of.
+    /// Aborts the transition after a view change, and fails its actions in flight.
+    ///
+    /// The exception is an operation that is still `running` (by transition number and action) in a clone with
+    /// `notify=true`. The next plan would not send the notifications that follow it, so this transition keeps waiting
+    /// for its result.
     fn abort_after_view(&mut self, cx: &Context, running: &BTreeSet<(u64, ActionId)>) {
         let number = self.number;
         let needs_notification = |action: &Action| {
@@ -289,8 +299,9 @@ impl Transitions {
         Transitions { tails, ..Transitions::default() }
     }
 
-    /// Handles a probe that has found its resource active. That aborts the current transition, except for its other
-    /// probes.
+    /// Handles a probe that has found its resource active. The plan has assumed the opposite, so the current transition
+    /// is aborted. Its other probes continue for at most [`PROBING_TIME`], so that the next plan knows their results
+    /// too.
     pub(super) fn on_discovery(&mut self, cx: &Context, key: &str, reason: &str) {
         if let Some(current) = &mut self.current {
             current.executor.abort_except_probes(reason);
@@ -505,8 +516,9 @@ impl Transitions {
         Some(ended)
     }
 
-    /// Counts a transition that has completed some action. Returns whether transitions are looping.
-    pub(super) fn note_productive(&mut self, now: Duration) -> bool {
+    /// Counts a transition that has completed some action. Returns whether transitions are looping, and then restarts
+    /// the count.
+    pub(super) fn count_productive(&mut self, now: Duration) -> bool {
         self.productive.push_back(now);
         if self.productive.len() <= LOOP_COUNT {
             return false;

@@ -1,4 +1,15 @@
 //! How the coordinator reacts to a change in the cluster: which actions it completes, and how soon it plans again.
+//!
+//! A result that the current transition expects only completes its action. Other changes make a plan due, in one of two
+//! ways:
+//!
+//! - `replan` also aborts the current transition at once, because its remaining actions may be wrong.
+//! - `planner.request` leaves the transition running. The [`Urgency`] decides whether and when it is aborted.
+//!
+//! The scheduler may be running meanwhile, on an input that lacks the change. The planner's `mark_*` methods record
+//! what that plan cannot know, so that the related actions are omitted from it.
+//!
+//! A `key` is a transition key, which names the transition and the action that an order came from.
 
 use crm_core::transition::Ending;
 use crm_messaging::proto::peer::Result as OpResult;
@@ -29,8 +40,10 @@ impl Coordinator {
             Change::Result { result, failed: false, is_first_run: true } => {
                 self.on_monitor_started(cx, &result);
             }
+            // `failed` means any result that the plan did not expect, including a probe that finds its resource
+            // running.
             Change::Result { result, failed, .. } => self.on_result(cx, &result, failed),
-            Change::History { resource } => self.planner.note_resource(&resource),
+            Change::History { resource } => self.planner.mark_stale(&resource),
             Change::RecurringEnded { node, resource, reason } => {
                 let was_awaited =
                     self.transitions.fail_recurring(&cx.name_of_host(&node), &resource);
@@ -44,6 +57,7 @@ impl Coordinator {
                 // A refusal takes no time, so the next plan would follow at once and could repeat the order.
                 self.check_for_loop(cx, hold, out);
             }
+            // An action that erases fail counts or an operation history has taken effect.
             Change::StatusActionDone { key } => {
                 self.transitions.finish(cx, &key, Ending::Done);
                 // The plan that ordered this action was based on the history that the action has erased.
@@ -51,6 +65,7 @@ impl Coordinator {
             }
 
             Change::LinkEnded { node } => self.on_link_ended(cx, &node),
+            // The remote node may already run resources, so stops wait for its probes.
             Change::Connected { node } => self.newcomers.add(Host::Remote(node), cx.now.mono),
 
             Change::FencingRecorded { target, action, success } => {
@@ -69,19 +84,20 @@ impl Coordinator {
     /// abort unrelated actions, and would loop where the scheduler moves instances back and forth.
     fn on_monitor_started(&mut self, cx: &Context, result: &OpResult) {
         if self.transitions.owns(cx, &result.key) {
-            self.planner.note_first_run(cx, &result.resource);
+            self.planner.mark_first_run(cx, &result.resource);
         }
         self.transitions.on_result(cx, &result.key, None);
     }
 
     /// A result either completes an action of the current transition as expected, or requires a new plan.
     fn on_result(&mut self, cx: &Context, result: &OpResult, failed: bool) {
-        self.planner.note_resource(&result.resource);
+        self.planner.mark_stale(&result.resource);
         if result.operation == "stop" && calls::is_connection(result.agent.as_ref()) {
             // Without fencing, only the stop of its connection frees the resources of a lost remote node.
             self.planner.request(cx, "a connection has stopped", Urgency::Later);
         }
 
+        // A probe has found its resource running. The plan is wrong, but its other probes continue.
         if failed && calls::is_discovery(result) {
             let reason = format!("{} was found running", result.resource);
             self.planner.request(cx, &reason, Urgency::Now);
@@ -116,7 +132,7 @@ impl Coordinator {
     fn on_fencing_recorded(&mut self, cx: &Context, target: &str, action: &str, success: bool) {
         let is_fenced = success && action != "on";
         if is_fenced {
-            self.planner.note_fenced(target);
+            self.planner.mark_fenced(target);
         }
 
         let ending = if success { Ending::Done } else { Ending::Failed };

@@ -2,6 +2,9 @@
 //!
 //! All resources of a lost node wait for its fencing, and the need for that does not depend on them. So, once per view,
 //! the scheduler runs on the nodes and fence devices alone, which is fast. The full plan finds the job running.
+//!
+//! A node is *lost* if it has left the view unexpectedly. A *job* is the fencing of one target by the `fencing`
+//! component.
 
 use crm_core::scheduler::{Input, schedule};
 use crm_core::transition::Action;
@@ -36,12 +39,15 @@ impl Coordinator {
         let Some(document) = input::without_services(full_input) else { return };
         let graph = schedule(&Input::new(&document, cx.moment())).graph;
 
-        // A device may have powered off an ordered target already, with the record still on its way.
+        // Members are left to the full plan. So are the `ordered` targets: a device may have powered one off already,
+        // and the message that records this may still be on its way.
         let members = cx.members().iter().map(|&member| cx.name_of(member));
         let spared: Vec<String> = members.chain(ordered.map(str::to_string)).collect();
 
+        // The search for overdue operations is slow, and must not delay the orders to fence.
         self.overdue.postpone(cx.now.mono);
         for (index, action) in graph.included() {
+            // A fencing action that waits for another action is left to the full plan, which keeps that order.
             if fences_node_except(action, &spared) && graph.inputs(index).is_empty() {
                 out.raise(Event::FencingNeeded(Box::new(action.clone())));
             }

@@ -6,6 +6,14 @@
 //! A slow operation delays only what depends on it. An aborted transition gets a moment to finish the actions that it
 //! has started. The next plan is then made while the rest are still running, and omits only the resources that are
 //! related to them.
+//!
+//! - The [`Planner`] decides when the scheduler runs.
+//! - [`Transitions`] has the *current* transition, and the *tails*: aborted transitions whose last operations still
+//!   run.
+//! - A [`Hold`] is a period in which nothing is planned. It outlives the coordinator, and is therefore passed in. So is
+//!   [`Continuity`], which numbers plans and transitions, and tracks the events that caused them.
+//! - The *cluster facts* are the `node` entries and the properties that the cluster writes itself, such as
+//!   `have-watchdog`.
 
 mod changes;
 mod fence_ahead;
@@ -26,7 +34,7 @@ use super::overdue::{self, Overdue};
 use super::planner::{Interruption, Planner, Urgency};
 use super::rule_clock::RuleClock;
 use super::transitions::{Ended, Transitions};
-use super::{Activity, Lineage};
+use super::{Activity, Continuity};
 use crate::controller::cib::calls::Host;
 use crate::controller::commits::by_cluster;
 use crate::controller::context::Context;
@@ -63,13 +71,15 @@ pub(super) struct Coordinator {
 #[derive(Clone, Copy, Debug)]
 struct FactInputs {
     have_watchdog: bool,
+    /// The digest of all commits so far, which changes with every commit.
     configuration: Chain,
     /// A new node can be a member before its node list is in effect, and gets its entry only then.
     node_list: ListId,
 }
 
 impl FactInputs {
-    /// Whether the facts have to be checked again, after a check with the `previous` inputs.
+    /// Whether the facts have to be checked again, after a check with the `previous` inputs. A commit or a new node
+    /// list matters only if it has left a member without its `node` entry.
     fn require_check_after(&self, previous: &FactInputs, cx: &Context) -> bool {
         if self.have_watchdog != previous.have_watchdog {
             return true;
@@ -82,6 +92,9 @@ impl FactInputs {
 
 /// The nodes for whose probes stops wait: members that had no operation history when this coordinator began, and
 /// remote nodes that have connected since.
+///
+/// Such a node may already run resources, which a plan does not know before the probes. The plan rule
+/// `probe-before-stopping` therefore omits stops, for at most [`PROBE_TIMEOUT`].
 #[derive(Clone, Debug, Default)]
 struct Newcomers {
     nodes: BTreeSet<Host>,
@@ -90,7 +103,7 @@ struct Newcomers {
 }
 
 impl Newcomers {
-    /// Adds a node, and restarts the timeout.
+    /// Adds a node, and restarts the timeout. Nodes whose timeout has expired are not awaited again.
     fn add(&mut self, node: Host, now: Duration) {
         if now >= self.until {
             self.nodes.clear();
@@ -171,7 +184,7 @@ impl Coordinator {
         timers.into_iter().flatten().min()
     }
 
-    /// When and why the current transition is aborted for a change that could wait a moment.
+    /// When and why a due plan aborts the current transition; none if there is nothing to abort, or the plan can wait.
     fn interruption(&self) -> Option<Interruption<'_>> {
         if !self.transitions.is_progressing() {
             return None;
@@ -206,7 +219,7 @@ impl Coordinator {
 
     /// Counts a transition that has done something, and pauses planning if such transitions keep repeating.
     fn check_for_loop(&mut self, cx: &Context, hold: &mut Hold, out: &mut Outbox) {
-        let is_looping = self.transitions.note_productive(cx.now.mono);
+        let is_looping = self.transitions.count_productive(cx.now.mono);
         if is_looping {
             hold.pause_until(cx.now.mono + LOOP_PAUSE);
             out.warn("transitions keep repeating without the cluster becoming idle: pausing");
@@ -288,12 +301,13 @@ impl Coordinator {
         &mut self,
         cx: &Context,
         hold: &mut Hold,
-        lineage: &mut Lineage,
+        continuity: &mut Continuity,
         out: &mut Outbox,
     ) {
         let now = cx.now.mono;
 
-        // This comes after the first actions have started, so that every plan makes progress.
+        // A due plan aborts the transition here, and not when it is requested. The first actions have started by this
+        // point, so every plan makes progress even if changes never stop.
         if let Some(interruption) = self.interruption()
             && now >= interruption.at
         {
@@ -313,13 +327,21 @@ impl Coordinator {
         if ended.completed_actions > 0 {
             self.check_for_loop(cx, hold, out);
         }
-        self.announce_end(cx, &ended, lineage, out);
+        self.announce_end(cx, &ended, continuity, out);
     }
 
     /// Reports the end of a transition to all members.
-    fn announce_end(&self, cx: &Context, ended: &Ended, lineage: &mut Lineage, out: &mut Outbox) {
+    fn announce_end(
+        &self,
+        cx: &Context,
+        ended: &Ended,
+        continuity: &mut Continuity,
+        out: &mut Outbox,
+    ) {
+        // The members link the next transition to this one if it takes up work that is left. A reduced transition is
+        // one from which the plan rules have omitted actions.
         let is_continued = ended.is_reduced || ended.has_failed() || self.planner.is_busy();
-        lineage.causes.end_transition(is_continued);
+        continuity.causes.end_transition(is_continued);
 
         out.send(Body::Step(Step {
             number: ended.number,

@@ -1,4 +1,16 @@
 //! Starts the scheduler, and turns its result into a transition.
+//!
+//! A *plan* is one run of the scheduler, identified by its *generation*. The scheduler runs outside the controller:
+//! [`Coordinator::start_planning`] hands it the input, and [`Coordinator::on_planned`] gets its graph. A *transition*
+//! is the execution of that graph. A plan with nothing to do leads to no transition, so the two are numbered
+//! separately.
+//!
+//! - The [plan rules](crm_rules::plan) rewrite the input and the graph; [`Live`] gives them this coordinator's state. A
+//!   transition from which they omit actions is *reduced*, and a later plan has those actions again.
+//! - A *tail* is an aborted [transition](crate::controller::coordinator::transitions) whose last operations still run.
+//! - A [`Hold`] is a period in which nothing is planned, usually because absent nodes may be about to join.
+//! - [`Continuity`] has both counters, and the *causes*: the events that the event history shows as having led to a
+//!   transition.
 
 use crm_core::transition::Graph;
 use crm_messaging::invariant;
@@ -9,7 +21,7 @@ use crm_rules::plan::{Busy, Verdict};
 
 use super::Coordinator;
 use crate::controller::context::Context;
-use crate::controller::coordinator::Lineage;
+use crate::controller::coordinator::Continuity;
 use crate::controller::coordinator::describe::{MultiplyActive, describe, multiply_active};
 use crate::controller::coordinator::hold::Hold;
 use crate::controller::coordinator::input::{
@@ -35,13 +47,17 @@ struct Announcement {
 
 impl Coordinator {
     /// Runs the scheduler if a plan is due and nothing blocks it.
+    ///
+    /// - `must_stop`: this partition has lost quorum, and has little time to stop its resources. The plan is then not
+    ///   delayed to collect further changes.
+    /// - `to_evacuate`: the members that have rejoined while they are being fenced. They are planned as if in standby.
     pub fn start_planning(
         &mut self,
         cx: &Context,
         hold: &Hold,
         must_stop: bool,
         to_evacuate: &[&str],
-        lineage: &mut Lineage,
+        continuity: &mut Continuity,
         out: &mut Outbox,
     ) {
         // Invariant D1: only the coordinator that all members agree on may plan.
@@ -53,13 +69,13 @@ impl Coordinator {
                 || is_member_entry_missing(cx)
         };
 
-        let generation = lineage.last_plan + 1;
+        let generation = continuity.last_plan + 1;
         if !self.planner.try_start(cx, is_blocked, must_stop, generation) {
             return;
         }
 
-        lineage.last_plan = generation;
-        lineage.causes.start_plan();
+        continuity.last_plan = generation;
+        continuity.causes.start_plan();
         let cib = Live { to_evacuate, ..Live::new(cx) }.situation().scheduler_input();
         out.push(Effect::Plan { generation, cib, now_s: cx.now.wall_ms / 1000 });
     }
@@ -69,29 +85,32 @@ impl Coordinator {
         &mut self,
         cx: &Context,
         planned: Planned,
-        lineage: &mut Lineage,
+        continuity: &mut Continuity,
         out: &mut Outbox,
     ) {
         let generation = planned.generation;
+        // There is no result if the plan was not awaited, or an urgent change has outdated it and another one is due.
         let Some(result) = self.planner.finish(cx, planned) else { return };
         let graph = match result {
             Ok(graph) => graph,
             Err(error) => {
-                self.report_scheduler_error(cx, generation, error, lineage, out);
+                self.report_scheduler_error(cx, generation, error, continuity, out);
                 return;
             }
         };
 
+        // The fencing component learns of every plan, including one that fences no node.
         out.raise(Event::FencingPlanned(planned_fencing(&graph)));
         if graph.is_empty() {
-            // Operations that are still running will lead to another plan for the same causes.
+            // The causes have been dealt with, unless operations still run: those lead to another plan for the same
+            // causes.
             if self.transitions.is_empty() && !has_pending_operations(cx) {
-                lineage.causes.settle();
+                continuity.causes.end_chain();
             }
             return;
         }
 
-        self.begin_transition(cx, generation, graph, lineage, out);
+        self.begin_transition(cx, generation, graph, continuity, out);
     }
 
     /// Announces a failed scheduler run as a transition without actions, so that its input is kept.
@@ -100,7 +119,7 @@ impl Coordinator {
         cx: &Context,
         generation: u64,
         error: String,
-        lineage: &mut Lineage,
+        continuity: &mut Continuity,
         out: &mut Outbox,
     ) {
         let announcement = Announcement {
@@ -110,7 +129,7 @@ impl Coordinator {
             summary: format!("no plan could be made: {error}"),
             actions: Step::default(),
         };
-        announce(cx, announcement, lineage, out);
+        announce(cx, announcement, continuity, out);
         out.warn(error);
     }
 
@@ -120,7 +139,7 @@ impl Coordinator {
         cx: &Context,
         generation: u64,
         mut graph: Graph,
-        lineage: &mut Lineage,
+        continuity: &mut Continuity,
         out: &mut Outbox,
     ) {
         // The rules first revise the graph.
@@ -128,11 +147,13 @@ impl Coordinator {
         let situation = live.situation().with_busy(self.busy(cx));
         let revision_verdict = situation.revise(&mut graph);
 
+        // The announcement describes the whole revised graph, including the actions that are omitted below. The end of
+        // the transition reports how many were completed.
         let action_count = graph.work();
         let actions = describe(&graph);
         let multiply_active = multiply_active(cx.document(), &graph);
 
-        // They then select the actions that may run in this transition.
+        // The rules then select the actions that may run in this transition.
         let (executor, selection_verdict) = situation.executor(graph, limits(cx.document()));
         let verdict = revision_verdict.max(selection_verdict);
         if verdict == Verdict::AwaitsProbes {
@@ -141,12 +162,12 @@ impl Coordinator {
 
         let is_reduced = verdict != Verdict::Complete;
         if is_reduced && !executor.has_work() {
-            // The outstanding results lead to the next plan.
+            // Every action has to wait. What they wait for, such as an outstanding result, leads to the next plan.
             return;
         }
 
         for resource in multiply_active {
-            report_multiply_active(cx, resource, lineage, out);
+            report_multiply_active(cx, resource, continuity, out);
         }
 
         let plural = if action_count == 1 { "" } else { "s" };
@@ -157,17 +178,20 @@ impl Coordinator {
             summary: format!("{action_count} action{plural}"),
             actions,
         };
-        let number = announce(cx, announcement, lineage, out);
+        let number = announce(cx, announcement, continuity, out);
         self.transitions.begin(executor, number, is_reduced);
     }
 
-    /// What is running, or has changed since the input of the newest plan was taken.
+    /// The resources and nodes whose state the newest plan cannot know, so that the rules omit the related actions:
+    ///
+    /// - those with a result, or a fencing, that arrived while the scheduler was running;
+    /// - those with an operation that is still running, in a tail or according to the status.
     fn busy(&self, cx: &Context) -> Busy {
-        let stale = self.planner.stale();
-        let resources = stale.resources.iter().cloned().chain(self.transitions.tail_resources());
+        let changed = self.planner.stale();
+        let resources = changed.resources.iter().cloned().chain(self.transitions.tail_resources());
         let mut busy = Busy {
             resources: resources.collect(),
-            fenced: stale.fenced.clone(),
+            fenced: changed.fenced.clone(),
             ..Busy::default()
         };
 
@@ -178,23 +202,24 @@ impl Coordinator {
     }
 }
 
-/// Numbers a transition, keeps its input on this node, and reports it to all members. Returns its number.
+/// Numbers a transition, has the scheduler's input for it saved to a file on this node, and reports it to all members.
+/// Returns its number.
 fn announce(
     cx: &Context,
     announcement: Announcement,
-    lineage: &mut Lineage,
+    continuity: &mut Continuity,
     out: &mut Outbox,
 ) -> u64 {
     let Announcement { generation, series, reason, summary, actions } = announcement;
 
-    lineage.last_transition += 1;
-    let number = lineage.last_transition;
+    continuity.last_transition += 1;
+    let number = continuity.last_transition;
     out.push(Effect::KeepInput { generation, series, number });
 
     let id = recorder::transition_id(&cx.settings().incarnation, number);
     out.send(Body::Step(Step {
         id,
-        causes: lineage.causes.begin_transition(id),
+        causes: continuity.causes.begin_transition(id),
         reason,
         number,
         text: format!("transition {number}: {summary}"),
@@ -210,14 +235,14 @@ fn announce(
 fn report_multiply_active(
     cx: &Context,
     multiply_active: MultiplyActive,
-    lineage: &Lineage,
+    continuity: &Continuity,
     out: &mut Outbox,
 ) {
     // Without a number, a step is neither the beginning nor the end of a transition.
     out.send(Body::Step(Step {
         resource: multiply_active.resource,
         text: multiply_active.text,
-        causes: lineage.causes.of_coming_plan(),
+        causes: continuity.causes.of_coming_plan(),
         failed: true,
         ring: cx.wire_ring(),
         ..Step::default()

@@ -1,4 +1,11 @@
 //! Rules that omit actions while it is not known where a migrating resource is.
+//!
+//! A live migration is `migrate_to` on the *source*, then `migrate_from` on the *target*. If it is interrupted, the
+//! resource may be on either node, and the operation histories do not show which. The cluster therefore keeps a record
+//! of each [`Migration`]. The resource is *located* once probes or stops on the two nodes have shown where it is.
+//!
+//! An omitted action is planned again later. `until_probed` asks the coordinator for that plan, because a probe with
+//! the expected result triggers none.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +21,12 @@ use crate::controller::coordinator::input::pending;
 use crate::controller::coordinator::remote::ANNOUNCE;
 use crate::controller::facts::{self, Migration};
 
-/// The rule `unlocated-migration`: omits the shutdown of the target, where the resource would run unnoticed.
+/// The rule `unlocated-migration`. Until a migrating resource is located, it omits:
 ///
-/// While the virtual machine of a guest node is being probed, the scheduler assumes that the guest is stopped. Nothing
-/// is started or promoted then, and the fencing of a guest is not announced.
+/// - the shutdown of the target, where the resource would keep running unnoticed;
+/// - if the resource is the virtual machine of a guest node and is being probed, all starts and promotions, and the
+///   announcement that records the guest as fenced. The scheduler assumes that the guest is stopped, but it may still
+///   run its resources.
 pub(super) fn omit_until_located(cx: &Context, selection: &mut Selection) -> Verdict {
     let mut verdict = Verdict::Complete;
     for migration in facts::migrations::all(cx.document()) {
@@ -26,7 +35,8 @@ pub(super) fn omit_until_located(cx: &Context, selection: &mut Selection) -> Ver
         let is_guest_unknown = is_probed && runs_guest(cx, &migration.resource);
 
         let target = cx.name_of_host(&migration.target);
-        // The scheduler compares the clocks of both nodes, and may mistake an old probe of the target for a newer one.
+        // While the source is absent, the target stays even if no probe is planned there. The scheduler compares the
+        // clocks of both nodes, and may mistake an old probe of the target for one made after the migration.
         let awaits_source = cx.has_quorum() && may_continue_unseen(cx, &migration);
         let target_must_stay = awaits_source || !operations.is_empty();
 
@@ -50,7 +60,9 @@ pub(super) fn omit_until_located(cx: &Context, selection: &mut Selection) -> Ver
 fn may_continue_unseen(cx: &Context, migration: &Migration) -> bool {
     let Host::Member(source) = migration.source else { return false };
     match cx.standing(source) {
+        // Only the source's daemon is restarting, and its resources keep running.
         Some(Standing::Away) => true,
+        // The source is unreachable, and has been neither fenced nor given up.
         Some(Standing::Leased | Standing::Lost) => !migration.has_left_source,
         _ => false,
     }
@@ -59,6 +71,7 @@ fn may_continue_unseen(cx: &Context, migration: &Migration) -> bool {
 /// The rule `lost-migration-target`: a partition that cannot fence the lost target of a migration does not restart the
 /// resource, which may have arrived there.
 pub(super) fn omit_restarts(cx: &Context, selection: &mut Selection) -> Verdict {
+    // A partition that may recover resources deals with the lost target as with any lost node.
     if cx.may_run_services() {
         return Verdict::Complete;
     }

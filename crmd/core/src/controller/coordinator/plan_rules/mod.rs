@@ -1,4 +1,8 @@
 //! The plan rules that need the coordinator's own state. [`crm_rules::plan`] has the list of all rules, and applies it.
+//!
+//! A *plan rule* is a named deviation from the scheduler: it rewrites the scheduler's `input`, changes its `graph`, or
+//! omits actions from a `selection`. Its [`Verdict`] reports whether actions were left to a later plan. [`Situation`]
+//! applies the rules in order, and calls back into [`Live`] for those that a client cannot evaluate.
 
 mod migrations;
 mod probes;
@@ -39,6 +43,9 @@ impl<'a> Live<'a> {
     /// The coordinator's own partition, to which all rules apply.
     pub fn situation(&self) -> Situation<'_> {
         let cx = self.cx;
+        // A frozen partition keeps its resources running, but starts nothing. In both cases the absent node of a pair
+        // may be serving with a quorum of its own: this node may have missed its commits (outdated), or there is no
+        // fencing and no operator has confirmed that the node is off.
         let is_frozen = cx.is_outdated() || cx.awaits_confirmation();
         let situation =
             Situation::new(cx.document(), cx.nodes(), cx.moment(), cx.has_quorum(), is_frozen);
@@ -91,12 +98,14 @@ impl DaemonRules for Live<'_> {
         quorum::withhold_promotions(self.cx, input);
     }
 
+    /// The Corosync engine does not end a quorum promptly enough for leases, so nothing is managed without fencing.
     fn require_fencing(&self, input: &mut Element) {
         if self.cx.lacks_required_fencing() {
             override_value(input, name::MAINTENANCE, "true");
         }
     }
 
+    /// These nodes are about to be reset, so nothing should run on them.
     fn evacuate_rejoined_targets(&self, input: &mut Element) {
         for node in self.to_evacuate {
             StatusMut::new(input).set_transient(node, "standby", Some("true"));

@@ -14,12 +14,15 @@ use crate::controller::coordinator::input::pending;
 ///
 /// The daemon of a node that has just joined may only have restarted, and its resources may still run. A plan that
 /// assumes that the node is empty would move resources to it.
+///
+/// `unprobed` is none once the coordinator has stopped waiting for those nodes.
 pub(super) fn omit_stops(
     cx: &Context,
     unprobed: Option<&BTreeSet<Host>>,
     selection: &mut Selection,
 ) -> Verdict {
     let Some(unprobed) = unprobed else { return Verdict::Complete };
+    // A partition without quorum may have to stop its resources, which must not wait.
     if !cx.has_quorum() {
         return Verdict::Complete;
     }
@@ -38,6 +41,7 @@ pub(super) fn omit_stops(
             // The probes may be waiting for a connection to move.
             && !is_on_connection(action)
     });
+    // A probe with the expected result triggers no plan, so this verdict asks the coordinator for another one.
     verdict.until_probed()
 }
 

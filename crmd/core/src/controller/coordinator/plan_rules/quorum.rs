@@ -3,6 +3,11 @@
 //! - A *stale* partition has quorum, but an absent node may have newer commits.
 //! - A *frozen minority* has no quorum, and keeps its resources under `no-quorum-policy=freeze`.
 //! - A *newcomer* is a member that has not had quorum since it booted or stopped cleanly.
+//! - A *replicated clone* is a promotable clone whose instances have copies of data, such as DRBD or MySQL. Its agent
+//!   keeps *records* in the CIB of which copy is the newest.
+//!
+//! [`crate::controller::authority`] decides which of these apply. The rules change only the scheduler's `input` or the
+//! plan, never the cluster's CIB.
 
 use std::collections::BTreeSet;
 
@@ -28,11 +33,13 @@ pub(super) fn withhold_promotions(cx: &Context, input: &mut Element) {
 
 /// The rule `fence-together`: a partition that ignores quorum and has never had it fences all absent nodes at once.
 ///
-/// The absent nodes may be running, and believe that this partition's members are down. If they were rebooted in turn,
-/// the first would rejoin the last and adopt that belief, and both sides would run the resources (against invariant R1:
-/// a resource is active at most once). If they reboot together, they fence the nodes that they have not seen.
+/// Suppose that A starts alone, while B and C are running and believe that A is down. If A rebooted them in turn, B
+/// would come back, rejoin C and adopt that belief. B would then run the resources beside A (against invariant R1: a
+/// resource is active at most once). If B and C reboot together, both forget A's state, and fence it as a node that
+/// they have not seen.
 pub(super) fn fence_together(cx: &Context, graph: &mut Graph) -> Verdict {
-    if cx.membership.last_quorate() > 0 || !cx.ignores_quorum() {
+    let has_had_quorum = cx.membership.last_quorate() > 0;
+    if has_had_quorum || !cx.ignores_quorum() {
         return Verdict::Complete;
     }
 

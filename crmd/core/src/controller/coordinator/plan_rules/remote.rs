@@ -2,6 +2,17 @@
 //!
 //! The cluster reaches such a node through a *connection* resource. The member that runs the connection is the node's
 //! *holder*. A guest node runs inside a resource, its *container*, which is usually a virtual machine.
+//!
+//! The status records the [`Phase`] of each node's connection. Three phases matter here:
+//!
+//! - `Unseen`: the node has never been connected, so it may run anything.
+//! - `Released`: the holder has given up the connection, and the node's resources keep running.
+//! - `Lost`: the connection has failed.
+//!
+//! Whatever its phase, a node is *cut off* if no current member is its holder, so that no order can reach it.
+//!
+//! The rules read the cluster's CIB (`cx.document()`), and change only `input`, the copy that the scheduler gets. They
+//! run in the order of [`crm_rules::plan::RULES`]. docs/design/remote.md describes the whole protocol.
 
 use crm_core::cib::Element;
 use crm_core::cib::remote::{self, imply_meta};
@@ -28,7 +39,8 @@ fn visible_states(cx: &Context) -> Vec<RemoteState<'_>> {
     if are_hidden(cx) { Vec::new() } else { remote_state::all(cx.document()).collect() }
 }
 
-/// Whether the member with this name cannot take orders, and its resources must not be recovered yet.
+/// Whether the member with this name cannot take orders, and its resources must not be recovered yet: it still has time
+/// to stop them (its lease), its daemon restarts, or it is offline and has left them running.
 fn is_left_alone(cx: &Context, member: &str) -> bool {
     cx.node_named(member).is_some_and(|node| leases::is_left_alone(cx.document(), node))
 }
@@ -42,40 +54,50 @@ pub(super) fn hide(cx: &Context, input: &mut Element) {
 
 /// The rule `unconnected-remote-nodes`: adjusts the states of the nodes that no order can reach.
 pub(super) fn show_unconnected(cx: &Context, input: &mut Element) {
-    let cib = cx.document();
     for state in visible_states(cx) {
         let name = state.name();
         if state.phase() == Phase::Unseen {
             // The scheduler would assume that a node with a state is clean, but this one may run anything.
             StatusMut::new(input).forget_node(name);
-            continue;
-        }
-
-        let is_cut_off = cx.holder_of(state).is_none();
-        if is_cut_off || state.holder().is_some_and(|holder| is_left_alone(cx, holder)) {
-            // The node's monitors cannot be cancelled.
-            StatusMut::new(input).forget_all_recurring(name);
-        }
-        if !is_cut_off {
-            continue;
-        }
-        planning::assume_active(input, name);
-
-        // A shutdown request would prevent a reconnection. If the node's daemon still runs, it repeats the request.
-        if status::is_shutting_down(cib, name)
-            && (state.phase() != Phase::Lost || is_disconnected_guest(cib, state))
-        {
-            StatusMut::new(input).set_transient(name, "shutdown", None);
+        } else if cx.holder_of(state).is_none() {
+            show_cut_off(cx.document(), state, input);
+        } else if state.holder().is_some_and(|holder| is_left_alone(cx, holder)) {
+            hide_monitors(input, name);
         }
     }
 }
 
-/// The rule `held-remote-resources`: shows the resources that were left running on remote nodes as running.
-pub(super) fn show_holds(cx: &Context, input: &mut Element) {
-    remotes::holds::show(cx, input, |member| is_left_alone(cx, member));
+/// Shows a node that is cut off as running what it may still run, and as ready to be connected again.
+fn show_cut_off(cib: &Element, state: RemoteState<'_>, input: &mut Element) {
+    let name = state.name();
+    hide_monitors(input, name);
+
+    // A pending stop or demotion will get no result, so its resource is shown in the role that it had before.
+    planning::assume_active(input, name);
+
+    if status::is_shutting_down(cib, name) && should_hide_shutdown_request(cib, state) {
+        StatusMut::new(input).set_transient(name, "shutdown", None);
+    }
 }
 
-/// Whether a guest runs nothing, and its connection has been stopped. Unlike a lost remote node, no member probes it.
+/// Hides the monitors of a node that no order can reach. The plan would otherwise wait for their cancellation.
+fn hide_monitors(input: &mut Element, node: &str) {
+    StatusMut::new(input).forget_all_recurring(node);
+}
+
+/// Whether the scheduler must not see that a cut-off node has asked to shut down.
+///
+/// The request would prevent a reconnection, so it is normally hidden. If the node's daemon still runs, it repeats the
+/// request once it is connected.
+///
+/// A `Lost` node keeps its request, because a connection to a dead host would only time out. The members test such a
+/// node with TLS handshakes instead, and connect when it answers. They do not test guests, so a lost guest would stay
+/// offline forever. Its request is therefore hidden as soon as it is fully disconnected.
+fn should_hide_shutdown_request(cib: &Element, state: RemoteState<'_>) -> bool {
+    state.phase() != Phase::Lost || is_disconnected_guest(cib, state)
+}
+
+/// Whether a node is a guest that runs nothing, and whose connection resource is not started on any member.
 fn is_disconnected_guest(cib: &Element, state: RemoteState<'_>) -> bool {
     let name = state.name();
     state.container().is_some()
@@ -83,8 +105,16 @@ fn is_disconnected_guest(cib: &Element, state: RemoteState<'_>) -> bool {
         && !remote_state::histories(cib, name).any(|(.., history)| history.is_started())
 }
 
+/// The rule `held-remote-resources`: shows the resources that were left running on remote nodes as running.
+pub(super) fn show_holds(cx: &Context, input: &mut Element) {
+    remotes::holds::show(cx, input, |member| is_left_alone(cx, member));
+}
+
 /// The rule `unseen-guests`: a guest that this partition has never reached may run anything, like one whose connection
 /// was given up. The scheduler decides whether its virtual machine is running, stopped or still to be probed.
+///
+/// This has to run after [`show_unconnected`], which removes the state of every unseen node from the input. A remote
+/// node stays without one, but a guest would then count as stopped, so it gets a new state with the phase `Released`.
 pub(super) fn add_unseen_guests(cx: &Context, input: &mut Element) {
     let cib = cx.document();
     let Some(configuration) = cib.child("configuration") else { return };
@@ -110,6 +140,7 @@ pub(super) fn migrate_connections(cx: &Context, input: &mut Element) {
     }
 }
 
+/// Sets the default on the resource `container`, if it may migrate and does not set `remote-allow-migrate` itself.
 fn migrate_connection(input: &mut Element, container: &str) {
     const CONNECTION_MIGRATES: &str = "remote-allow-migrate";
 
@@ -182,6 +213,7 @@ pub(super) fn add_announcements(cx: &Context, graph: &mut Graph) {
     }
 }
 
+/// Whether an action is the pseudo action for a change of maintenance, or for the fencing of a guest.
 fn needs_announcement(cx: &Context, action: &Action) -> bool {
     if action.kind != ActionKind::Pseudo {
         return false;

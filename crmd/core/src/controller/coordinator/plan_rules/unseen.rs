@@ -2,6 +2,9 @@
 //!
 //! Such a node may run anything, so the scheduler fences it unless it is about to be connected. This rule spares a
 //! healthy node that fencing.
+//!
+//! The cluster reaches a remote node through its *connection*, a resource with the node's name. A node is *unseen*
+//! ([`Phase::Unseen`]) until that has started once. The rule changes only `input`, the scheduler's copy of the CIB.
 
 use crm_core::cib::Element;
 use crm_core::cib::remote::{self, imply_meta};
@@ -18,15 +21,19 @@ use crate::controller::context::Context;
 const ENABLING_META: [(&str, &str); 3] =
     [("target-role", "Started"), ("is-managed", "true"), ("maintenance", "false")];
 
-/// While no resource can start anywhere, shows the unseen nodes as stopped, which postpones the question of what they
-/// run. Otherwise starts a disabled or unmanaged connection once, so that the node is probed. It is fenced only if that
-/// fails.
+/// Keeps the scheduler from fencing unseen nodes whose connection it would not start:
+///
+/// - While no resource can start anywhere, it does not matter what they run. They are shown as stopped, which postpones
+///   the question.
+/// - Otherwise a disabled or unmanaged connection is started once, so that its node is probed. The node is fenced only
+///   if that fails.
 pub(super) fn spare_remote_nodes(cx: &Context, input: &mut Element) {
     let Some(configuration) = cx.document().child("configuration") else { return };
     let mut unseen = remote::nodes(configuration);
     unseen.retain(|node| {
         node.kind == remote::Kind::Remote && remote_state::phase(input, &node.name) == Phase::Unseen
     });
+    // No node is at risk if remote nodes are hidden (a member is too old for them), or without `startup-fencing`.
     if unseen.is_empty() || are_hidden(cx) || !cx.fences_unknown_nodes() {
         return;
     }
@@ -58,6 +65,7 @@ fn connect_for_probes(input: &mut Element, node: &str) {
     let Some(resources) = input.at_mut(&["configuration", "resources"]) else { return };
     let Some(connection) = resources.find_id_mut(node) else { return };
 
+    // The configured values are removed first, so that the implied ones take effect.
     for (name, value) in ENABLING_META {
         for set in connection.children_mut().filter(|set| set.name() == "meta_attributes") {
             set.retain(|pair| pair.attr("name") != Some(name));

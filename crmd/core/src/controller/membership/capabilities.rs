@@ -3,6 +3,9 @@
 //! Every member must write the same status for the same messages, so a change in how messages are applied takes
 //! effect only once no member runs an older release. To add such a change, raise [`LEVEL`], add a [`Capability`] for
 //! the new level, and ask `Context::all_support` where the behavior differs.
+//!
+//! Each member announces its *feature level* in the `Hello` that it sends when the members [synchronize](super::sync).
+//! [`Capabilities`] keeps these announcements until the next synchronization.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,6 +68,7 @@ struct Peer {
     level: u32,
     has_eras: bool,
     merges_commits: bool,
+    /// What gives the member quorum in one half of the cluster; empty from older releases.
     tie_breaker: String,
     /// The node has been in every view since its `Hello`.
     is_present: bool,
@@ -75,6 +79,7 @@ impl Peer {
         Peer {
             version: hello.daemon_version.clone(),
             level: hello.feature_level,
+            // `copy` is the mark of the replica, which names its era.
             has_eras: hello.copy.is_some(),
             merges_commits: hello.merges,
             tie_breaker: hello.tie_breaker.clone(),
@@ -85,7 +90,12 @@ impl Peer {
 
 /// What the members announced when they last synchronized, and what follows for the view.
 ///
-/// Each capability is updated at one fixed step of a view change, which is the same step in all releases.
+/// Each capability is updated at one fixed step of a view change. That step is the same in all releases, so that all
+/// members change their behavior at the same point:
+///
+/// 1. [`Self::mark_departed`] and [`Self::record_hellos`] update those that follow from the feature level.
+/// 2. [`Self::finish_exchange`] updates `UniformStatus`.
+/// 3. [`Self::enter_sync`] updates `Eras` and `MergedCommits`.
 #[derive(Clone, Debug, Default)]
 pub struct Capabilities {
     peers: BTreeMap<NodeId, Peer>,
@@ -96,6 +106,7 @@ pub struct Capabilities {
 
 impl Capabilities {
     pub fn all_support(&self, capability: Capability) -> bool {
+        // Before the first synchronization there is no level, and `None` is less than any `Some`.
         match capability {
             Capability::Eras => self.eras,
             Capability::MergedCommits => self.merged_commits,
@@ -146,7 +157,7 @@ impl Capabilities {
     }
 
     /// Marks the nodes that are not among the `members` of a new view as absent.
-    pub(super) fn retain(&mut self, members: &BTreeSet<NodeId>) {
+    pub(super) fn mark_departed(&mut self, members: &BTreeSet<NodeId>) {
         for (node, peer) in &mut self.peers {
             peer.is_present &= members.contains(node);
         }
@@ -159,6 +170,7 @@ impl Capabilities {
 
     /// Updates [`Capability::UniformStatus`], once the state transfer is complete.
     pub(super) fn finish_exchange(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
+        // A member that reports both of these runs a release after 0.1.
         self.uniform_status =
             hellos.values().all(|hello| !hello.links.is_empty() && hello.num_updates.is_some());
     }

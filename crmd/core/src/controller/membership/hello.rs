@@ -1,4 +1,8 @@
 //! The `Hello`, with which a member reports its state at the start of a synchronization.
+//!
+//! From the `Hello`s of all members, each [decides](super::resolution) whose replica wins and which member coordinates.
+//! Their central field is the *position*: the ring in which the sender was last in sync, and the number of messages
+//! that it has applied since. The protobuf definition of [`Hello`] documents every field.
 
 use crm_core::model::status::transient::AttributeSets;
 use crm_core::model::status::{self, NodeState};
@@ -19,13 +23,16 @@ const MAX_HELLO_ATTRIBUTES: usize = 16 << 20;
 /// What components outside the context contribute to a `Hello`.
 #[derive(Debug, Default)]
 pub struct Introduction {
-    /// The others know this node's state better than its daemon does, so it reports no position.
+    /// The daemon is new and has recorded nothing yet, so the others know this node's state better. It then reports no
+    /// position, and its empty state does not replace theirs.
     pub is_fresh: bool,
     /// Parts of the status that are merged into whichever replica wins, as XML.
     pub memory: String,
     /// The daemon is stopping or restarting.
     pub is_exiting: bool,
+    /// The daemon exits for a restart, during which its resources keep running.
     pub is_restarting: bool,
+    /// What this partition is doing for clients. The side that has been serving wins when partitions meet again.
     pub activity: Activity,
     /// The nodes against which this member is running a fence agent.
     pub fence_targets: Vec<NodeId>,
@@ -45,7 +52,7 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
 
     let away = restarting_node_states(cx);
     let position = if introduction.is_fresh { None } else { membership.position() };
-    let node_list = cx.roster.newest().id;
+    let node_list_id = cx.roster.newest().id;
 
     Hello {
         ring: cx.wire_ring(),
@@ -62,20 +69,25 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
         daemon_version: settings.version.clone(),
         leaving: introduction.is_exiting,
         restarts: Some(introduction.is_restarting),
+        // This release supports `Capability::MergedCommits`.
         merges: true,
         feature_set: DAEMON_FEATURE_SET.into(),
+        // The mark ranks this replica against the others: it has its latest term and newest acknowledged commit.
         copy: Some(mark_to_wire(&replica.mark())),
         num_updates: Some(replica.version().num_updates),
         away,
         memory: introduction.memory,
         without: membership.silent_members().iter().map(|node| node.0).collect(),
-        list_ring: node_list.ring,
-        list_step: node_list.step,
+        list_ring: node_list_id.ring,
+        list_step: node_list_id.step,
         feature_level: capabilities::LEVEL,
+        // This node's configuration is known to be the newest.
         current: Some(cx.authority.is_current()),
+        // Absent nodes that cannot have newer commits. These are not the excluded members of the view.
         excluded: cx.cib.ruled_out().iter().map(|node| node.0).collect(),
         effective_list: cx.roster.changed_list().map(Into::into),
         tie_breaker: cx.tie_breaker().into(),
+        // This node has not been in a partition that may act since it booted or stopped cleanly.
         is_newcomer: cx.authority.is_newcomer(),
         uptime_ms: uptime_ms(cx),
         activity: Some(activity_to_wire(introduction.activity)),
@@ -83,8 +95,9 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
     }
 }
 
-/// The `node_state` of each node that has announced a restart, as XML. They are sent only until this daemon has been
-/// in sync with quorum.
+/// The `node_state` of each node that has announced a restart, as XML. If all other daemons have restarted
+/// meanwhile, only their disks know that such a node still runs resources. Once this daemon has been in sync with
+/// quorum, its replica carries that knowledge, and none are sent.
 fn restarting_node_states(cx: &Context) -> Vec<String> {
     if cx.membership.last_quorate != 0 {
         return Vec::new();

@@ -1,4 +1,8 @@
 //! The events and alerts for a change of the membership.
+//!
+//! A *view* is the set of members of one ring. Events go to the event history, in which each can name its causes.
+//! `note_view_event` marks an event as part of the view change, so that the coordinator's next plan names it as a
+//! cause.
 
 use std::time::Duration;
 
@@ -14,7 +18,7 @@ use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
 
 /// The bytes that the resource names may take in one event.
-const MAX_NAMES: usize = 24 << 10;
+const MAX_NAME_BYTES: usize = 24 << 10;
 /// The bytes that each name counts beyond its own length.
 const NAME_OVERHEAD: usize = 3;
 
@@ -26,7 +30,7 @@ pub fn loss(cx: &Context, code: Code, node: &Host, text: String) -> Event {
     for resource in history::resources(cx.document(), node) {
         let Some(activity) = resource.activity() else { continue };
         bytes += resource.id().len() + NAME_OVERHEAD;
-        if bytes > MAX_NAMES {
+        if bytes > MAX_NAME_BYTES {
             break;
         }
 
@@ -61,6 +65,7 @@ pub fn log_view(cx: &Context, view: &View, external_timeout: Option<Duration>, o
     let was_quorate = cx.view().map(|previous| previous.quorate);
     if was_quorate != Some(view.quorate) {
         let id = out.record(quorum_event(cx, view));
+        // If nodes have joined or departed, their events already stand for this view change.
         let is_only_change = view.departed.is_empty() && view.joined.is_empty();
         if is_only_change {
             out.recorder.note_view_event(id);

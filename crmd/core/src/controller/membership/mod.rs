@@ -6,7 +6,17 @@
 //! - A *view* is the set of members of one ring.
 //! - A member is *in sync* if it has the same replica of the CIB as the others, and applies messages on delivery.
 //! - A *position* is a ring and the number of messages applied in it. Equal positions mean equal replicas.
-//! - An *excluded* member is in the view, but the others continue without it and ignore its messages.
+//! - An *excluded* member is in the view, but the others continue without it and ignore its messages. It is
+//!   *silent* (it has not synchronized in time), or the state cannot be transferred to it, or its history has *forked*
+//!   (it has commits that the others lack, and that an older release cannot merge).
+//! - An *active* member is one that is not excluded.
+//!
+//! [`view_change`](super::view_change) drives this component. For each view it calls:
+//!
+//! 1. [`Membership::next_step`], [`Membership::close_view`] and [`Membership::install`].
+//! 2. If no node has joined, [`Membership::agree_without_exchange`]. Otherwise the steps in `sync.rs`, in which the
+//!    members report their positions in a `Hello` and *exchange* their state. Both paths yield an [`Agreement`].
+//! 3. [`Membership::enter_sync`], with the coordinator of that agreement.
 
 mod capabilities;
 mod hello;
@@ -175,7 +185,7 @@ impl Membership {
         self.transfer.has_failed_transfer(node)
     }
 
-    /// Whether some member can receive the state only as a single message.
+    /// Whether some member runs release 0.1, which can receive the state only as a single message.
     pub fn needs_single_message(&self) -> bool {
         self.transfer.needs_single_message(&self.capabilities)
     }
@@ -219,7 +229,8 @@ impl Membership {
         self.coordinator
     }
 
-    /// The member with the lowest ID that can coordinate: its disk works, and it is not about to leave.
+    /// The member with the lowest ID that can coordinate: its disk works, and it is neither shutting down nor
+    /// restarting ([`Standing::Away`]).
     pub fn best_candidate(&self, cib: &Cib) -> Option<NodeId> {
         let document = cib.replica().cib();
         self.active_members().find(|&node| {
@@ -244,6 +255,7 @@ impl Membership {
     }
 
     /// Records the nodes that `view` may have dropped `early`, each with the time at which its failure timeout expires.
+    /// The ring does not await that timeout if there is [proof](super::suspicions) that a node is off.
     pub fn note_early_exclusions(&mut self, view: &View, early: Vec<(NodeId, Duration)>) {
         self.timeouts.retain(|node, _| !view.members.contains(node));
         self.timeouts.extend(early);
@@ -252,17 +264,18 @@ impl Membership {
     /// What a view that is about to be installed requires.
     pub fn next_step(&self, view: &View, local: NodeId) -> Next {
         let nobody_joined = view.joined.iter().all(|node| *node == local);
+        // If only excluded members remain, there is no cluster left to be excluded from, so they synchronize.
+        let has_active_member = || !view.members.is_subset(&self.excluded);
         match self.phase {
             Phase::InSync if nobody_joined => Next::StayInSync,
-            Phase::Excluded if nobody_joined && !view.members.is_subset(&self.excluded) => {
-                Next::StayExcluded
-            }
+            Phase::Excluded if nobody_joined && has_active_member() => Next::StayExcluded,
             _ => Next::Synchronize,
         }
     }
 
-    /// Ends the previous view. If that interrupts a synchronization, returns the messages that were held: they count
-    /// for the members that share this one's position, and have to be applied first.
+    /// Ends the previous view. If that interrupts a synchronization, returns the messages that were held. The
+    /// caller applies them to the replica that this member has, so that its next position includes them. A daemon that
+    /// has never been in sync has no position, and drops them.
     pub fn close_view(&mut self, next: &View) -> Vec<Held> {
         for (node, departure) in &next.departed {
             match departure {
@@ -280,7 +293,7 @@ impl Membership {
     /// Cancels all transfers, and forgets the releases of the nodes that are not in the next view.
     pub fn drop_departed(&mut self, next: &View) {
         self.transfer.cancel_all();
-        self.capabilities.retain(&next.members);
+        self.capabilities.mark_departed(&next.members);
     }
 
     pub fn install(&mut self, view: View) {
@@ -299,6 +312,7 @@ impl Membership {
             is_cold_start: false,
             is_adopted: false,
             left: std::mem::take(&mut self.left),
+            // A new daemon would have had to join, so no daemon has been replaced.
             same_daemon: env.roster.settings().nodes.keys().copied().collect(),
             active_forks: BTreeSet::new(),
         }
@@ -324,7 +338,8 @@ impl Membership {
         }
         self.coordinator = coordinator;
 
-        // No position in a ring is used twice, so equal positions mean equal replicas.
+        // No position in a ring is used twice, so equal positions mean equal replicas. A ring synchronizes a second
+        // time when a silent member is readmitted, and its count then continues.
         let applied = match self.position {
             Some((ring, applied)) if ring == view.ring => applied + 1,
             _ => 0,
@@ -358,7 +373,7 @@ impl Membership {
         }
     }
 
-    /// Records, among the held messages, that the ring has skipped some.
+    /// Records, at its place among the held messages, that this member has missed messages of the ring.
     pub fn hold_gap(&mut self) {
         self.held.push(Held::Gap);
     }

@@ -2,6 +2,20 @@
 //!
 //! The main result is each node's [`Standing`]: whether it is a member, has left, is lost, and so on. Every member
 //! computes that by itself, and all must get the same, so the rules depend on what the oldest member supports.
+//!
+//! [`merge_node_states`] runs only after the members have exchanged their state. [`write_node_states`] runs for every
+//! view. A member that becomes unreachable goes one of these ways:
+//!
+//! - With fencing, it is `Lost` until it has been fenced.
+//! - Without fencing, it is `Leased` while it has time to stop its resources: its [*lease*](crate::controller::leases).
+//!   When that expires, it becomes `Lost` and its operation history is erased. A `Lost` node without a history has
+//!   therefore outlived its lease.
+//! - A partition without quorum cannot let a lease expire. There the node is `Lost` at once, and keeps its history. It
+//!   becomes `Leased` when quorum returns.
+//!
+//! An *excluded* member is in the view, but takes no orders. It is *silent* if it has not synchronized in time, and a
+//! *fork* if it has commits that cannot be merged. A *receiver* is a member that has adopted the replica of another. A
+//! daemon is *fresh* if it has just started, and so has reported no position in the message order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,6 +99,7 @@ pub fn write_node_states(
 
 /// The nodes whose standing is written, with their names.
 fn nodes_to_write(cx: &Context) -> BTreeMap<NodeId, String> {
+    // Release 0.1 uses the node list as it is.
     let mut nodes = cx.nodes().clone();
     if !cx.all_support(Capability::Release02) {
         return nodes;
@@ -115,6 +130,7 @@ impl NodeBeforeView {
         NodeBeforeView {
             id,
             name,
+            // Before release 0.3, a node that no member had seen could count as having left.
             standing: agreed_standing(cx, id, Capability::Release03),
             is_lease_expired: has_outlived_lease(cx, id),
         }
@@ -134,17 +150,21 @@ struct StandingRules<'a> {
     unreachable: Standing,
     /// This view regains quorum, which starts the leases of the nodes that were lost without it.
     starts_leases: bool,
-    /// A node that becomes unreachable gets an empty operation history if it has none.
+    /// A node that becomes unreachable gets an empty operation history if it has none. Releases before 0.4 omit that.
     assumes_history: bool,
 }
 
 impl<'a> StandingRules<'a> {
     fn new(cx: &Context, view: &'a View, agreement: &'a Agreement) -> StandingRules<'a> {
         let is_status_uniform = cx.all_support(Capability::UniformStatus);
+        // Corosync does not end a quorum promptly enough for leases, so that engine requires fencing.
         let is_leased = view.quorate && !cx.is_fencing_enabled() && !cx.lacks_required_fencing();
-        let has_leases = is_status_uniform && cx.relies_on_leases() && !cx.needs_confirmation();
+        // In a pair whose nodes can each keep quorum, no lease expires: an operator has to confirm the loss.
+        let do_leases_expire =
+            is_status_uniform && cx.relies_on_leases() && !cx.needs_confirmation();
+        // The status still has the quorum of the previous view.
         let starts_leases =
-            has_leases && view.quorate && status::has_quorum(cx.document()) == Some(false);
+            do_leases_expire && view.quorate && status::has_quorum(cx.document()) == Some(false);
 
         StandingRules {
             view,
@@ -154,7 +174,7 @@ impl<'a> StandingRules<'a> {
             is_status_uniform,
             unreachable: if is_leased { Standing::Leased } else { Standing::Lost },
             starts_leases,
-            assumes_history: has_leases && cx.all_support(Capability::Release04),
+            assumes_history: do_leases_expire && cx.all_support(Capability::Release04),
         }
     }
 
@@ -187,11 +207,11 @@ impl<'a> StandingRules<'a> {
 
     /// Whether a node that takes no orders may run resources, although the status does not show it as a member.
     fn may_run_unknown_resources(&self, node: &NodeBeforeView) -> bool {
-        // All daemons that knew what this node runs have restarted.
+        // It hangs and has no standing, because all daemons that knew what it runs have restarted.
         let is_unknown_and_silent =
             node.standing.is_none() && self.is_status_uniform && self.silent.contains(&node.id);
 
-        // The node has acted on its own since it was last seen.
+        // It counts as running nothing, but has had quorum in a partition of its own since it was last seen.
         let is_active_fork =
             matches!(node.standing, None | Some(Standing::Left | Standing::Pending))
                 && self.agreement.active_forks.contains(&node.id);
@@ -208,12 +228,14 @@ impl<'a> StandingRules<'a> {
             Some(Standing::Member | Standing::Lost | Standing::Leased) => Some(self.unreachable),
             // Its supervisor keeps its resources running for the announced time.
             Some(Standing::Away) if self.is_status_uniform => None,
+            // It is in the ring, but not synchronized.
             _ => Some(Standing::Pending),
         }
     }
 
     /// The new standing of an active member or an absent node; none if its state stays as it is.
     fn standing_if_not_excluded(&self, node: &NodeBeforeView) -> Option<Standing> {
+        // The daemon that has announced the restart has not been replaced yet, so the node stays `Away`.
         let is_still_restarting =
             node.standing == Some(Standing::Away) && self.agreement.same_daemon.contains(&node.id);
         if is_still_restarting {
@@ -223,11 +245,13 @@ impl<'a> StandingRules<'a> {
             return Some(Standing::Member);
         }
 
+        // The node is absent. One that was never seen keeps having no standing.
         let has_left_cleanly = self.agreement.left.contains(&node.id);
         match node.standing? {
             Standing::Member | Standing::Pending if has_left_cleanly => Some(Standing::Left),
             Standing::Member => Some(self.unreachable),
             Standing::Pending => Some(Standing::Lost),
+            // Without quorum, no lease may expire. The next case starts it again when quorum returns.
             Standing::Leased if !self.view.quorate => Some(Standing::Lost),
             // It was lost while there was no quorum.
             Standing::Lost if self.starts_leases && !node.is_lease_expired => {

@@ -1,4 +1,12 @@
 //! Whether resources may be running on a node, according to the status section.
+//!
+//! The answer follows from three things in the status:
+//!
+//! - The node's [`Standing`]: whether it is a member, has left, is lost, and so on.
+//! - Its [lease](crate::controller::leases): without fencing, the time within which a node that has lost quorum stops
+//!   its resources.
+//! - Its [holds](status::holds): the resources that it may run even after it has left or its lease has expired, because
+//!   they are unmanaged or a stop has failed.
 
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
@@ -12,7 +20,7 @@ use crate::controller::context::Context;
 pub enum Occupancy {
     /// It is a member, or nothing has stopped its resources since it was one.
     MayRun,
-    /// It has left cleanly, has been fenced, or its lease has expired.
+    /// It has left cleanly, has been fenced, or its lease has expired, and it has no holds.
     Idle,
     /// No member has seen it. Whether that requires fencing depends on `startup-fencing`.
     Unknown,
@@ -21,21 +29,26 @@ pub enum Occupancy {
 /// The occupancy of a node. All members get the same answer.
 pub fn occupancy(cx: &Context, node: NodeId) -> Occupancy {
     let cib = cx.document();
+    // Before release 0.4, a node that no member had seen could count as having left, and so as idle.
     match agreed_standing(cx, node, Capability::Release04) {
         Some(Standing::Member | Standing::Pending | Standing::Leased | Standing::Away) => {
             Occupancy::MayRun
         }
         Some(Standing::Left | Standing::Fenced) => {
+            // All recorded holds count here: no lease is left to wait for, and no fencing is still to come.
             let has_holds = status::holds::on_member(cib, node).next().is_some();
             if has_holds { Occupancy::MayRun } else { Occupancy::Idle }
         }
         Some(Standing::Lost) => {
+            // A node that has not left cleanly keeps its holds in force only in a cluster that relies on leases. With
+            // fencing, it may run anything until it is fenced.
             let may_run = !holds_in_force(cib, node).is_empty()
                 || cx.is_fencing_enabled()
                 || !has_outlived_lease(cx, node);
             if may_run { Occupancy::MayRun } else { Occupancy::Idle }
         }
         None => {
+            // Holds are kept on disk, so they can be known of a node that no running daemon has seen.
             let has_holds = !holds_in_force(cib, node).is_empty();
             if has_holds { Occupancy::MayRun } else { Occupancy::Unknown }
         }
@@ -44,16 +57,19 @@ pub fn occupancy(cx: &Context, node: NodeId) -> Occupancy {
 
 /// Whether the lease of a lost node has expired.
 ///
-/// The status records an expiry by erasing the node's operation history. A node that is lost before it has a history
-/// therefore gets an empty one.
+/// The status records an expiry by erasing the node's operation history, so a missing history means an expired
+/// lease. A node that is lost before its first probe has no history either. To tell the two apart,
+/// [`write_node_states`](super::write_node_states) gives that node an empty history when it is lost.
 pub fn has_outlived_lease(cx: &Context, node: NodeId) -> bool {
-    !status::is_known_to_run(cx.document(), node)
+    let has_history = status::is_known_to_run(cx.document(), node);
+    !has_history
 }
 
 /// The standing of a node, for a decision that all members have to make alike.
 ///
-/// An unseen node can have a `node_state` without a standing. Releases before `since` treat it as having left, so all
-/// members do that while one of them runs such a release.
+/// A node that no member has seen can have a `node_state` without a standing, and the result is then none. Older
+/// releases read that state as [`Standing::Left`], so all members do that while any member runs an older release.
+/// `since` is the first release that tells the two apart in the caller's decision.
 pub fn agreed_standing(cx: &Context, node: NodeId, since: Capability) -> Option<Standing> {
     let standing = status::node_state(cx.document(), node)?.standing();
     if standing.is_none() && !cx.all_support(since) {

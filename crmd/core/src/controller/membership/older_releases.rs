@@ -2,6 +2,16 @@
 //!
 //! Those releases merge only provisional commits, and exclude a member with an acknowledged commit that the winner
 //! lacks. An *era* corresponds to a term in Raft, and a [`Claim`] is what a member reports about its replica.
+//!
+//! [`winner`] takes the *newest* replica: that with the latest era, and then the longest log. Since release 0.3, a
+//! *rival* wins instead in two cases in which the newest replica lacks acknowledged commits. If some member knows no
+//! eras, [`winner_without_eras`] and [`is_forked`] apply.
+//!
+//! - A commit is *acknowledged* once enough disks have it. A *provisional* one was applied although that was
+//!   impossible.
+//! - The *mark* of a claim has the replica's latest era and newest acknowledged commit. See [`crate::replication`].
+//! - A *link* is the version of one commit, with a digest of the history up to it (its *chain*). A `Hello` has the
+//!   sender's most recent links, newest first.
 
 use std::collections::BTreeMap;
 
@@ -51,9 +61,13 @@ fn winner_without_eras(hellos: &BTreeMap<NodeId, Hello>) -> Option<NodeId> {
 
 /// A member that wins instead of `newest` because it has continued alone.
 ///
-/// It must have acknowledged commits that `newest` lacks, and also every commit that another member has acknowledged.
-/// That happens if the nodes that were confirmed as off have started without reaching it, and have opened an era but
-/// changed nothing.
+/// For example, an operator confirms B and C as off, and A commits alone. B and C then start without reaching A, and
+/// open a later era, but change nothing. Their replica is the newest, yet only A's has all commits. A wins if:
+///
+/// - `newest` has not continued alone as well;
+/// - A was the only member of its era, and the other nodes had to wait for it (`is_last`);
+/// - A has acknowledged commits that `newest` lacks; and
+/// - A has every commit that another member has acknowledged.
 fn lone_rival(claims: &BTreeMap<NodeId, Claim>, newest: NodeId) -> Option<NodeId> {
     let newest_claim = &claims[&newest];
     if newest_claim.mark.alone {
@@ -74,6 +88,7 @@ fn has_all_acknowledged(claim: &Claim, claims: &BTreeMap<NodeId, Claim>) -> bool
     claims
         .values()
         .map(|other| other.mark.acknowledged)
+        // The default stands for a member that has acknowledged nothing.
         .all(|head| head == Head::default() || claim.log.contains(&head))
 }
 
@@ -109,7 +124,8 @@ pub(super) fn is_forked(winner: &Hello, other: &Hello) -> bool {
     let last_common =
         other_links.iter().position(|(version, chain)| winner_links.get(version) == Some(chain));
     let Some(tail_length) = last_common else {
-        // A history that is older than all of the winner's links cannot be checked, and is trusted.
+        // No common commit is a fork, unless `other` is older than all of the winner's links. That cannot be checked,
+        // and is trusted.
         return winner_links.first_key_value().is_none_or(|(oldest, _)| other_version >= *oldest);
     };
     if tail_length == 0 {

@@ -3,8 +3,23 @@
 //! Each member reports the position of its replica in a [`Hello`]. From the same set of them, every member computes the
 //! same [`Resolution`]. The *holders* already have the winning replica, and the *receivers* adopt it.
 //!
-//! If all positions are equal, nothing more is needed. Otherwise the first holder sends its replica, and the receivers
-//! send what only they know: their own operation history and transient attributes.
+//! If all positions are equal, nothing more is needed. Otherwise the *first holder*, the one with the lowest
+//! node ID, sends its replica. The receivers send what only they know: their own operation history and transient
+//! attributes.
+//!
+//! - A *position* is a ring and the number of messages applied in it. Equal positions mean equal replicas.
+//! - An *era* is a period in which one view may commit, like a term in Raft. See [`crate::replication`].
+//! - A [`Claim`] is what a member reports about its replica: its log of commits, and a [`Mark`] with its latest era.
+//! - A *provisional* commit is one that a partition has applied although it could not acknowledge it.
+//! - A *branch* is a losing replica with commits that must not be lost, and so are merged into the winning one.
+//!
+//! All members must decide alike, so they use the rules of the oldest release among them:
+//!
+//! | oldest member | the winner is chosen by | a loser with commits that the winner lacks |
+//! | --- | --- | --- |
+//! | 0.5 or later | [`replication::winner`] | is merged, if those commits have to be kept |
+//! | up to 0.4, with eras | [`older_releases::winner`] | is excluded, or merged if they are provisional |
+//! | without eras | [`older_releases::winner`] | is excluded, unless they can be dropped |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,9 +66,11 @@ pub fn claims(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Claim> {
 
     let mut claims = BTreeMap::new();
     for (&node, hello) in hellos {
+        // A release without eras sends no mark.
         let Some(wire_mark) = &hello.copy else { continue };
         let mut mark = mark_from_wire(wire_mark);
         if !all_know_provisional_commits {
+            // Provisional commits came with release 0.4. An older member cannot see them, so no member considers them.
             mark = Mark { branch: None, provisional: None, ..mark };
         }
 
@@ -105,6 +122,7 @@ pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
         }
     }
 
+    // If the winner knew no coordinator, this is 0, which is the ID of no member.
     let incumbent = NodeId(winner_hello.coordinator);
     resolution.coordinator = comparison.choose_coordinator(&resolution, incumbent);
     resolution.is_cold_start = hellos.values().all(|hello| hello.last_quorate == 0);

@@ -6,6 +6,13 @@
 //! All members must decide the same, so the decision follows from the message order: one member broadcasts the nodes
 //! that it is missing ([`Silent`]), and those that have sent nothing up to that message are excluded. Their resources
 //! are treated like those of a lost node. When an excluded member sends a `Hello`, all members synchronize again.
+//!
+//! For example, the daemon of C hangs while A, B and C synchronize:
+//!
+//! 1. A and B wait in one of the two [phases](super::sync): for C's `Hello`, or for its part of the state exchange.
+//! 2. A's timeout expires first, and A broadcasts `Silent` with C ([`Membership::check_timeout`]).
+//! 3. On its delivery, A and B exclude C and complete the phase ([`Membership::on_silent`]).
+//! 4. C's daemon resumes, and its `Hello` is delivered. A and B send new ones ([`Membership::readmit`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -43,6 +50,7 @@ impl Membership {
     /// Starts the timeout of the current phase from the beginning.
     pub(super) fn restart_timeout(&mut self, env: Env<'_>) {
         let properties = Properties::in_force(env.cib.replica().cib());
+        // These are the properties `join-finalization-timeout` and `join-integration-timeout`.
         let mut timeout = match self.phase {
             Phase::Exchange(_) => properties.finalization_timeout(),
             _ => properties.integration_timeout(),
@@ -66,6 +74,7 @@ impl Membership {
 
     /// The members that have sent no `Hello`, except those that some member has already excluded for their silence.
     fn missing_hellos(&self, hellos: &BTreeMap<NodeId, Hello>) -> BTreeSet<NodeId> {
+        // `without` lists the members that the sender has excluded for their silence.
         let reported_silent: BTreeSet<u32> =
             hellos.values().flat_map(|hello| &hello.without).copied().collect();
 
@@ -91,6 +100,7 @@ impl Membership {
         // Retry later, in case the others cannot continue yet, or the message is lost.
         self.silence.deadline = Some(env.now + RETRY);
 
+        // A member whose own message has not been delivered yet is late itself, and excludes no other.
         if !missing.contains(&env.roster.local()) && self.can_continue_without(env, &missing) {
             out.send(Body::Silent(Silent {
                 ring: Some(ring_to_wire(self.ring())),
@@ -109,9 +119,12 @@ impl Membership {
         };
 
         let votes = env.roster.votes(hellos.keys().filter(|node| !missing.contains(node)));
+        // The view's quorum includes the votes of the silent members, so the rest need a majority of their own. With
+        // `two_node`, one node is enough.
         let has_enough_votes =
             env.roster.is_two_node(self.view()) || votes > env.cib.total_votes() / 2;
         let is_quorate = self.view().is_some_and(|view| view.quorate);
+        // Every release that sends `copy` (the mark of its replica) also handles `Silent`.
         let all_understand_silent = hellos.values().all(|hello| hello.copy.is_some());
         is_quorate && has_enough_votes && all_understand_silent
     }

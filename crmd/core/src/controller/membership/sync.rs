@@ -5,6 +5,21 @@
 //! 2. Each receiver broadcasts a [`Rejoin`] with what only it knows. If its commits have to be merged, that includes
 //!    its configuration, which is called a *branch*.
 //! 3. The first holder broadcasts the winning replica as a [`State`]: at once, or after it has merged all branches.
+//!
+//! The members compute and apply all this at the same points in the ring's message order. When a phase is complete,
+//! this file raises an event, and [`view_change`](crate::controller::view_change) makes the next call:
+//!
+//! - [`Event::HellosComplete`] leads to [`Membership::compare`] and [`Membership::begin_exchange`].
+//! - [`Event::BranchesComplete`] leads to the merge, and then to [`Membership::send_state`].
+//! - [`Event::ExchangeComplete`] leads to [`Membership::finish_exchange`].
+//!
+//! Terms from other files:
+//!
+//! - The *first holder* is the holder with the lowest node ID.
+//! - A *position* is a ring and the number of messages applied in it. Equal positions mean equal replicas.
+//! - A large message is [sent in parts](super::transfer). Its *trailer* follows them, and states only their length.
+//! - The members continue without an *excluded* member. That is one that is [*silent*](super::silence) (it has sent
+//!   nothing in time), cannot receive the state, or has a *forked* history, which an older release cannot merge.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +45,7 @@ const MAX_HELD: usize = 100_000;
 pub struct Exchange {
     pub hellos: BTreeMap<NodeId, Hello>,
     pub resolution: Resolution,
-    /// The replica of the first holder.
+    /// The replica of the first holder, once it has arrived. A member that does not adopt it may have only its trailer.
     pub state: Option<State>,
     /// The length of `state` if it was sent in parts, and otherwise 0.
     parts_bytes: u64,
@@ -84,6 +99,7 @@ impl Exchange {
     /// Members that have not sent what the others need.
     pub(super) fn missing(&self) -> BTreeSet<NodeId> {
         let receivers = &self.resolution.receivers;
+        // All replicas are equal, so nothing is sent.
         if receivers.is_empty() {
             return BTreeSet::new();
         }
@@ -132,7 +148,8 @@ impl Membership {
         self.enter_phase(env, Phase::Hellos(BTreeMap::new()));
     }
 
-    /// Takes a message from the ring. Returns it if it is for another component and can be applied now.
+    /// Takes a message from the ring. Returns it if it is for another component and can be applied now. A
+    /// synchronization message is handled here, or dropped if it was sent for an earlier ring.
     pub fn receive(
         &mut self,
         env: Env<'_>,
@@ -195,6 +212,7 @@ impl Membership {
             return;
         }
 
+        // If nothing can be assembled, the message is kept as it is: a whole state, or a trailer without a CIB.
         exchange.parts_bytes = state.parts_bytes;
         exchange.state = Some(self.transfer.assemble(from, state.parts_bytes).unwrap_or(state));
         self.check_exchange(local, out);
@@ -318,6 +336,7 @@ impl Membership {
         if !is_complete {
             return;
         }
+        // This leaves `Phase::Starting` behind, until the exclusion or the event below sets the next phase.
         let Phase::Exchange(mut exchange) = std::mem::take(&mut self.phase) else { return };
 
         let resolution = &mut exchange.resolution;
@@ -328,6 +347,7 @@ impl Membership {
             return;
         }
 
+        // Drop what the receivers that have just been excluded had sent.
         exchange.node_states.retain(|node, _| resolution.receivers.contains(node));
         out.raise(Event::ExchangeComplete(exchange));
     }
@@ -359,8 +379,10 @@ impl Membership {
         }
     }
 
-    /// The members that are excluded for a forked history, and whose daemon has had quorum.
+    /// The members that are excluded for a forked history, and whose daemon has had quorum. They may run resources of
+    /// which the status shows nothing.
     fn active_forks(&self, exchange: &Exchange) -> BTreeSet<NodeId> {
+        // Older releases do not treat these members specially, and all members must write the same status.
         if !self.capabilities.all_support(Capability::Release03) {
             return BTreeSet::new();
         }

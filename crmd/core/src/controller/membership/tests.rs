@@ -96,7 +96,7 @@ fn capabilities_are_those_of_the_oldest_member() {
     capabilities.record_hellos(&[(N1, new), (N2, Hello::default())].into());
     capabilities.enter_sync([N1, N2].iter());
     assert_eq!(supported(&capabilities), [false; 3]);
-    capabilities.retain(&[N1].into());
+    capabilities.mark_departed(&[N1].into());
     capabilities.enter_sync([N1].iter());
     assert_eq!(supported(&capabilities), [true; 3]);
 }

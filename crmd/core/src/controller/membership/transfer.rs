@@ -4,9 +4,15 @@
 //! type that states the length. Only a few parts are in flight, so a new view cancels the rest, and other messages are
 //! not queued behind them.
 //!
-//! Older releases ignore parts, so they get a single message whenever it fits. If it does not, an older member that is
-//! in sync takes the trailer for the state, which it does not need. An older member that does need the state cannot
-//! read the trailer and excludes itself. The others exclude it too and keep working.
+//! The two messages belong to a [synchronization](super::sync). The *holders* have the winning replica, and the first
+//! of them sends it as the `State`. The *receivers* adopt it, and each sends a `Rejoin` with what only it knows.
+//!
+//! A member of release 0.1 (an *older* member) ignores parts, so a single message is used whenever it fits. If the
+//! `State` does not fit, it is sent in parts anyway, and the older member mistakes the trailer for the whole state:
+//!
+//! - If the older member is a holder, that does no harm, because it does not need the state.
+//! - If it is a receiver, it finds no CIB in the trailer and excludes itself. The others exclude it too, as
+//!   *unreached*, and keep working.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -112,7 +118,8 @@ impl Transfer {
         self.unreached.contains(&node)
     }
 
-    /// Adds a part to what has arrived from a member.
+    /// Adds a part to what has arrived from a member. A part that is out of sequence or over the limit is dropped, so
+    /// that [`Self::assemble`] finds the message incomplete.
     pub(super) fn receive(&mut self, from: NodeId, part: &Part) {
         let received = self.incoming.entry(from).or_default();
         if part.offset == 0 {
@@ -156,6 +163,7 @@ impl Transfer {
             return;
         }
 
+        // Of a state above the limit, only the trailer was sent, so it has reached no receiver.
         let was_sent = parts_bytes <= self.sizes.transfer as u64;
         let is_reached = |node: &NodeId| was_sent && !older_members.contains(node);
         let (reached, unreached): (BTreeSet<NodeId>, BTreeSet<NodeId>) =
@@ -178,6 +186,7 @@ impl Transfer {
         out: &mut Outbox,
     ) {
         let cib = replica.cib().to_string();
+        // Revisions are earlier configurations. They are left out as far as a single message requires.
         let room_for_revisions = if sending.single_message {
             let room_for_secrets = self.sizes.single / 8;
             (self.sizes.single - room_for_secrets).saturating_sub(cib.len())
@@ -221,8 +230,8 @@ impl Transfer {
 
         let trailer = Body::Rejoin(Rejoin { ring, parts_bytes: bytes as u64, ..Rejoin::default() });
         if sending.single_message {
-            // Every member must get the same, so none gets the contents. Without a history, the resources of this node
-            // are probed again.
+            // An older member would miss the parts, and then write another status than the rest. So no member gets
+            // the contents. This node is left without an operation history, and its resources are probed again.
             out.send(trailer);
         } else {
             self.send_in_parts(sending.ring, &rejoin, trailer, out);

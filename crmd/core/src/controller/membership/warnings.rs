@@ -1,4 +1,12 @@
 //! The problems that this member reports about its view.
+//!
+//! An *excluded* member is in the view, but the others continue without it. There are three causes:
+//!
+//! - It was [silent](super::silence): it did not synchronize in time.
+//! - The [transfer](super::transfer) failed: the CIB is too large to send to it.
+//! - Its history has [forked](super::resolution): it has commits that an older release cannot merge.
+//!
+//! Only the first two are recorded, so an exclusion with neither record is reported as a fork.
 
 use crm_api::trouble::Trouble;
 use crm_messaging::group::NodeId;

@@ -3,6 +3,16 @@
 //! The coordinator runs a timer for each such node, and broadcasts `LeaseOver` when it expires. Every member then marks
 //! the node as lost, and [holds](super::holds) the resources that may still run there. Fencing releases those holds.
 //! An operator's cleanup releases only the holds of failed stops.
+//!
+//! - The [*lease*](super) is the time within which a node that has lost quorum stops its resources, in a cluster
+//!   without fencing. Until it expires, the node's [`Standing`] is `Leased`.
+//! - During an *announced restart* of its daemon, a node is `Away`, and its resources keep running for the announced
+//!   time.
+//! - A *silent* member is still in the view, but its daemon hangs. The other members are *active*, unless they are
+//!   excluded for another reason.
+//! - The *supervisor* is the daemon's parent process, which stops the resources if the daemon exits or hangs.
+//! - `needs_confirmation` is true in a pair without fencing whose nodes can each keep quorum. Time proves nothing
+//!   there, so an operator has to confirm every loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +36,8 @@ use crate::controller::outbox::Outbox;
 
 /// Added to the lease of a member whose daemon hangs, instead of [`MARGIN`]: its supervisor has to kill it first.
 pub const HUNG_MARGIN: Duration = Duration::from_millis(26_500);
-/// Added while it is uncertain that a majority is in the view. Also the interval at which an expiry is repeated.
+/// Added to a timer while it is uncertain that a majority is in the view. Also the interval at which an expiry is
+/// repeated.
 const UNCERTAINTY: Duration = Duration::from_secs(1);
 /// The time left for an announced restart if the node was lost instead of leaving, and can be fenced. The node has
 /// probably failed, but it is also possible that only its leave message is missing.
@@ -71,6 +82,7 @@ impl Expiry {
         self.timers.values().min().copied()
     }
 
+    /// Whether a timer is running for a lease, as opposed to a restart.
     pub(super) fn is_awaited(&self, cx: &Context) -> bool {
         self.timers.keys().any(|node| cx.standing(*node) == Some(Standing::Leased))
     }
@@ -100,8 +112,9 @@ impl Expiry {
 
         let now = cx.now.mono;
         for (node, wait) in waits {
-            // Members that cannot write to their disks may send nothing, so the view may never be established. The
-            // timer therefore starts in any case, but runs longer.
+            // The wait should count from when the view is established. But members that cannot write to their disks
+            // may send nothing, so that may never happen. The timer therefore starts at once with an extra margin, and
+            // is shortened when the view is established. `min` keeps later calls from postponing it.
             let is_established = self.is_view_established(cx);
             let expires_at = self.timers.entry(node).or_insert(now + wait + UNCERTAINTY);
             if is_established {
@@ -125,6 +138,7 @@ impl Expiry {
         }
     }
 
+    /// How long the coordinator waits for a node that has announced a restart; none while its daemon still works.
     fn wait_for_restart(&self, cx: &Context, node: NodeId) -> Option<Duration> {
         if self.lost.contains(&node) && cx.is_fencing_enabled() {
             return Some(announced_restart(cx, node)?.min(LOST_RESTART));
@@ -152,6 +166,7 @@ impl Expiry {
     }
 }
 
+/// How long the coordinator waits for a `Leased` node; none if it is an active member again.
 fn wait_for_lease(cx: &Context, node: NodeId) -> Option<Duration> {
     if cx.membership.is_silent(node) {
         return Some(longest_lease(cx, [&node]) + HUNG_MARGIN);
@@ -189,7 +204,8 @@ pub fn stopped_within<'a>(cx: &Context, nodes: impl IntoIterator<Item = &'a Node
     longest + MARGIN
 }
 
-/// The longest lease of these nodes. The property has no effect where an operator has to confirm every loss.
+/// The longest lease of these nodes. The property `quorum-lease` has no effect where an operator has to confirm every
+/// loss.
 pub fn longest_lease<'a>(cx: &Context, nodes: impl IntoIterator<Item = &'a NodeId>) -> Duration {
     let is_property_used = cx.relies_on_leases() && !cx.needs_confirmation();
     if !is_property_used {
@@ -229,6 +245,7 @@ fn may_lease_expire(cx: &Context, node: NodeId, name: &str) -> bool {
 }
 
 fn mark_lost(cx: &mut StatusWriter<'_>, node: NodeId, name: &str, out: &mut Outbox) {
+    // All members must write the same status, and release 0.1 neither erases the history nor knows holds.
     let erases_history = cx.all_support(Capability::UniformStatus);
     let uses_holds = cx.all_support(Capability::Release02) && cx.relies_on_leases();
     cx.update(|status| {
@@ -242,14 +259,17 @@ fn mark_lost(cx: &mut StatusWriter<'_>, node: NodeId, name: &str, out: &mut Outb
         }
     });
 
+    // Holds have to survive a restart of all daemons, so they are written to disk.
     if status::holds::lease(cx.document(), node).is_some() {
         cx.persist(out);
     }
 }
 
-/// Releases the holds of a member that is off, unless it may keep running in spite of its fencing.
+/// Releases the holds of a member that is off, unless it may keep running in spite of its fencing. That is possible if
+/// the fence device relies on the node to reset itself, and the node has no armed watchdog.
 pub fn on_fenced(cx: &mut StatusWriter<'_>, target: &FencedNode, out: &mut Outbox) {
     let Some(node) = target.member() else { return };
+    // The target is off if it is confirmed as down, or was fenced before the ring has noticed its loss.
     let is_down = target.confirmed_down.is_some();
     if !is_down && !target.is_off_in_view {
         return;
@@ -273,6 +293,7 @@ pub fn clean_up_holds(
     out: &mut Outbox,
 ) -> Vec<(NodeId, String)> {
     let mut cleaned = Vec::new();
+    // The cleanups that the cluster makes by itself have no request number. Release 0.1 has no holds.
     let is_from_operator = forget.request != 0;
     if !is_from_operator || !cx.all_support(Capability::Release02) {
         return cleaned;

@@ -2,6 +2,10 @@
 //!
 //! A node's entry has its lease and its *holds*: the resources that may still run there after the lease has expired,
 //! and so are not started elsewhere. A resource is held because it is unmanaged, or because of a failed stop.
+//!
+//! The *lease* is the time within which a node that has lost quorum stops its resources, in a cluster without fencing.
+//! The type [`Lease`] is the whole entry. A node [publishes](super::terms) its own lease and unmanaged resources. The
+//! holds of failed stops are added by the other members, when its lease [expires](super::expiry).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,6 +51,7 @@ pub(super) fn lease_of(cib: &Element, node: NodeId) -> Duration {
 /// resources that have to stop after it.
 pub(in crate::controller) fn hold_failed_stops(status: &mut StatusMut<'_>, node: NodeId) {
     let cib = status.document();
+    // The resources that are active on the node, by instance ID. `base` strips the number of a clone instance.
     let mut active = BTreeMap::new();
     for history in history::resources(cib, node) {
         if let Some(activity) = history.activity() {
@@ -66,10 +71,12 @@ pub(in crate::controller) fn hold_failed_stops(status: &mut StatusMut<'_>, node:
     }
 
     let mut entry = holds::lease(cib, node).unwrap_or_else(|| Lease::new(node, lease::DEFAULT));
+    // Keep the holds of unmanaged resources, and replace those of failed stops.
     entry.retain(|hold| hold.failed_stop.is_none());
 
     let order = stop_order(cib);
     for cause in failed_stops {
+        // A step is one operation of one resource in the stop order. These cannot run before the failed stop succeeds.
         let blocked_steps = order.waiting_for([step(base(cause), "stop").as_str()]);
         for (&resource, &(agent, Activity { is_promoted, .. })) in &active {
             if resource == cause || blocked_steps.contains(step(base(resource), "stop").as_str()) {

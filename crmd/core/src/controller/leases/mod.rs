@@ -6,6 +6,18 @@
 //! them, as the daemon has instructed it.
 //!
 //! [`terms`] decides which resources have to stop, and [`expiry`] has the side that waits.
+//!
+//! After a loss of quorum:
+//!
+//! 1. [`Leases::on_quorum`] starts the lease and cancels the running starts.
+//! 2. After [`TAKE_OVER`], [`Leases::enforce`] puts all resources that this node *owes* a stop into a [`Sequence`],
+//!    which stops them in the configured order. Unmanaged resources that the others know of are exempt.
+//! 3. A resource that still runs when the lease expires has *overrun* it. It is reported, and its stop is retried.
+//!
+//! The lease also starts if the other members exclude this one, or if a new daemon has *inherited* running resources
+//! from the previous one and gains no quorum in time. A node's *terms* are what it publishes for the other side: its
+//! lease, and its unmanaged resources. During an *announced restart* of the daemon, the others leave its resources
+//! alone.
 
 mod expiry;
 mod guests;
@@ -73,15 +85,17 @@ pub struct Leases {
     take_over_at: Option<Duration>,
     /// When the lease expires; none unless it is running.
     expires_at: Option<Duration>,
-    /// When the stops must begin: `join_by`, or else `take_over_at`. Unlike those, it is kept when it has passed, and
-    /// the supervisor holds the daemon to it.
+    /// When the stops must begin: `join_by`, or else `take_over_at`. Unlike those, it is kept when it has passed. The
+    /// supervisor kills a daemon that hangs at that time, and stops the resources itself.
     stops_due: Option<Duration>,
     /// The resources that this node is stopping by itself.
     sequence: Sequence,
+    /// The virtual machines whose stop waits for the services in them.
     guests: guests::Guests,
     /// Resources that were still running when the lease expired and have not stopped since. Other nodes may run them.
     overrun: BTreeSet<String>,
     terms: terms::Terms,
+    /// The terms of other members for which this one still owes a receipt.
     unconfirmed: terms::Unconfirmed,
     instructed: Option<Instructed>,
     /// When the supervisor stops the resources during an announced restart.
@@ -90,13 +104,15 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// Takes over the time that the previous daemon had left.
+    /// Takes over the time that the previous daemon had `left` before its resources had to stop. The monotonic clock
+    /// begins with this daemon, so that is also the deadline.
     pub fn inherit(&mut self, left: Duration, execution: &Execution) {
         self.join_by = if execution.running().is_empty() { None } else { Some(left) };
         self.stops_due = self.join_by;
     }
 
-    /// Takes over the stop rules of the previous daemon. An older release has saved none.
+    /// Takes over the stop rules of the previous daemon. An older release has saved none. All running resources then
+    /// count as adopted, so that the unmanaged ones are exempt from stopping at once.
     pub fn restore_stop_rules(&mut self, saved: Option<&Saved>, execution: &Execution) {
         match saved.and_then(|saved| StopRules::parse(&saved.text)) {
             Some(rules) => self.terms.restore(rules),
@@ -113,6 +129,7 @@ impl Leases {
         self.must_stop
     }
 
+    /// How `execution` has to treat the results of operations while the lease runs.
     pub fn stop_policy(&self) -> StopPolicy<'_> {
         StopPolicy { awaits_plan: self.take_over_at.is_some(), retried: &self.overrun }
     }
@@ -227,21 +244,9 @@ impl Leases {
         out: &mut Outbox,
     ) {
         self.terms.update(cx, lifecycle, execution, is_reset_assumed, out);
+        self.start_if_outside_cluster(cx, execution, out);
+
         let now = cx.now.mono;
-
-        // The daemon has inherited resources, and has not gained quorum in time.
-        if take_if_passed(&mut self.join_by, now) {
-            if is_recovered_after_lease(cx) {
-                self.start(cx, execution, Duration::ZERO, out);
-            } else {
-                self.stops_due = None;
-            }
-        }
-        if cx.membership.is_self_excluded() && !self.must_stop && cx.relies_on_leases() {
-            // No coordinator plans for this node, and the others will start what it runs.
-            self.start(cx, execution, Duration::ZERO, out);
-        }
-
         let has_expired = take_if_passed(&mut self.expires_at, now);
         let must_take_over = take_if_passed(&mut self.take_over_at, now);
         if must_take_over || has_expired {
@@ -255,6 +260,24 @@ impl Leases {
 
         self.guests.update(cx, self.expires_at.is_some());
         self.continue_stopping(cx, execution, out);
+    }
+
+    /// Starts the lease in the two cases that are no loss of quorum. No coordinator plans for this node then, so its
+    /// stops begin at once.
+    fn start_if_outside_cluster(&mut self, cx: &Context, execution: &Execution, out: &mut Outbox) {
+        // The daemon has inherited resources, and has not gained quorum in time.
+        if take_if_passed(&mut self.join_by, cx.now.mono) {
+            if is_recovered_after_lease(cx) {
+                self.start(cx, execution, Duration::ZERO, out);
+            } else {
+                self.stops_due = None;
+            }
+        }
+
+        // The other members continue without this one, and will start what it runs.
+        if cx.membership.is_self_excluded() && !self.must_stop && cx.relies_on_leases() {
+            self.start(cx, execution, Duration::ZERO, out);
+        }
     }
 
     /// The lease has expired. Remembers and logs the resources that have not stopped.
@@ -280,6 +303,7 @@ impl Leases {
 
         let running = execution.running();
         let rules = self.terms.rules();
+        // Once quorum is back, a stop stays owed only until the coordinator knows of the resource.
         let is_owed = |id: &str| {
             let is_covered = running.get(id).is_some_and(|service| rules.covers(id, service));
             is_covered && (self.must_stop || !is_up_to_coordinator(cx, id))
@@ -325,6 +349,7 @@ impl Leases {
             OnExit::AwaitRestart { .. } => {
                 let announced = lifecycle.restart_timeout().unwrap_or_default();
                 let timeout = announced.saturating_sub(RESTART_MARGIN);
+                // The deadline is fixed by the first instruction, so that repeating it does not extend the restart.
                 let deadline = self.restart_deadline.get_or_insert(now + timeout);
                 Some(deadline.saturating_sub(now))
             }
@@ -396,6 +421,7 @@ fn is_up_to_coordinator(cx: &Context, resource: &str) -> bool {
         && history::resources(cx.document(), cx.local()).any(|history| history.id() == resource)
 }
 
+/// Decides what the supervisor does if the daemon exits now.
 fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
     if !is_recovered_after_lease(cx) {
         return OnExit::KeepRunning;
@@ -403,16 +429,21 @@ fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
 
     let has_left = lifecycle.has_left();
     if lifecycle.is_restart_announced() {
+        // The resources may keep running only if the others keep quorum without this node, and any quorum of theirs
+        // has a member that has stored the announcement.
         if is_needed_for_quorum(cx) || lifecycle.may_be_forgotten(cx) {
             return OnExit::Stop;
         }
         return OnExit::AwaitRestart { has_left };
     }
+    // The daemon has left cleanly, after handing over its resources.
     if has_left {
         return OnExit::KeepRunning;
     }
 
-    // A coordinator older than release 0.3 does not await the timeout: it begins the lease when it excludes a node.
+    // The daemon would have crashed. The others begin its lease only after its failure timeout, which gives the next
+    // daemon time to take over. A coordinator older than release 0.3 does not await the timeout:
+    // it begins the lease when it excludes a node.
     if cx.has_quorum() && cx.all_support(Capability::Release03) {
         OnExit::AwaitTimeout
     } else {

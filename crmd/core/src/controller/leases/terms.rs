@@ -7,6 +7,17 @@
 //!
 //! An update has three steps: *analyse* the configuration for the stop order and what is unmanaged, *choose* the terms
 //! for what runs here, and *publish* them. Published terms are an *offer* until enough members have sent a receipt.
+//!
+//! For example, node A runs `db`, and an operator makes `db` unmanaged:
+//!
+//! 1. A publishes terms that list `db`. If A loses quorum at this point, it still stops `db`.
+//! 2. B writes the terms to its disk, and sends a [receipt](crate::controller::receipts).
+//! 3. With receipts from a majority, A adds `db` to the exemptions in its [`StopRules`]. If A loses quorum from here
+//!    on, it leaves `db` running, and the others *hold* `db`: they do not start it elsewhere.
+//!
+//! [`Terms`] is A's side of this, and [`Unconfirmed`] is B's. The *lease* is the time within which a node without
+//! quorum stops its resources. The stop rules are saved in a file, for the next daemon and for the supervisor, which
+//! stops the resources if the daemon dies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -51,9 +62,10 @@ pub(super) struct Terms {
     deferred: Option<Duration>,
     /// The terms have to be chosen again: the analysis is new, or a resource has started, stopped or changed its role.
     has_changed: bool,
-    /// Resources that were found running, so no other node relies on this one to stop them.
+    /// Resources that a probe has found running since the terms were last chosen. This daemon did not start them, so
+    /// no other node relies on it to stop them.
     adopted: BTreeSet<String>,
-    /// The entry that the status should have.
+    /// The terms that the status should have for this node; none for the default lease and no unmanaged resources.
     wanted: Option<Lease>,
     /// The unmanaged resources that run here, which `wanted` lists.
     unmanaged: BTreeSet<String>,
@@ -151,8 +163,9 @@ impl Terms {
         is_reset_assumed: bool,
         out: &mut Outbox,
     ) {
-        // With fencing, terms matter only when this node leaves cleanly with unmanaged resources still running. Leaving
-        // disarms its watchdog, so nodes that would assume a reset have to know the terms even if they stop first.
+        // With fencing, terms matter only when this node leaves cleanly with unmanaged resources still running, so they
+        // are normally published when it begins to stop. With SBD or a watchdog, they are published all the time:
+        // leaving disarms the watchdog, and a node that has stopped before this one must not later assume a reset.
         let is_needed = cx.relies_on_leases() || is_reset_assumed || lifecycle.is_stopping();
         self.refresh_analysis(cx, is_needed);
 
@@ -178,6 +191,7 @@ impl Terms {
 
         let current = ReplicaState { version: cx.replica().version(), chain: cx.replica().chain() };
         let previous = self.examined.replace(current);
+        // Nothing in the CIB has changed.
         if previous == Some(current) && !is_due {
             return;
         }
@@ -187,6 +201,7 @@ impl Terms {
 
         let is_same_configuration =
             previous.is_some_and(|previous| previous.chain == current.chain);
+        // Only the status has changed, of which only the `maintenance` attribute matters.
         if is_same_configuration && self.analysis.has_same_maintenance(cx) && !is_due {
             return;
         }
@@ -199,6 +214,7 @@ impl Terms {
 
         let name = cx.nodes().get(&cx.local()).map_or("", String::as_str);
         let document = analysis_input(cx.document(), cx.local(), name);
+        // The configuration may have changed only in parts that do not matter, such as node attributes.
         if self.analysis.input.as_ref() != Some(&document) || is_expired {
             self.analyse(cx, document, name);
         }
@@ -252,6 +268,7 @@ impl Terms {
         self.unmanaged.clear();
         for (resource, service) in execution.running() {
             let Some(agent) = &service.agent else { continue };
+            // A fence device runs no process, so it is neither stopped nor held.
             if agent.class != "stonith" && self.analysis.is_unmanaged(resource) {
                 let agent = calls::agent(agent);
                 entry.push(Hold {
@@ -270,20 +287,23 @@ impl Terms {
         // Resources that are managed again lose their exemption at once. Adopted resources get theirs without an offer.
         let mut candidates = std::mem::take(&mut self.adopted);
         candidates.extend(self.rules.exempt.iter().cloned());
-        self.exempt(&candidates);
+        self.set_exemptions(&candidates);
     }
 
     /// Concludes the open offer, and makes a new one if the terms or the exemptions are not as they should be.
     fn publish(&mut self, cx: &Context, lifecycle: &Lifecycle, out: &mut Outbox) {
+        // Release 0.1 does not know terms.
         let can_publish =
             cx.is_in_sync() && cx.has_quorum() && cx.all_support(Capability::Release02);
+
+        // Receipts count only in the ring of their offer. A dropped offer is made again below.
         if let Some(offer) = &self.offer
             && (!can_publish || offer.receipts.ring() != cx.ring())
         {
             self.offer = None;
         }
         if let Some(accepted) = self.offer.take_if(|offer| offer.receipts.are_sufficient(cx)) {
-            self.exempt(&accepted.unmanaged);
+            self.set_exemptions(&accepted.unmanaged);
         }
         if !can_publish || lifecycle.has_left() {
             return;
@@ -291,7 +311,8 @@ impl Terms {
 
         let published = status::holds::lease(cx.document(), cx.local());
         if let Some(offer) = &self.offer {
-            // Members with failed disks send no receipt, and must not keep outdated terms in force.
+            // An open offer is normally awaited. But members with failed disks send no receipt, so that could take
+            // forever. An offer that has reached the status, and is no longer what this node wants, is replaced.
             let is_outdated = offer.terms == published && offer.terms != self.wanted;
             if !is_outdated {
                 return;
@@ -321,7 +342,7 @@ impl Terms {
     }
 
     /// Exempts those of the resources that are unmanaged, and no others.
-    fn exempt(&mut self, resources: &BTreeSet<String>) {
+    fn set_exemptions(&mut self, resources: &BTreeSet<String>) {
         let exempt = resources & &self.unmanaged;
         if self.rules.exempt != exempt {
             self.rules.exempt = exempt;
@@ -362,6 +383,7 @@ impl Unconfirmed {
             cx.persist(out);
         }
 
+        // The receipt waits for the disk, except for this node's own terms and those that are already stored.
         if must_store && from != cx.local() {
             self.0.insert(from, ReceivedOffer { ring: cx.ring(), request: message.request });
         } else {
@@ -415,8 +437,10 @@ fn analysis_input(cib: &Element, node: NodeId, name: &str) -> Element {
         strip_node_attributes(&mut configuration, node);
         input.push(configuration);
     }
+    // Date rules have to see the same time as in the full document.
     clock::pin(cib, &mut input);
 
+    // The status shows only this node, as a member, so that operation results do not change the input.
     let mut status = StatusMut::new(&mut input);
     status.set_standing(node, name, status::Standing::Member);
     if let Some(value) = status::transient(cib, node, "maintenance") {

@@ -3,6 +3,16 @@
 //! Components do not call each other. They raise events in the outbox, and the router *dispatches* these when the
 //! component has returned. `messages.rs` routes the ordered messages of the ring, and `advance.rs` has the order in
 //! which the components run after each batch of inputs.
+//!
+//! The three tables here are [`Controller::route_input`], [`Controller::route_event`] and
+//! [`Controller::route_request`]. [`Input`], [`Event`] and [`Request`] document their variants. An `Event` is internal
+//! to the controller, and is not an entry of the event history.
+//!
+//! - An *order* is an action that the coordinator sends to a node.
+//! - A [*receipt*](super::receipts) is a member's confirmation that it has received a change of the status.
+//! - A member *holds* a remote node if the connection to that node runs on it.
+//! - The *supervisor* is the process that starts this daemon. Without fencing, it stops the resources if the daemon
+//!   dies, as [`leases`](super::leases) has instructed it.
 
 mod advance;
 mod messages;
@@ -45,6 +55,7 @@ impl Controller {
                 }
             }
             Input::Gap => self.on_gap(),
+            // The ring has heard a new daemon on `node`, so the next view drops the old one. Planning waits for that.
             Input::Silence(Silence::Restarted { node, remaining }) => {
                 self.coordination.hold_for_new_daemon(cx, node, remaining);
             }
@@ -57,6 +68,7 @@ impl Controller {
                     self.fencing.on_reported_off(cx, node);
                 }
             }
+            // Check again soon which fence devices report the power state of the members correctly.
             Input::DevicesTested => self.suspicions.repeat_sightings(cx),
             Input::Operation(result) => {
                 self.execution.on_result(cx, &result, self.leases.stop_policy(), out);
@@ -99,6 +111,7 @@ impl Controller {
                 self.context.utc_offset_s = offset;
                 out.replan("the local time has changed");
             }
+            // Timeouts are handled by the steps in `advance.rs`.
             Input::Tick => {}
         }
 
@@ -138,6 +151,7 @@ impl Controller {
             Event::DurabilityAwaited => self.acknowledge_commits(),
             Event::AskCoordinator { client, what } => self.requests.ask(client, what, out),
             Event::RemovedFromCluster => self.lifecycle.stop(cx, &self.execution, out),
+            // This raises `OrderDue` at once, except for a migration, which first waits for a receipt from its target.
             Event::Ordered(order) => self.held_migrations.admit(cx, order, out),
             Event::OrderDue(order) => self.execute_order(*order),
             Event::HistoryErased { node, resource } => self.on_history_erased(node, resource),
@@ -161,6 +175,7 @@ impl Controller {
                 record.attributes = self.coordination.unfencing_attributes(cx, &record.target);
                 out.send(Body::Fenced(*record));
             }
+            // This node has to stop its resources, so planning must no longer wait for absent nodes.
             Event::LeaseStarted => self.coordination.release_hold(),
             Event::StopDue(operation) => self.execution.execute_unordered(cx, *operation, out),
         }
@@ -181,12 +196,14 @@ impl Controller {
         }
     }
 
+    /// The operation history of a resource on a node has been erased, for example by a cleanup.
     fn on_history_erased(&mut self, node: Host, resource: String) {
         let cx = &self.context;
         let out = &mut self.out;
 
         if node == Host::Member(cx.local()) {
             self.execution.cancel_recurring(&resource, out);
+            // The resource has been deleted, and the cleanup has ended the wait for its stop. It is left running.
             if changes::is_released(cx, &resource) {
                 self.execution.release(&resource, out);
             }
@@ -203,6 +220,7 @@ impl Controller {
         self.secrets.on_receipt(&self.context, from, receipt);
     }
 
+    /// Logs why the plan needs this fencing action, and starts it.
     fn fence_for_plan(&mut self, action: &Action) {
         fencing::log_need(action, self.coordination.causes(), &mut self.out);
         self.fencing.fence_for_plan(&self.context, &self.watchdogs, action, &mut self.out);
@@ -210,6 +228,7 @@ impl Controller {
 
     /// Passes the request of a local client to its component, unless it exceeds a limit.
     fn route_request(&mut self, client: RequestId, request: Request) {
+        // The requests that wait in components other than `commits`.
         let other_requests = self.pending_beside_commits();
         let cx = &self.context;
         let out = &mut self.out;
@@ -218,6 +237,7 @@ impl Controller {
         if waiting >= MAX_WAITING {
             return out.refuse(client, Refusal::NotNow, "too many requests are waiting");
         }
+        // A request that adds to the status section is subject to the size limit of the CIB.
         if let Err(why) = self.commits.admit_status_change(cx, &request, other_requests) {
             return out.refuse(client, Refusal::Invalid, why);
         }
@@ -318,7 +338,7 @@ impl Controller {
     }
 
     /// Sends the clients' requests again, because a new coordinator does not know those that were sent to the previous
-    /// one.
+    /// one. Also answers the commits that have become durable meanwhile.
     pub(super) fn repeat_requests(&mut self) {
         let is_being_fenced = |node: &str| self.fencing.is_being_fenced(&self.context, node);
         self.requests.repeat(is_being_fenced, &mut self.out);
@@ -342,12 +362,14 @@ impl Controller {
 
     /// Leaves the ring. The supervisor and the next daemon learn this daemon's final state first.
     fn leave(&mut self) {
-        if !self.lifecycle.leave() {
+        let is_first_call = self.lifecycle.leave();
+        if !is_first_call {
             return;
         }
 
         self.instruct_supervisor();
 
+        // The next daemon reads from this record whether it may resume without meeting a peer.
         let is_restarting = self.lifecycle.restart_timeout().is_some();
         let acts_alone = self.context.members().len() == 1 && self.context.has_quorum();
         self.context.authority.note_leaving(is_restarting, acts_alone, &mut self.out);

@@ -3,6 +3,18 @@
 //! A view that no node has joined needs no synchronization: [`Controller::on_view`] leads straight to
 //! [`Controller::enter_sync`]. That is the path of a failover. Otherwise [`Controller::on_hellos`] and
 //! [`Controller::on_exchange`] come in between.
+//!
+//! - A *view* is the set of members of one ring. A member is *in sync* once it has the same replica of the CIB as the
+//!   others. Until then, [`membership`] *holds* the ordered messages: it queues them.
+//! - Each member reports its replica in a `Hello`. In the *exchange*, the *holders* of the winning replica send it, and
+//!   the others adopt it. A losing replica whose commits are merged into the winning one is a *branch*.
+//! - The members continue without an *excluded* member: one that is *silent* (it has not synchronized in time), or has
+//!   *forked* (its commits cannot be merged).
+//! - An *era* is a period in which one view may commit, like a term in Raft. See [`cib`].
+//! - Without fencing, a node that loses quorum stops its resources within its [*lease*](super::leases).
+//! - The [`facts`] are the parts of the status that safety depends on and that no probe can rebuild.
+//! - The coordinator's `hold_*` methods are unrelated to held messages: they decide whether planning has to wait for
+//!   absent nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,6 +55,7 @@ impl Controller {
                 let agreement = membership.agree_without_exchange(env);
                 self.enter_sync(&agreement);
             }
+            // A silent member is readmitted by its `Hello`, which has to name the new ring.
             Next::StayExcluded if membership.is_silent(env.roster.local()) => self.send_hello(),
             Next::StayExcluded => {}
             Next::Synchronize => {
@@ -59,12 +72,14 @@ impl Controller {
         let out = &mut self.out;
 
         membership::log_view(cx, view, self.notices.external_timeout, out);
+        // A node without a carrier lets the other side fence first, unless a suspected node has been reported as off.
         if self.notices.is_unplugged && !self.suspicions.has_proof() {
             self.fencing.yield_to_lost_nodes(cx, view, out);
         }
         self.node_troubles.begin_view(view, out);
         self.observations.begin_view(cx.local(), view, out);
 
+        // The ring may have dropped these nodes before their failure timeout, which their leases still have to await.
         let early_exclusions = self.suspicions.begin_view(cx, view);
         cx.membership.note_early_exclusions(view, early_exclusions);
 
@@ -81,6 +96,7 @@ impl Controller {
         let out = &mut self.out;
 
         cx.membership.drop_departed(view);
+        // These migrations wait for a confirmation from their target, which may never come in the new view.
         self.held_migrations.abandon(cx, out);
         self.leases.begin_view(view, cx.now.mono);
         self.commits.begin_view();
@@ -94,6 +110,7 @@ impl Controller {
         }
 
         self.fencing.begin_view(cx, view);
+        // A node's published watchdog timeout ends with its membership, but is needed to fence it.
         self.watchdogs.note_timeouts(cx);
     }
 
@@ -114,7 +131,7 @@ impl Controller {
     pub(super) fn on_message(&mut self, from: NodeId, body: Body) {
         let is_from_peer = from != self.context.local();
         match body {
-            // These three are handled on delivery, even during a synchronization.
+            // These three do not change the replica, so they are handled on delivery, even during a synchronization.
             Body::Note(note) => {
                 if is_from_peer {
                     self.out.record_note(note);
@@ -195,6 +212,7 @@ impl Controller {
 
         let cx = &mut self.context;
         cx.cib.compare(&hellos);
+        // Drop the parts of the status that a member of an older release would not keep up to date.
         facts::on_releases_known(&mut cx.status());
         changes::on_releases_known(&mut cx.status());
         self.coordination.forget_loads();
@@ -216,6 +234,8 @@ impl Controller {
         membership.begin_exchange(env, hellos, resolution, &self.secrets.to_wire(), &mut self.out);
     }
 
+    /// Adopts the newest node list that is in effect on any member.
+    ///
     /// All members must count votes by the same node list when they decide whether the view opens an era.
     fn adopt_newest_node_list(&mut self, hellos: &BTreeMap<NodeId, Hello>) {
         let lists = hellos.values().filter_map(|hello| hello.effective_list.as_ref());
@@ -243,8 +263,10 @@ impl Controller {
 
         let cx = &mut self.context;
         let local = cx.local();
+        // This node's configuration is known to be the newest if that of any member was.
         cx.authority.note_synchronized(local, &exchange.hellos, |node| cx.cib.is_listed(node));
 
+        // A node that has been removed from the node list stays known, without a vote, while it may run resources.
         let forgotten_nodes = facts::nodes::forgotten(cx, &exchange.hellos);
         let removed_but_active = removed::still_active(cx, &exchange.hellos, forgotten_nodes);
         cx.roster.keep_without_vote(removed_but_active);
@@ -295,8 +317,9 @@ impl Controller {
         let Some(view) = self.context.view().cloned() else { return };
         let cx = &mut self.context;
         let had_quorum = cx.has_quorum();
-        // The node that ran last, alone, gains its first quorum after a restart only from a witness or an
-        // administrator. The coordinator treats that as a cold start.
+        // This daemon has not had quorum yet, and its node was the only member of its last era. Such a node gains
+        // quorum only from a witness or an administrator. The coordinator treats that as a cold start, like a view in
+        // which no daemon has had quorum.
         let is_resumed = cx.membership.last_quorate() == 0 && cx.replica().mark().is_last();
 
         let left = membership::write_node_states(&mut cx.status(), &view, agreement);
@@ -306,9 +329,12 @@ impl Controller {
 
         let (cib, env) = self.context.cib_mut();
         cib.begin_era(env, &view, agreement.is_adopted, &mut self.out);
+        // A partition is stale if an absent node may have newer commits, which is known only after `begin_era`.
         self.coordination.hold_if_stale(&self.context, had_quorum);
+        // A partition that cannot commit abandons the resource restarts that are in progress.
         super::housekeeping::abandon_if_read_only(&mut self.context.status());
 
+        // Even a coordinator that stays steps down here, and takes over again below, once the status is complete.
         self.step_down();
         self.step(|controller| controller.update_facts_for_view(&left));
         self.step(|controller| {
@@ -316,6 +342,7 @@ impl Controller {
         });
         self.attributes.on_sync();
 
+        // Every member calls the two `take_over` methods, but only the coordinator takes over.
         let view_events = self.out.recorder.end_view_change();
         let is_cold_start = agreement.is_cold_start || is_resumed;
         self.coordination.take_over_after_view(&self.context, is_cold_start, view_events);
@@ -325,6 +352,7 @@ impl Controller {
             self.apply_held(held);
         }
 
+        // Repeat what a member that has just joined, or a new coordinator, does not know yet.
         self.reconfiguration.share(&self.context, &mut self.out);
         self.repeat_requests();
         self.lifecycle.repeat_announcements(&self.context, &mut self.out);

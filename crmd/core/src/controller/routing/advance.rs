@@ -3,6 +3,13 @@
 //! Each *step* lets a component act on what the inputs and the time have changed. The events that it raises are
 //! dispatched before the next step. Effects are performed in the order in which they are pushed, so a step that writes
 //! to disk comes before those that rely on the write.
+//!
+//! - This member is *in sync* if it has the same replica of the CIB as the other members of its view.
+//! - A partition [*serves*](crate::controller::serving) if it runs services or may start them.
+//! - It is [*stale*](crate::controller::authority) if it has quorum although an absent node may have newer commits.
+//! - Without fencing, a node that loses quorum stops its resources within its [*lease*](crate::controller::leases). If
+//!   the daemon dies, its parent process, the *supervisor*, does that.
+//! - A *plan* is a result of the scheduler, and a *transition* executes one.
 
 use crate::controller::Controller;
 use crate::controller::coordinator::Round;
@@ -61,8 +68,8 @@ impl Controller {
         self.serving.update(&mut self.context, &self.execution, awaits_nodes, &mut self.out);
     }
 
-    /// Records in the runtime directory that this daemon has acted, or that its disk is behind. Later steps rely on
-    /// that record.
+    /// Records in the runtime directory that this daemon has acted, or that its disk is behind. The next daemon reads
+    /// from that record whether it may resume alone, so it is written before later steps act.
     fn record_activity(&mut self) {
         let cx = &mut self.context;
         let is_active = cx.is_in_sync() && !self.lifecycle.has_ended() && cx.may_act();
@@ -84,6 +91,8 @@ impl Controller {
             return;
         }
 
+        // Where either half can have quorum, a node whose next daemon would wait for its peer cannot continue alone
+        // with an outdated disk. It may therefore still confirm commits, from memory.
         let waits_for_peer = cx.can_alternate() && !cx.authority.would_resume();
         let (cib, env) = cx.cib_mut();
         cib.report_disk_failure(env, waits_for_peer, &mut self.out);
@@ -111,6 +120,7 @@ impl Controller {
         let cx = &self.context;
         let out = &mut self.out;
 
+        // True if fencing relies on SBD or a watchdog, so that the others would assume that this node resets itself.
         let is_reset_assumed = self.watchdogs.is_reset_assumed(cx);
         self.leases.enforce(cx, &self.lifecycle, &self.execution, is_reset_assumed, out);
         self.takeover.update(cx, is_reset_assumed, out);
@@ -126,10 +136,13 @@ impl Controller {
 
         self.remotes.advance(cx, is_being_fenced, &mut self.out);
         if cx.is_in_sync() {
+            // Send the fencing requests that were held back from a new coordinator while their target was being fenced.
             self.requests.repeat_rest(is_being_fenced, &mut self.out);
         }
     }
 
+    /// Checks whether the waiting fence agents are still needed, and queries the free devices for the power state of
+    /// nodes: of silent ones, to detect a failure early, and of running ones, to learn which devices can be believed.
     fn check_fence_devices(&mut self) {
         let cx = &self.context;
         let out = &mut self.out;
@@ -156,11 +169,13 @@ impl Controller {
         self.step(|this| this.requests.finish_node_queries(&this.context, &mut this.out));
     }
 
+    /// Answers the reads of the CIB that had to wait after commits were dropped in a synchronization.
     fn answer_deferred_reads(&mut self) {
         let readers_wait_until = self.commits.readers_wait_until(&self.context);
         self.requests.answer_deferred_reads(&self.context, readers_wait_until, &mut self.out);
     }
 
+    /// Makes the commits that are due by time, such as reverting an unconfirmed commit or removing an expired ban.
     fn run_housekeeping(&mut self) {
         self.housekeeping.refresh(&self.context);
 
@@ -184,12 +199,14 @@ impl Controller {
         self.step(|this| this.coordination.check_overdue(&this.context, &mut this.out));
         self.step(|this| this.fencing.run_jobs(&this.context, &this.watchdogs, &mut this.out));
 
+        // True if this node has lost quorum, and its lease leaves it little time to stop its resources.
         let must_stop = self.leases.must_stop();
         self.start_actions(must_stop);
 
         // A transition that ends here may call for the plan that starts next.
         self.step(|this| this.coordination.end_transitions(&this.context, &mut this.out));
         self.step(|this| {
+            // These nodes have rejoined while a device is fencing them, and may lose power at any moment.
             let to_evacuate = this.fencing.rejoined_targets(&this.context);
             this.coordination.start_planning(&this.context, must_stop, &to_evacuate, &mut this.out);
         });
@@ -207,6 +224,7 @@ impl Controller {
         self.coordination.hand_over(&self.context, is_device_running, &mut self.out);
     }
 
+    /// Commits the node entries and the properties that the cluster maintains, such as `have-watchdog`.
     fn commit_cluster_facts(&mut self) {
         if self.context.may_commit() {
             let have_watchdog = self.watchdogs.check_all_armed(&self.context);
@@ -231,6 +249,8 @@ impl Controller {
         }
     }
 
+    /// Ends the daemon if its restart is due, if it is stopping while excluded and runs nothing, or if its clean stop
+    /// has timed out.
     fn leave_if_due(&mut self) {
         self.step(|this| {
             this.lifecycle.leave_for_restart(&this.context, &this.execution, &mut this.out)

@@ -2,6 +2,15 @@
 //!
 //! Every member applies the same messages in the same order, so the code here may write the status section of the CIB.
 //! Where a message concerns several components, the function for that message fixes the order in which they get it.
+//!
+//! - A *position* is a ring and the number of messages applied in it. It also counts the messages of an *excluded*
+//!   member, which is in the view but not synchronized with the others, although those messages are ignored.
+//! - An *order* is an action that the coordinator sends to a node.
+//! - A [*receipt*](crate::controller::receipts) is a member's confirmation that it has received a message.
+//! - The [`facts`] are the parts of the status that no probe can rebuild. [`changes`] tracks the resources that commits
+//!   have removed or renamed. Their `follow` functions bring these records up to date with the rest of the status.
+//! - Without fencing, a lost node's resources are recovered when its [*lease*](leases) expires, except for its *holds*:
+//!   those that it may still run then.
 
 use crm_core::cib::{Element, Version};
 use crm_messaging::group::NodeId;
@@ -35,6 +44,7 @@ impl Controller {
             ));
         }
 
+        // Any message proves that its sender has installed this view, which the timers of the leases wait for.
         self.leases.note_heard(from);
         self.remotes.observe(&self.context, from, &body, &mut self.out);
         self.step(|this| this.apply_message(from, body));
@@ -69,11 +79,13 @@ impl Controller {
                 self.remotes.on_change(&mut cx.status(), from, &change, out);
                 facts::nodes::on_remote_change(&mut cx.status(), &change.node, out);
             }
+            // `Forget` is a cleanup: of the fencing history, or of resources.
             Body::Forget(forget) if forget.fencing => {
                 fencing::clean_up_history(&mut cx.status(), from, &forget, out)
             }
             Body::Forget(forget) => self.on_resource_cleanup(from, forget),
             Body::Failure(failure) => operations::on_failure(&mut cx.status(), from, &failure, out),
+            // The executing member refuses a device that is known to control the wrong machine.
             Body::FenceOrder(order) => match self.suspicions.refusal(cx, &order) {
                 Some(reason) => self.fencing.refuse_order(cx, from, &order, reason, out),
                 None => self.fencing.on_order(cx, from, order, out),
@@ -84,10 +96,12 @@ impl Controller {
             Body::Fenced(fenced) => self.on_fenced(&fenced),
             Body::LeaseOver(expiry) => leases::on_expiry(&mut cx.status(), from, &expiry, out),
             Body::LeaseTerms(terms) => self.leases.on_terms(&mut cx.status(), from, &terms, out),
+            // A receipt that names an order comes from the target of a migration, which can then begin.
             Body::Receipt(receipt) if !receipt.order.is_empty() => {
                 self.held_migrations.on_receipt(&receipt, out)
             }
             Body::Receipt(receipt) => self.on_receipt(from, &receipt),
+            // The sender announces a restart of its daemon.
             Body::Away(away) => {
                 self.lifecycle.on_announcement(&mut cx.status(), from, away.seconds, out)
             }
@@ -134,7 +148,7 @@ impl Controller {
         let cx = &mut self.context;
         let out = &mut self.out;
 
-        // All members must clean up the same resources, so the further ones count only if all support them.
+        // Releases before 0.3 clean up only `forget.resource`, and all members must clean up the same resources.
         if !cx.all_support(Capability::Release03) {
             forget.others.clear();
         }
@@ -163,7 +177,9 @@ impl Controller {
             &mut self.out,
         );
 
+        // A remote node that was added with a disabled connection needs no startup fencing.
         remotes::on_commit(&mut self.context.status(), &before);
+        // The commit may have removed the abandoned requests to restart resources, so that new ones count again.
         housekeeping::forget_abandoned(&mut self.context.status());
     }
 
@@ -188,10 +204,12 @@ impl Controller {
 
         self.context.cib.on_stored(from, stored);
         if !has_disk_failed {
+            // `away` confirms announced restarts. A restarting daemon waits for that before it leaves.
             self.lifecycle.on_stored(&self.context, from, &stored.away);
         }
 
         self.acknowledge_commits();
+        // With too few working disks, the waiting commits cannot become durable.
         if has_disk_failed && !self.context.cib.has_enough_disks() {
             self.commits.abandon_unconfirmed(&self.context, &mut self.out);
         }
@@ -199,10 +217,12 @@ impl Controller {
 
     /// The outcome of a fencing job has been delivered.
     fn on_fenced(&mut self, fenced: &Fenced) {
-        // A fencing that was ineffective is recorded as a failure.
+        // A success is recorded as a failure if the target has disarmed its watchdog and left resources running.
         let failure = fencing::as_ineffective(&self.context, fenced);
         let fenced = failure.as_ref().unwrap_or(fenced);
 
+        // During a change of the node list, only some members may know the target. All must write the same status, so
+        // all treat it as unknown.
         let recorded = if self.reconfiguration.is_disputed(&self.context, &fenced.target) {
             Recorded::UnknownNode
         } else {
@@ -243,6 +263,7 @@ impl Controller {
 
         fencing::log_record(cx, &target.name, fenced, out);
         self.requests.on_fenced(cx, fenced, out);
+        // The ring need not wait for the failure timeout of the target.
         fencing::declare_dead(target, out);
 
         // If the target is this node, its daemon exits, so this comes after the log entry and the replies.
@@ -255,6 +276,8 @@ impl Controller {
         let out = &mut self.out;
         let asker = (from, ask.request);
 
+        // An operator lets a minority continue without the absent nodes. Every member has to tell its ring, so this
+        // is not for the coordinator alone.
         if matches!(&ask.what, Some(ask::What::Fence(fence)) if fence.continue_without_absent) {
             return continuation::on_request(cx, asker, self.coordination.is_active(), out);
         }
@@ -268,6 +291,7 @@ impl Controller {
             }
             Some(ask::What::Nodes(wanted)) => self.reconfiguration.decide(cx, asker, &wanted, out),
             Some(ask::What::State(AskState { when_idle: true })) => {
+                // If too many clients wait, the oldest is answered at once.
                 if let Some((to, request)) = self.coordination.add_idle_waiter(asker) {
                     self.send_state(to, request);
                 }

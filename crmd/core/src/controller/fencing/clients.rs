@@ -1,4 +1,10 @@
 //! The coordinator's handling of a client's request to fence a host, or to confirm that a node is off.
+//!
+//! A request either joins the *job* for its target ([`jobs`](super::jobs)), and is answered when that job ends, or is
+//! answered at once: with a refusal, or after a confirmation. An [`Asker`] identifies a request by the member whose
+//! client has made it, and a number. That member repeats the request in each new view until the answer arrives.
+//!
+//! The target is a cluster node, a remote node, or an *other host*: a machine outside the cluster that a device knows.
 
 use std::time::Duration;
 
@@ -39,7 +45,8 @@ impl Fencing {
         ask: &AskFence,
         out: &mut Outbox,
     ) {
-        if self.answered.0.contains(&asker) {
+        // This repetition has crossed its answer. Handling it again could fence the target a second time.
+        if self.answered.contains(&asker) {
             return;
         }
         if !invariant!(
@@ -95,13 +102,16 @@ impl Fencing {
         if !cx.has_quorum() {
             return refuse(asker, "this partition has no quorum and may not fence".into(), out);
         }
+        // This partition has quorum but must not use it, typically as one node of a pair that has started alone: the
+        // absent node has quorum too, may have a newer configuration, and may be serving.
         if let Some(warning) = cx.outdated_warning()
             && cx.is_outdated()
         {
             return refuse(asker, format!("{name} is not fenced, and {warning}"), out);
         }
 
-        // After a short partition, DLM or DRBD on each node wants the other one fenced. The first request wins.
+        // After a short partition, DLM or DRBD on A asks to fence B, and on B asks to fence A. The first request wins:
+        // while B is being fenced, its request to fence another present node is refused.
         let action = if ask.action.is_empty() { "reboot" } else { &ask.action };
         let (origin_node, _) = asker;
         let origin = cx.name_of(origin_node);
@@ -111,11 +121,13 @@ impl Fencing {
             let reason = format!(
                 "{name} is not fenced, because {origin}, which has asked for it, is being fenced itself"
             );
+            // Unlike the other refusals, this one is remembered. It holds only while B's job lasts, and a repetition
+            // that arrived after that job would fence A after all.
             return self.answered.answer(vec![asker], false, &reason, out);
         }
 
-        // A request is repeated in each view, and a request for a node that is being fenced changes nothing.
         let client = if ask.client.is_empty() { &origin } else { &ask.client };
+        // Only a request that creates a job is logged, not a repetition or one that joins an existing job.
         if !self.jobs.iter().any(|job| job.serves(name, action)) {
             log::log_request(name, action, client, out);
         }
@@ -129,6 +141,7 @@ impl Fencing {
     }
 }
 
+/// Answers a request with a failure. A repetition of the request is judged afresh.
 fn refuse(asker: Asker, reason: String, out: &mut Outbox) {
     answer(asker, false, reason, out);
 }
@@ -149,6 +162,7 @@ fn find_target(cx: &Context, ask: &AskFence) -> Result<Target, String> {
                 "{name} is a guest node, which no device fences: run 'crm resource restart {container}'"
             ));
         }
+        // The holder of a remote node is the member that is connected to it.
         let is_present = cx.holder_of_node(name).is_some();
         return Ok(Target { name: name.clone(), is_present, is_other_host: false });
     }
@@ -161,6 +175,8 @@ fn find_target(cx: &Context, ask: &AskFence) -> Result<Target, String> {
 
 /// Whether a name that matches no node exactly can only mean a host outside the cluster. Devices ignore case, so a
 /// node's name in another case would take that node down without a record.
+///
+/// All members must run release 0.3 or later, because older ones do not record the fencing of such a host.
 fn may_fence_as_other_host(cx: &Context, name: &str) -> bool {
     let cib = cx.document();
     let listed = cx.nodes().values().map(String::as_str);

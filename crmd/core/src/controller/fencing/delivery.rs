@@ -1,4 +1,17 @@
 //! What every member does when an order, an outcome or a record is delivered, and when one of its fence agents ends.
+//!
+//! One fencing takes three broadcasts, which all members receive in the same order:
+//!
+//! 1. The coordinator's *job* sends an *order*. The member that it names runs the device, as a *task*
+//!    ([`Fencing::on_order`]).
+//! 2. That member turns the agent's *verdict* into an *outcome* ([`Fencing::on_device_result`]). The coordinator then
+//!    sends the next order, or the record ([`Fencing::on_outcome`]).
+//! 3. The *record* (`Fenced`) is written into the status ([`Fencing::record`]), and ends the job
+//!    ([`Fencing::close_jobs`]).
+//!
+//! The target may reboot and rejoin meanwhile. A success *covers* a boot if it proves that this boot has ended
+//! ([`orders`](super::orders)). A record has `returned` set if the target has been back with a boot that may not be
+//! covered.
 
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
@@ -33,7 +46,8 @@ impl Fencing {
         self.tasks.on_order(cx, order, out);
     }
 
-    /// An order has been delivered that names this member, which must not run it. Reports the device as unusable.
+    /// Takes the place of [`Fencing::on_order`] if the order names this member, which knows that the device controls
+    /// the wrong machine. Reports the device as unusable, without running it.
     pub fn refuse_order(
         &mut self,
         cx: &Context,
@@ -66,6 +80,8 @@ impl Fencing {
         mut verdict: FenceVerdict,
         out: &mut Outbox,
     ) {
+        // If the target has rejoined with a boot that began before the agent started, a success ends that boot too.
+        // Only this member knows when the agent started, so the outcome reports it. `finish` forgets that time.
         let agent_start = self.tasks.earliest_start(job, &device);
         let covers_join = agent_start.and_then(|start| self.orders.covered_join(job, start));
         let must_report = self.tasks.finish(job, &device, &verdict);
@@ -134,7 +150,11 @@ impl Fencing {
         records::write(cx, &self.orders, fenced)
     }
 
-    /// Ends the orders and jobs that a record answers. A failed job stays if the plan needs it.
+    /// Ends the orders and jobs that a record answers, and answers their clients. The plan is notified, unless it still
+    /// waits for a fencing of the target's present boot.
+    ///
+    /// For example, a device is ordered to reboot B. B boots, rejoins and fails a stop before the device reports its
+    /// success. That success is for B's earlier boot, so the plan needs a new job.
     pub fn close_jobs(&mut self, cx: &Context, fenced: &Fenced, out: &mut Outbox) {
         let Fenced { target, action, success, .. } = fenced;
         let continuing_jobs = self.orders.close(cx, fenced);
@@ -149,9 +169,11 @@ impl Fencing {
         let mut askers = Vec::new();
         let mut plan_keeps_waiting = false;
         self.jobs.retain_mut(|job| {
+            // In this closure, `true` keeps the job.
             if !job.serves(target, action) {
                 return true;
             }
+            // Another job's record has ended an earlier boot, and this job's own order may end the present one.
             if continuing_jobs.contains(&job.id) {
                 plan_keeps_waiting |= job.is_planned;
                 return true;
@@ -161,6 +183,7 @@ impl Fencing {
             if !job.is_planned {
                 return false;
             }
+            // The plan still needs the fencing, so the job stays for its next round.
             if !success {
                 return true;
             }
@@ -171,6 +194,7 @@ impl Fencing {
                 return false;
             }
 
+            // An outdated job has used its order on the earlier boot, and starts afresh. Any other job just continues.
             if job.is_outdated {
                 self.last_job += 1;
                 *job = job.renewed(self.last_job);

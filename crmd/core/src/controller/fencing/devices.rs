@@ -1,6 +1,9 @@
 //! The fence devices that this node may run, or query for the power status of a node.
 //!
 //! A *level* is a list of devices that must all succeed. [`crm_rules::fencing`] decides which devices can fence a node.
+//!
+//! The *executors* of a device are the members that may run it, in order of preference. A power status query asks a
+//! device whether a silent node is off, so that the ring need not wait for its failure timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,14 +27,16 @@ pub fn watchdog_wait(task: &FenceTask) -> Option<Duration> {
 
 /// The fencing levels whose devices this node queries to learn whether `target` is off; empty if another member does.
 ///
-/// One of the members in `heard` queries all devices, so that it learns if any of them reports "on". It is the member
-/// that would fence with the first device, because many devices accept only one session.
+/// `heard` has the members that are not silent. A single one of them queries all devices, so that it learns if any
+/// device reports "on". It is the member that would fence with the first device, because many devices accept only one
+/// session.
 pub fn status_levels(
     cx: &Context,
     target: &str,
     heard: &BTreeSet<NodeId>,
 ) -> Vec<Vec<FenceDevice>> {
     let mut levels = levels_for_off(cx, target, heard);
+    // A level proves that the target is off only if every one of its devices can be asked.
     levels.retain(|level| level.iter().all(|device| device.reports_power_of(target)));
     levels.retain(|level| level.iter().all(|device| !device.executors.is_empty()));
 
@@ -66,6 +71,7 @@ pub fn power_devices(cx: &Context, target: &str) -> Vec<FenceDevice> {
 
 /// The levels by which these members would power `target` off.
 fn levels_for_off(cx: &Context, target: &str, members: &BTreeSet<NodeId>) -> Vec<Vec<Device>> {
+    // The request is made as the coordinator of these members would make it, so that all of them get the same result.
     let coordinator = cx.membership.coordinator().filter(|node| members.contains(node));
     let Some(local) = coordinator.or(members.first().copied()) else { return Vec::new() };
 
@@ -119,7 +125,9 @@ pub fn longest_delay(cx: &Context) -> Duration {
     for device in devices.iter() {
         let params = device.params(None);
         for target in cx.nodes().values() {
-            longest = longest.max(delay(&params, target, false));
+            // The side that is not first in a fence race waits longest.
+            let is_first = false;
+            longest = longest.max(delay(&params, target, is_first));
         }
     }
 

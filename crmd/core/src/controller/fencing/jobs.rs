@@ -3,6 +3,16 @@
 //! An *attempt* is one way to fence the target: a list of *steps*, each of which runs a device. In a [`Round`], the job
 //! tries its attempts until one succeeds. If all fail, it begins another round after an exponential backoff, for as
 //! long as the plan needs it.
+//!
+//! This file has a job's data and decisions; [`runner`](super::runner) drives it. Each step is sent as an *order* to
+//! the member that runs the device ([`orders`](super::orders)), and a round ends with a *record* for the status. The
+//! [`State`] goes from `Due` to `Running`, stays there from step to step, and becomes `Ended` on success or `Waiting`
+//! on failure.
+//!
+//! - The action `on` *unfences* the target. That differs from *powering on*: the optional steps that complete a reboot
+//!   through several devices, after all of them have powered the target off.
+//! - In a *fence race*, both sides of a partition fence each other. Delays decide which side is first.
+//! - A *self-fencing* device (SBD or a watchdog) only waits until the target must have reset itself.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -61,7 +71,8 @@ pub(super) struct Job {
     pub(super) askers: Vec<Asker>,
     /// The plan needs it, not only a client.
     pub(super) is_planned: bool,
-    /// The plan needs a later incarnation of the target fenced than the one that the device was ordered for.
+    /// The target has rebooted and rejoined since the order, and the plan needs that later boot fenced. The success of
+    /// the running device then does not satisfy the plan.
     pub(super) is_outdated: bool,
     /// The delay that the plan or the client asks for. None also disables the delays of the devices.
     pub(super) delay: Option<Duration>,
@@ -69,6 +80,7 @@ pub(super) struct Job {
     pub(super) delay_ends: Option<Duration>,
     /// The longest timeout for a device that the clients ask for; 0 if one of them leaves it to `stonith-timeout`.
     device_timeout_ms: u64,
+    /// The devices that a client has named for an unfencing.
     unfencing: Unfencing,
     /// The target is not a node.
     pub(super) is_other_host: bool,
@@ -81,7 +93,7 @@ pub(super) struct Job {
     pub(super) state: State,
     /// Consecutive rounds in which all attempts have failed.
     failures: u32,
-    /// A round has failed, so a wait is a backoff.
+    /// A round has failed, so a wait is a backoff and not a postponement. Unlike `failures`, this is never reset.
     has_failed: bool,
 }
 
@@ -115,8 +127,8 @@ impl Job {
         }
     }
 
-    /// Creates a job for an order that has none. The job waits for the order's outcome, and then powers the target on
-    /// again if the order's level has several devices.
+    /// Creates a job for an order that has none, such as an order of an earlier coordinator. The job waits for the
+    /// order's outcome, and then powers the target on again if the order's attempt has several devices.
     pub(super) fn adopt(cx: &Context, watchdogs: &Watchdogs, id: u64, order: &Order) -> Job {
         let mut job = Job::new(id, &order.target, &order.purpose, &order.client, None);
 
@@ -144,6 +156,7 @@ impl Job {
 
     /// Adds a client's request, which may be a repetition after a view change. A client does not wait for the backoff.
     pub(super) fn add_asker(&mut self, asker: Asker, ask: &AskFence) {
+        // The job gets the longest timeout of its clients. A 0, which stands for `stonith-timeout`, overrides them all.
         if self.askers.is_empty() {
             self.device_timeout_ms = ask.device_timeout_ms;
         } else if self.device_timeout_ms == 0 || ask.device_timeout_ms == 0 {
@@ -200,6 +213,7 @@ impl Job {
     pub(super) fn is_permitted(&self, cx: &Context) -> bool {
         let is_outside = match cx.node_named(&self.target) {
             Some(node) => !cx.is_member(node),
+            // A remote node is inside while a member, its holder, is connected to it.
             None => cx.holder_of_node(&self.target).is_none(),
         };
         cx.has_quorum() || cx.ignores_quorum() || !is_outside || self.action == "on"
@@ -245,6 +259,7 @@ impl Job {
 
     /// Continues in a new view. Returns false if no outcome can be expected for the current step.
     pub(super) fn resume(&mut self, view: &View, order: &Order) -> bool {
+        // A member that has rejoined will not report the outcome of an earlier order.
         let stays = |node: &NodeId| view.members.contains(node) && !view.joined.contains(node);
         if !self.round.is_powering_on() {
             return order.outcome == Outcome::Pending && stays(&order.executor);
@@ -275,6 +290,7 @@ impl Job {
         let kind = self.target_kind(cx);
         let members: BTreeMap<NodeId, String> =
             cx.membership.active_members().map(|node| (node, cx.name_of(node))).collect();
+        // In a fence race, the side with the lowest node number is first.
         let has_lowest_node = cx
             .node_named(&self.target)
             .is_none_or(|target| members.keys().any(|node| *node <= target));
@@ -286,8 +302,8 @@ impl Job {
             unfencing: &self.unfencing,
             members: &members,
             local: cx.local(),
-            // The side that `priority-fencing-delay` holds back also waits `pcmk_delay_max`, or the two delays could
-            // cancel out.
+            // Only the side that is not first waits `pcmk_delay_max`. A side that `priority-fencing-delay` holds back
+            // is never first: otherwise each side would wait for one of the two delays, and they could cancel out.
             is_first: has_lowest_node && self.delay.is_none_or(|delay| delay.is_zero()),
             now: cx.moment(),
             watchdog: watchdogs.reset_time(cx, &self.target),
@@ -311,8 +327,11 @@ impl Job {
         self.state = next;
     }
 
-    /// For how long the target may still have quorum, and feed its watchdog. A device that falsely reports it as off
-    /// makes this partition exclude it before its failure timeout has expired.
+    /// For how long the target may still have quorum, and feed its watchdog.
+    ///
+    /// Normally this partition excludes a node after the failure timeout, when the node has lost its quorum too. If a
+    /// device falsely reports the node as off, it is excluded earlier, and keeps its quorum for the rest of that
+    /// timeout.
     fn quorum_left(&self, cx: &Context) -> Duration {
         let mut steps = self.round.attempts.iter().flatten();
         let may_be_excluded_early = steps.any(|step| step.device.reports_power_of(&self.target));
@@ -323,7 +342,10 @@ impl Job {
         }
     }
 
-    /// The delay before `device` runs. A target that is reported as off cannot race, so it gets no delay.
+    /// The delay before `device` runs. This uses up the job's own delay for the round, and `delay_ends`.
+    ///
+    /// A target that is reported as off cannot race, so it gets no delay. In the second pass of a round, the device has
+    /// had its delay already.
     fn take_delay(&mut self, cx: &Context, device: &Device, is_target_off: bool) -> Duration {
         let skips_delays = is_target_off || self.round.is_second_pass();
         let delay = match self.delay {
@@ -364,8 +386,11 @@ impl Job {
         // Self-fencing counts only from the time at which the target has lost quorum. If the device cannot wait that
         // much longer, it starts later instead.
         let quorum_left = self.quorum_left(cx);
-        if device.is_self_fencing() && !device.wait_longer(quorum_left) {
-            delay = delay.max(quorum_left);
+        if device.is_self_fencing() {
+            let has_extended_wait = device.wait_longer(quorum_left);
+            if !has_extended_wait {
+                delay = delay.max(quorum_left);
+            }
         }
 
         let timeout_ms = self.timeout_ms(cx);
@@ -437,6 +462,7 @@ impl Job {
         }
     }
 
+    /// The record of this job's result. The caller adds the device or the error message.
     pub(super) fn record(&self, cx: &Context, orders: &Orders, success: bool) -> Fenced {
         Fenced {
             job: self.id,

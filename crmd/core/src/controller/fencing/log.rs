@@ -1,5 +1,9 @@
 //! The events and alerts of fencing. Unfencing (the action `on`) gets only minor log entries, because it takes no node
 //! down.
+//!
+//! A plan or a client needs a fencing, the coordinator *orders* a device to run, and a *record* has the result; see
+//! [`fencing`](super). Every member receives orders and records, and logs them for itself with [`Outbox::record`]. What
+//! only the coordinator knows is broadcast with [`Outbox::share`].
 
 use std::time::Duration;
 
@@ -90,7 +94,7 @@ fn code_of(fenced: &Fenced) -> Code {
     }
 }
 
-/// Broadcasts that a job was abandoned.
+/// Broadcasts that the coordinator has given up a fencing without a record, as after a loss of quorum.
 pub(super) fn log_abandoned(target: &str, reason: &str, out: &mut Outbox) {
     out.share(Event {
         reason: reason.into(),

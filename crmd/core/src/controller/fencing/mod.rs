@@ -9,6 +9,16 @@
 //! transitions, so an abort does not wait for them. A job whose device is running outlives a view change and its
 //! coordinator.
 //!
+//! The action `on` *unfences* a node. A *boot* or *incarnation* of a node lasts from one start of its machine to the
+//! next. An order is for one boot, so its success may prove nothing about a target that has returned; see [`orders`].
+//!
+//! A view change calls, in this order:
+//!
+//! - [`Fencing::begin_view`], which notes the targets that have returned,
+//! - [`Fencing::on_hellos`], when every member has introduced itself with a `Hello`, which names its boot, and
+//! - [`Fencing::take_over`], when the members are in sync. The coordinator resumes the jobs that [`Fencing::step_down`]
+//!   has suspended, and *adopts* the orders of its predecessor, by creating jobs for them.
+//!
 //! This file has the state, view changes, and the jobs of plans. [`clients`] handles the requests of clients, and
 //! [`delivery`] the orders, outcomes and records.
 
@@ -75,12 +85,23 @@ fn fnv1a(text: &str) -> u64 {
     text.bytes().fold(OFFSET_BASIS, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(PRIME))
 }
 
-/// The requests that this coordinator has answered. A request that is repeated before its answer arrives must not start
-/// a new job.
+/// The requests that this coordinator has answered. A member repeats its open requests in each view. A repetition that
+/// crosses the answer must not start a new job, or the target would be fenced twice.
 #[derive(Clone, Debug, Default)]
 struct Answered(BTreeSet<Asker>);
 
 impl Answered {
+    fn contains(&self, asker: &Asker) -> bool {
+        self.0.contains(asker)
+    }
+
+    /// Forgets the requests of nodes that have joined: a daemon that has restarted numbers its requests from the
+    /// beginning.
+    fn forget_requests_of(&mut self, joined: &BTreeSet<NodeId>) {
+        self.0.retain(|(node, _)| !joined.contains(node));
+    }
+
+    /// Answers these requests, and remembers them.
     fn answer(&mut self, askers: Vec<Asker>, success: bool, message: &str, out: &mut Outbox) {
         if self.0.len() >= MAX_ANSWERED {
             self.0.clear();
@@ -201,8 +222,7 @@ impl Fencing {
     pub fn begin_view(&mut self, cx: &Context, view: &View) {
         self.orders.begin_view(cx, view);
         self.reported_off.forget(&view.members);
-        // A daemon that has restarted numbers its requests from the beginning.
-        self.answered.0.retain(|(node, _)| !view.joined.contains(node));
+        self.answered.forget_requests_of(&view.joined);
         self.update_grace(cx, view);
     }
 
@@ -214,9 +234,9 @@ impl Fencing {
         if view.quorate && !had_quorum {
             let already_absent = absent.filter(|node| !cx.is_member(*node)).collect();
             self.grace = Some(Grace { until: cx.now.mono + GRACE, absent: already_absent });
-        } else if view.quorate && needs_newcomers_for_majority(cx, view) {
-            // The previous ring has lost its majority. A survivor that was slower to admit the newcomers follows at
-            // once.
+        } else if view.quorate && needs_joined_nodes_for_majority(cx, view) {
+            // The previous ring has lost its majority, so this is a new quorum too. A member of that ring may be absent
+            // only because it was slower to admit the joining nodes, and then follows at once.
             self.grace = Some(Grace { until: cx.now.mono + GRACE, absent: absent.collect() });
         } else if let Some(grace) = &mut self.grace {
             // A node that has returned and departs again is lost like any other.
@@ -269,7 +289,8 @@ impl Fencing {
     /// that has joined since the order, or by a connection attempt that began before the order.
     pub fn on_remote_change(&mut self, cx: &Context, change: &RemoteChange) {
         let is_new_link = matches!(change.kind(), Kind::Connected | Kind::Moved);
-        // Older members would mark the node as off, regardless of the record.
+        // A connection makes the record state that the node has returned. A member of release 0.3 or older ignores that
+        // for a remote node, and would mark it as off while the others do not.
         if is_new_link && cx.all_support(Capability::Release04) {
             self.orders.note_connection(&change.node);
         }
@@ -291,11 +312,12 @@ impl Fencing {
         }
     }
 
-    /// This node has no carrier, so it probably cannot serve clients either, and lets the other side fence first. If
-    /// both sides yield, their order stays the same.
+    /// Called if no cluster link of this node has a carrier. The node probably cannot serve clients either, so it lets
+    /// the other side fence first. If both sides yield, they wait equally long, and their order stays the same.
     pub fn yield_to_lost_nodes(&mut self, cx: &Context, view: &View, out: &mut Outbox) {
         let has_lost_node =
             view.departed.iter().any(|(_, departure)| *departure == Departure::Lost);
+        // There is a race only if both sides may fence: in a pair, or if quorum is ignored.
         let is_race =
             has_lost_node && cx.is_fencing_enabled() && (cx.is_two_node() || cx.ignores_quorum());
         if !is_race {
@@ -336,6 +358,7 @@ impl Fencing {
         }
     }
 
+    /// The coordinator has handed over within a view. Its successor adopts the running orders, so no job is resumed.
     pub fn drop_suspended_jobs(&mut self) {
         self.suspended.clear();
     }
@@ -365,7 +388,7 @@ impl Fencing {
 
     // Jobs, on the coordinator.
 
-    /// Starts the fencing action of a plan.
+    /// Starts the fencing action of a plan, or joins the job that already serves it.
     pub fn fence_for_plan(
         &mut self,
         cx: &Context,
@@ -385,6 +408,8 @@ impl Fencing {
         let fence_action = action.meta("stonith_action").unwrap_or("reboot");
         let delay_ms = action.meta("priority_fencing_delay").and_then(milliseconds).unwrap_or(0);
         let delay = Duration::from_millis(delay_ms);
+        // If the running device was ordered for an earlier boot, its success does not satisfy this plan. The job is
+        // marked, so that `close_jobs` replaces it with a new one.
         let is_outdated =
             fence_action != "on" && self.is_fencing_earlier_boot(target, fence_action);
 
@@ -447,6 +472,7 @@ impl Fencing {
         };
 
         let job = &mut self.jobs[index];
+        // An adopted job was created without a delay. If its order fails, the next round needs the caller's.
         if job.is_adopted {
             job.delay = delay;
         }
@@ -479,7 +505,7 @@ impl Fencing {
 }
 
 /// Whether nodes have joined `view`, and the members that remain from the previous view are no majority.
-fn needs_newcomers_for_majority(cx: &Context, view: &View) -> bool {
+fn needs_joined_nodes_for_majority(cx: &Context, view: &View) -> bool {
     !view.joined.is_empty() && !cx.roster.is_majority(view.members.difference(&view.joined))
 }
 

@@ -1,10 +1,23 @@
 //! The orders to devices that are not recorded yet, and what their outcomes prove. Every member tracks them, so that a
 //! new coordinator can complete what its predecessor began.
 //!
+//! An *order* asks one member, the *executor*, to run one device for a *job* of the coordinator. The executor
+//! broadcasts the *outcome*, and the job ends with a *record* (`Fenced`), which closes its order; see
+//! [`fencing`](super). The action `on` unfences the target.
+//!
 //! An order is for one boot of its target: the boot that the status shows when the order is delivered, which is the
 //! same on all members. A success *covers* a boot if it proves that this boot has ended. It covers the order's boot,
 //! and also a later boot that began before the agent started. If the target has rejoined with a boot that may not be
 //! covered, the order is *superseded*.
+//!
+//! For example, A is ordered to reboot B, and B rejoins before the outcome arrives. B's `Hello` names its boot:
+//!
+//! - It is the order's boot. The power had not been cut yet, so a success still ends that boot.
+//! - It is a later boot, which began before A started the agent. The order is superseded until A's success reports
+//!   that (`covers_join`).
+//! - It is any other boot. The device may have caused it, so a success proves nothing about what B runs at present.
+//!
+//! A remote node has no boot. It is present while a member, its *holder*, is connected to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -103,18 +116,19 @@ pub(super) struct Order {
     was_member: bool,
     /// The target has acknowledged that its watchdog will reset it.
     is_acknowledged: bool,
-    /// Since the order, there has been a view without quorum and without the target, which may be in the majority.
+    /// No agent may start any more. Since the order, there has been a view without quorum and without the target, and
+    /// the target may be in the majority.
     is_forbidden: bool,
-    /// Its agent is being killed, because the target has rejoined.
+    /// Its agent is being killed, because the target and the executor were fencing each other and have met again.
     is_withdrawn: bool,
     /// The nodes that have joined since, and do not know of the order.
-    newcomers: BTreeSet<NodeId>,
+    joined_since: BTreeSet<NodeId>,
 }
 
 impl Order {
     /// Whether the coordinator has joined since the order, so that it will neither record nor repeat it.
     fn is_unknown_to_coordinator(&self, cx: &Context) -> bool {
-        cx.membership.coordinator().is_some_and(|node| self.newcomers.contains(&node))
+        cx.membership.coordinator().is_some_and(|node| self.joined_since.contains(&node))
     }
 
     /// Whether the target has joined a view, or has been connected, since the order.
@@ -146,6 +160,8 @@ impl Order {
         self.is_last && (is_awaited || self.outcome == Outcome::Succeeded)
     }
 
+    /// Whether a record of success can still follow: the device is running, or has succeeded with the coordinator's
+    /// knowledge.
     fn will_be_recorded(&self, cx: &Context) -> bool {
         match self.outcome {
             Outcome::Succeeded => !self.is_unknown_to_coordinator(cx),
@@ -157,6 +173,8 @@ impl Order {
     fn note_join(&mut self, view: &View) {
         self.join = Some(Join { ring: view.ring.seq, booted_by: None });
 
+        // A success that was reported before this join cannot have ended the boot that joins. Nor can a device whose
+        // effect can be undone without a reboot.
         let may_be_covered = self.returned != Return::Uncovered
             && self.lasts_for_boot
             && self.outcome != Outcome::Succeeded;
@@ -175,7 +193,8 @@ impl Order {
         };
 
         if self.returned == Return::Unidentified {
-            // A container can keep its boot ID, but not its runtime directory, without which it is a newcomer.
+            // A restarted container can keep its boot ID. It loses its runtime directory, however, and then reports
+            // itself as a newcomer: a node that has not had quorum since it booted or stopped cleanly.
             let is_same_boot = has_same_id && !hello.is_newcomer;
             self.returned = if is_same_boot { Return::Covered } else { Return::Uncovered };
         }
@@ -198,7 +217,8 @@ pub(super) struct Orders(BTreeMap<u64, Order>);
 impl Orders {
     /// Tracks a delivered order, in place of any earlier order of its job.
     pub(super) fn add(&mut self, cx: &Context, order: &FenceOrder) {
-        // Powering the target on again does not change that it was off.
+        // A spare order powers the target on again at the end of a reboot. The order that has powered it off stays
+        // tracked, because that one is the proof.
         if order.spare {
             return;
         }
@@ -235,7 +255,7 @@ impl Orders {
             is_acknowledged: false,
             is_forbidden: false,
             is_withdrawn: false,
-            newcomers: BTreeSet::new(),
+            joined_since: BTreeSet::new(),
         };
         self.0.insert(order.job, tracked);
     }
@@ -278,10 +298,11 @@ impl Orders {
             if target.is_some_and(|node| view.joined.contains(&node)) {
                 order.note_join(view);
             }
+            // An executor that has been away will not report the outcome.
             if order.outcome == Outcome::Pending && view.joined.contains(&order.executor) {
                 order.outcome = Outcome::Failed;
             }
-            order.newcomers.extend(view.joined.iter().filter(|node| **node != cx.local()));
+            order.joined_since.extend(view.joined.iter().filter(|node| **node != cx.local()));
         }
     }
 
@@ -328,6 +349,7 @@ impl Orders {
         // A fencing for a failed stop or for a client is still needed if the same boot returns. A fencing for the loss
         // of the node is not.
         let is_for_loss = order.client == SCHEDULER && !order.was_member;
+        // Nor is a fencing needed whose target has returned with a boot that the order is not for.
         let is_resolved =
             order.returned == Return::Uncovered || (is_for_loss && order.has_returned());
         !is_resolved && !order.is_forbidden
@@ -341,8 +363,13 @@ impl Orders {
         });
     }
 
-    /// Forgets the orders that a record answers, and returns the jobs whose orders remain for its target. If the record
-    /// only proves the end of an earlier boot, it does not answer another order, whose agent may end the present boot.
+    /// Forgets the orders that a record answers, and returns the jobs whose orders remain for its target.
+    ///
+    /// A record normally answers all orders with its target and purpose. An order remains if all of these hold:
+    ///
+    /// - The record only proves the end of an earlier boot, because the target has `returned`.
+    /// - The order belongs to another job.
+    /// - The order may still end the present boot, or has done so.
     pub(super) fn close(&mut self, cx: &Context, fenced: &Fenced) -> BTreeSet<u64> {
         let has_ended_earlier_boot = fenced.success && fenced.returned;
         let mut continuing = BTreeSet::new();
@@ -407,7 +434,7 @@ impl Orders {
         self.takedowns().any(|order| order.outcome != Outcome::Failed && is_local(order))
     }
 
-    /// Whether a member is the incarnation that a device was ordered to fence.
+    /// Whether the target's latest known boot is one that a device was ordered to fence.
     pub(super) fn is_same_incarnation(&self, target: &str) -> bool {
         self.takedowns().any(|order| order.target == target && !order.is_superseded())
     }
@@ -418,7 +445,8 @@ impl Orders {
         self.get(job).is_some_and(|order| order.has_returned() && is_present(cx, &order.target))
     }
 
-    /// Why a node may not have been reset although its message has been on the SBD disk for long enough.
+    /// Why a node may not have been reset although its message has been on the SBD disk for long enough; none if there
+    /// is no such doubt, or the order is not for SBD.
     pub(super) fn doubt_sbd(
         &self,
         cx: &Context,
@@ -430,7 +458,7 @@ impl Orders {
             return Some("the target does not watch its SBD slot");
         }
 
-        // A node clears its slot when it first reads the disk.
+        // A new daemon clears its node's slot when it first reads the disk, and may have erased the message unheeded.
         let has_rebooted =
             order.boot.as_deref().is_some_and(|boot| Some(boot) != boot_of(cx, &order.target));
         let is_back = order.has_returned() && cx.is_member_named(&order.target);
@@ -458,7 +486,8 @@ impl Orders {
             return Some("its watchdog has not reset it");
         }
 
-        // The target's timeout counts from its loss, which came after the order.
+        // The wait has counted from the order. A member that never got the order kept feeding its watchdog until it
+        // was lost, which was later, so its watchdog may not have fired yet.
         if order.was_member && !order.is_acknowledged {
             return Some("it was lost before it got the order to reset itself");
         }

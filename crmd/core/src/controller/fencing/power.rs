@@ -1,5 +1,8 @@
 //! The absent nodes that their devices have just reported as off. They are fenced without a delay, because a delay only
 //! serves to decide a race between running nodes.
+//!
+//! The reports come from the power status queries that [`suspicions`](crate::controller::suspicions) makes about a
+//! silent node. A report never replaces the fencing itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

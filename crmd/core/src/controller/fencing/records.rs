@@ -1,6 +1,14 @@
 //! The record of a fencing (`Fenced`), and what every member writes into the status for it.
 //!
-//! A fencing is *unnoticed* if the device was faster than the ring, so that the target is off but still a member.
+//! A record is the result of one fencing, or an operator's confirmation; see [`fencing`](super). It goes into the
+//! fencing history. For a node, it also sets or clears the fence error, and may set the node's *standing* (its
+//! membership state) to `Fenced`. Three things qualify a success:
+//!
+//! - It is *unnoticed* if the device was faster than the ring, so that the target is off but still a member. The record
+//!   names that ring in `unnoticed_in`, and proves nothing about a member of a later one.
+//! - The target has *returned* if it has rejoined with a boot that the device may not have ended
+//!   ([`orders`](super::orders)). The node then does not count as down.
+//! - It may be *ineffective* if the device relies on the target to reset itself; see [`as_ineffective`].
 
 use crm_core::cib::Element;
 use crm_core::devices::{Devices, is_self_fencing};
@@ -69,8 +77,10 @@ pub(super) fn write(cx: &mut StatusWriter<'_>, orders: &Orders, fenced: &Fenced)
     }
 }
 
+/// Writes the record of a host that is not a node of the cluster.
 fn write_other_host(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
-    // A failure is only reported to the client: most are mistyped names.
+    // A failure is only reported to the client: most are mistyped names. Members before release 0.3 record nothing for
+    // such a host, and all members must write the same status.
     if fenced.success
         && cx.all_support(Capability::Release03)
         && !is_recorded(cx.document(), &fenced.order)
@@ -80,6 +90,7 @@ fn write_other_host(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
     Recorded::UnknownNode
 }
 
+/// Writes the record of a cluster node, which need not be in the view.
 fn write_member(
     cx: &mut StatusWriter<'_>,
     orders: &Orders,
@@ -87,6 +98,7 @@ fn write_member(
     node: NodeId,
     name: String,
 ) -> Recorded {
+    // Members without this capability do not keep the IDs of orders, and could not recognize a duplicate.
     if cx.all_support(Capability::Eras) && is_recorded(cx.document(), &fenced.order) {
         return Recorded::Duplicate;
     }
@@ -98,6 +110,7 @@ fn write_member(
     let is_unnoticed =
         fenced.unnoticed_in.is_some() && ring_from_wire(fenced.unnoticed_in.as_ref()) == cx.ring();
     let is_off_in_view = is_off && is_present && is_unnoticed;
+    // Unfencing an absent node does not show that it can be fenced, so its error stays. Release 0.1 always clears it.
     let success_clears_error =
         fenced.action != "on" || !cx.all_support(Capability::Release02) || is_present;
     let may_keep_running = may_outlive_fencing(cx, node, &fenced.device);
@@ -115,6 +128,7 @@ fn write_member(
 
     let evidence =
         if fenced.device == OPERATOR { DownEvidence::Operator } else { DownEvidence::LeftOrFenced };
+    // The ring need not wait for the node, unless its member is a later boot than the one that was fenced.
     let is_dead = is_off && !fenced.returned && (!is_present || orders.is_same_incarnation(&name));
     Recorded::Node(FencedNode {
         host: Host::Member(node),
@@ -175,9 +189,14 @@ fn relies_on_self_reset(cx: &Context, device_id: &str) -> bool {
     devices.find(device_id).is_some_and(|device| is_self_fencing(device.kind()))
 }
 
-/// The failure that replaces the success of a client's fencing, if the target has disarmed its watchdog and is known to
-/// have left resources running. This is the SBD exception of invariant R3 (only a confirmed fencing counts). A plan's
-/// fencing keeps its success, because the plan holds those resources.
+/// The failure that replaces the success of a client's fencing, if that has not reset its target. This is the SBD
+/// exception of invariant R3 (only a confirmed fencing counts). All of these must hold:
+///
+/// - The device relies on the target's watchdog, which the target has disarmed by stopping cleanly.
+/// - The target has *holds*: resources that it has left running while it is offline ([`status::holds`]).
+/// - All members run release 0.3 or later, so that all of them replace the record.
+///
+/// A plan's fencing keeps its success, because plans respect the holds and do not start those resources elsewhere.
 pub fn as_ineffective(cx: &Context, fenced: &Fenced) -> Option<Fenced> {
     let (node, name) = find_node(cx, &fenced.target)?;
     let is_ineffective = attempt(fenced).has_fenced()

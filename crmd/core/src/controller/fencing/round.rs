@@ -5,6 +5,12 @@
 //!
 //! The *first pass* tries each attempt in turn. After a slow failure, further tries of that attempt are postponed to a
 //! *second pass*, so that they do not delay the other attempts.
+//!
+//! For example, a BMC can be run from A and B, and a power switch is the second attempt. If the BMC fails at once on A,
+//! it is tried on B and then the switch follows. If it times out on A, the switch comes first, and the BMC on B last.
+//!
+//! A *job* is the coordinator's work of fencing one target ([`jobs`](super::jobs)). The [`runner`](super::runner)
+//! reports each result with [`Round::next_step`] or [`Round::fail`].
 
 use std::collections::VecDeque;
 
@@ -49,7 +55,7 @@ pub(super) struct Round {
     is_second_pass: bool,
     /// A device has been ordered, so the job's own delay has been applied.
     pub(super) has_delayed: bool,
-    /// A device has been asked to act.
+    /// A device has tried to act or has timed out, as opposed to being unusable or not knowing the target.
     pub(super) has_acted: bool,
     /// A device of the current attempt has succeeded.
     pub(super) has_progress: bool,
@@ -126,6 +132,7 @@ impl Round {
             Failure::Everywhere => self.next_attempt(),
         };
 
+        // An attempt begins, or begins again, so none of its devices has succeeded yet.
         if self.cursor.step == 0 {
             self.has_progress = false;
         }
@@ -159,7 +166,7 @@ impl Round {
             None => return,
         };
 
-        // All devices of a level must succeed together, so the level is repeated from its first device.
+        // All devices of an attempt must succeed together, so the attempt is repeated from its first device.
         let retry = if self.cursor.step == 0 {
             Cursor { executor, ..self.cursor }
         } else {

@@ -1,5 +1,19 @@
 //! Moves the coordinator's jobs from one device to the next: sends their orders, handles outcomes and timeouts, and
 //! sends the record when a round has ended.
+//!
+//! A *job* fences one target, or unfences it with the action `on`. It works through a *round* of attempts, whose
+//! *steps* each run one device ([`round`](super::round)). A step is sent as an *order* to a member, the *executor*,
+//! which replies with an *outcome*. The *record* is the result for the status.
+//!
+//! [`Runner::order_step`] sends an order. Its outcome leads to [`Runner::step_done`] or [`Runner::step_failed`], which
+//! order the next step. A job leaves that cycle in one of three ways:
+//!
+//! - It sends a record: of success, or of failure if no attempt is left.
+//! - It *starts over* with a new round, if its order was canceled, proves nothing, or used devices that have changed.
+//! - It is *abandoned* without a record, if the target has rejoined or this partition has lost quorum.
+//!
+//! An order is *superseded* if the target has rejoined with a boot that the device may not have ended
+//! ([`orders`](super::orders)). A job is *outdated* if the plan needs that later boot fenced.
 
 use crm_api::legacy;
 use crm_messaging::group::NodeId;
@@ -62,6 +76,7 @@ impl Runner<'_> {
             match job.state {
                 State::Waiting(at) if now >= at => job.state = State::Due,
                 State::Running(at) if now >= at => {
+                    // A device that has not answered may have acted all the same.
                     job.round.has_acted = true;
                     timed_out.push(job.id);
                 }
@@ -156,8 +171,10 @@ impl Runner<'_> {
             return;
         }
 
-        // A canceled order is repeated if the fencing is still needed. Clients such as DRBD and the lock manager need
-        // it even if the node is back, and so does a node that is lost again.
+        // The executor cancels an order if the target has returned, the device has changed, or quorum was lost. The
+        // order is repeated if the target is not back in the cluster, or if a client waits: DRBD and the lock manager
+        // need the fencing even if the node is back. Otherwise the cancellation is handled as a failure below.
+        // An older executor reports a cancellation only by its message.
         let is_canceled = outcome.canceled || outcome.message == legacy::FENCING_CANCELED;
         if is_canceled && job.is_permitted(self.cx) {
             let is_still_needed = !job.askers.is_empty() || !self.orders.has_rejoined(self.cx, id);
@@ -174,6 +191,8 @@ impl Runner<'_> {
         let is_unconcerned = outcome.not_mine && job.action == "on" && step.device.unfences;
         let is_skipped = is_unconcerned && (job.round.has_progress || !job.round.is_last());
 
+        // The target's latest boot began before the agent started. If the order is therefore no longer superseded,
+        // this success also satisfies a plan that needs that boot fenced.
         if outcome.covers_join.is_some() {
             job.is_outdated &= self.orders.get(id).is_none_or(Order::is_superseded);
         }
@@ -213,6 +232,7 @@ impl Runner<'_> {
         }
 
         if job.round.next_step() {
+            // Without quorum, a target may still be powered on again, but no further device may take it down.
             if !job.round.is_powering_on() && !job.is_permitted(cx) {
                 return self.abandon(id, "this partition has lost quorum".into());
             }
@@ -222,6 +242,7 @@ impl Runner<'_> {
         job.state = State::Ended;
         let record = success_record(cx, job, self.orders, order);
         if job.action == "on" {
+            // The router adds the node attributes that mark the target as unfenced, and then sends the record.
             self.out.raise(Event::Unfenced(Box::new(record)));
         } else {
             self.out.send(Body::Fenced(record));
@@ -231,6 +252,7 @@ impl Runner<'_> {
     /// Continues with the next executor or attempt, if the fencing is still needed.
     fn step_failed(&mut self, id: u64, error: String, failure: Failure) {
         let Some(job) = find_job(self.jobs, id) else { return };
+        // An optional step only powers the target on again. The fencing has succeeded without it.
         if let Some(step) = job.round.step().filter(|step| step.optional) {
             let text = format!("{} is off, but could not be powered on again: {error}", job.target);
             self.out.log("fencing", &job.target, &step.device.id, text);
@@ -246,6 +268,7 @@ impl Runner<'_> {
             return self.abandon(id, format!("{error}; this partition has lost quorum"));
         }
 
+        // The round of an adopted job has only the adopted order, so the other attempts need a new round.
         if job.is_adopted {
             let text = format!("the order of an earlier coordinator has failed: {error}");
             self.out.log("fencing", &job.target, "", text);

@@ -1,7 +1,13 @@
 //! Tasks: the runs of fence agents that this member has been ordered to do.
 //!
-//! The executor starts or retries an agent only while its task is not canceled. [`Tasks::check`] runs after every
-//! input, and cancels a task as soon as its fencing is no longer needed.
+//! The coordinator sends an *order* for each device that a *job* needs; see [`fencing`](super). The member that it
+//! names waits for the order's delay, runs the agent, and gets a *verdict*. A task can be stopped in two ways:
+//!
+//! - *Canceling* keeps the agent from being started or retried, but lets a running agent finish. [`Tasks::check`] runs
+//!   after every input, and cancels a task as soon as its fencing is no longer needed.
+//! - *Killing* also ends a running agent.
+//!
+//! A task stays listed until its verdict. If a job orders the same device again, that job therefore has several tasks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,7 +46,8 @@ impl Task {
     /// The task that tracks a run of an agent.
     fn new(cx: &Context, run: &FenceTask) -> Task {
         let starts_at = cx.now.mono + run.delay;
-        // The delay of SBD includes the time for which the target may still feed its watchdog.
+        // The delay of SBD includes the time for which the target may still feed its watchdog, so it is never cut
+        // short.
         let may_end_delay_early = !run.delay.is_zero() && !is_self_fencing(&run.kind);
 
         Task {
@@ -183,11 +190,14 @@ impl Tasks {
     /// replaced is not reported, because it would be mistaken for the verdict of the replacement.
     pub(super) fn finish(&mut self, job: u64, device: &str, verdict: &FenceVerdict) -> bool {
         let Some(oldest) = self.0.iter().position(|task| task.is_for(job, device)) else {
+            // Powering on and waiting for a watchdog have no task.
             return true;
         };
         let finished = self.0.remove(oldest);
 
-        // The verdict may be that of a later task, so the first agent may still be running.
+        // A verdict names only its job and device. It may be that of a later task, while the oldest agent still runs.
+        // The remaining tasks therefore inherit the earliest start, so that no success is credited with a boot that
+        // began after its agent.
         let mut is_replaced = false;
         for later in self.0.iter_mut().filter(|task| task.is_for(job, device)) {
             later.starts_at = later.starts_at.min(finished.starts_at);

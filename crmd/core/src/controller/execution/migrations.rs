@@ -1,5 +1,8 @@
 //! Holds back a live migration until its target has confirmed the order with a receipt.
 //!
+//! An *order* is the coordinator's broadcast request for an operation, here `migrate_to`. The source runs it, and the
+//! target broadcasts a *receipt* for it. If the target is a remote node, the member that is connected to it does.
+//!
 //! The delivery of an order does not prove that any other node has it: this node may have been cut off a moment before,
 //! while the hypervisors still reach each other. The other nodes would then fence this one, and start a second copy
 //! beside the migrated one. That would violate invariant R1: a resource is active on at most one node.
@@ -20,7 +23,7 @@ use crate::controller::outbox::Outbox;
 pub struct HeldMigrations(BTreeMap<String, Order>);
 
 impl HeldMigrations {
-    /// Passes an order on, unless it has to wait for a receipt.
+    /// Passes an order on for execution, unless this member has to run it and it needs a receipt.
     pub fn admit(&mut self, cx: &Context, order: Box<Order>, out: &mut Outbox) {
         let awaits_receipt = order.node == cx.local().0 && confirming_member(cx, &order).is_some();
         if awaits_receipt {
@@ -45,6 +48,7 @@ impl HeldMigrations {
             let reason = format!(
                 "the migration of {resource} was not begun, because the membership has changed"
             );
+            // The order is on record as pending. This closes that entry, so that the resource is probed or stopped.
             operations::abandon(cx, &source, &resource, reason, out);
         }
     }

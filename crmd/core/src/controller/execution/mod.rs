@@ -3,6 +3,15 @@
 //! For each resource that may be running, this node keeps a [`Service`]: the agent and parameters that the resource
 //! *runs with*. They can differ from the configuration, which may have changed since the start. A *probe* is a single
 //! monitor that finds out whether a resource runs.
+//!
+//! An *order* is the coordinator's request for one operation. [`Execution::execute`] hands it to the executor, and
+//! [`Execution::on_result`] updates what runs here and broadcasts the result.
+//!
+//! - An *activation* is a start, a reload, or the arrival of a live migration.
+//! - An *unordered* operation is a demotion or stop that this node runs by itself, as after a loss of quorum.
+//! - The *implementation* of a resource is its installed agent or the built-in substitute ([`implementation`]).
+//! - [`ResourceEvent`]s notify the components that stop resources without the coordinator. `Settled` means that no
+//!   earlier stop of the resource is outstanding, because it has stopped or is being started again.
 
 pub(super) mod migrations;
 pub(super) mod orders;
@@ -32,7 +41,8 @@ const RELEASE_TIMEOUT_MS: u64 = 100_000;
 /// How a loss of quorum changes the handling of results.
 #[derive(Clone, Copy, Debug)]
 pub struct StopPolicy<'a> {
-    /// Running operations were just killed, and the coordinator still directs the stops.
+    /// Running operations were just killed for the loss of quorum, and this node waits for the coordinator to order the
+    /// stops, instead of running them unordered.
     pub awaits_plan: bool,
     /// Resources whose stop is retried until it succeeds. Recording a failure would block them instead.
     pub retried: &'a BTreeSet<String>,
@@ -115,10 +125,11 @@ impl Execution {
     }
 
     fn run_agent(&mut self, cx: &Context, mut order: Order, out: &mut Outbox) {
+        // An inherited resource may have been renamed while no daemon ran. The probe must find it under its new name.
         if !self.inherited.is_empty() && is_probe(&order) {
             self.follow_renames(cx, out);
         }
-        self.address(&mut order);
+        self.add_rename_params(&mut order);
 
         let probes_inherited = is_probe(&order) && self.inherited.contains(&order.resource);
         if let Some(known) = self.running.get(&order.resource)
@@ -164,6 +175,7 @@ impl Execution {
         let resource = &operation.resource;
         self.unordered += 1;
         let order = Order {
+            // A transition key with transition 0, which marks the operation as unordered.
             key: format!("{}:0:0:{}", self.unordered, cx.settings().incarnation),
             resource: resource.clone(),
             agent: self.running.get(resource).and_then(|service| service.agent.clone()),
@@ -249,6 +261,7 @@ impl Execution {
         out: &mut Outbox,
     ) {
         let key = &result.operation.key;
+        // A recurring operation that has been canceled or forgotten has no order any more.
         let Some(order) = self.orders.get(key).cloned() else { return };
         let is_cancelled = result.status == ExecutionStatus::Cancelled;
 
@@ -304,6 +317,7 @@ impl Execution {
             self.orders.remove(&order.key);
             self.note_outcome(&order, result, out);
         } else if result.status == ExecutionStatus::Cancelled {
+            // A recurring operation keeps its order until it is canceled, which is no result to report.
             self.orders.remove(&order.key);
             return;
         }
@@ -318,11 +332,8 @@ impl Execution {
             }
         }
 
-        if order.operation == "demote"
-            && !self.running.contains_key(&order.resource)
-            && self.unordered > 0
-        {
-            // This node stopped the resource by itself while the order was in flight, so it reports a stop.
+        if self.is_overtaken_by_own_stop(&order) {
+            // The demotion has met a stopped resource. Its result would misstate that, so a stop is reported instead.
             let operation_key = history::operation_key(&order.resource, "stop", 0);
             let stop = Order { operation: "stop".into(), operation_key, ..order };
             let stopped = OperationResult {
@@ -334,6 +345,14 @@ impl Execution {
         }
 
         report_result(cx, &order, result, out);
+    }
+
+    /// Whether this is a demotion of a resource that this node has stopped by itself while the order was in flight.
+    /// That is assumed if the resource no longer runs, and this daemon has run any unordered operation.
+    fn is_overtaken_by_own_stop(&self, order: &Order) -> bool {
+        order.operation == "demote"
+            && !self.running.contains_key(&order.resource)
+            && self.unordered > 0
     }
 
     fn is_activating(&self, resource: &str) -> bool {
@@ -361,6 +380,7 @@ impl Execution {
                 if !self.running.contains_key(resource) {
                     out.raise(Event::Resource(ResourceEvent::Adopted(resource.clone())));
                 }
+                // The resource runs, so any other code than OK is one of the promoted role.
                 let promoted = result.exit.undegraded() != ExitCode::OK;
                 let service = Service { promoted, implementation, ..service_of(order) };
                 self.set_running(resource, Some(service), out);
@@ -392,6 +412,7 @@ fn exited_with(result: &OperationResult, exit: ExitCode) -> bool {
 fn report_result(cx: &Context, order: &Order, result: &OperationResult, out: &mut Outbox) {
     let node = calls::Host::Member(cx.local());
     let message = result_message(order, result, cx.now.wall_ms);
+    // A lasting failure that the history already shows is not reported again.
     let Some(message) = calls::to_report(cx.document(), &node, order, message) else { return };
 
     if is_needless_demotion(&message, result) {
@@ -408,8 +429,8 @@ fn report_result(cx: &Context, order: &Order, result: &OperationResult, out: &mu
     out.send(Body::Result(message));
 }
 
-/// Whether a demotion without an order has found its resource stopped. That is no failure: `crmd release` may have
-/// stopped the resource independently of this daemon. The stop that follows is reported.
+/// Whether a demotion without an order has found its resource stopped. That is no failure: `crmd release`, which the
+/// supervisor runs when a daemon has died, may have stopped the resource. The stop that follows is reported.
 fn is_needless_demotion(message: &OpResult, result: &OperationResult) -> bool {
     message.operation == "demote"
         && recorder::ordered_by(message).is_none()

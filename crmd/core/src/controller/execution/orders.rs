@@ -1,5 +1,9 @@
 //! Conversions between orders, the executor's operations, and result messages.
 //!
+//! An *order* is the coordinator's request for one operation, with the configured agent and parameters. A [`Service`]
+//! has those that the resource *runs with*, which differ if the configuration has changed since its start; see
+//! [`execution`](super). A *digest* is a hash of parameters, by which the scheduler detects such a change.
+//!
 //! The `params` of an order contain both the parameters of the agent and the meta attributes (`CRM_meta_*`).
 
 use std::time::Duration;
@@ -106,7 +110,8 @@ pub fn use_running_service(order: &mut Order, known: &Service) {
     }
 }
 
-/// What a resource runs with after an order.
+/// What a resource runs with after an order. Of the meta attributes, it keeps those that describe its clone, and the ID
+/// with which it was started if it has been renamed since.
 pub fn service_of(order: &Order) -> Service {
     let mut service = Service { agent: order.agent.clone(), ..Service::default() };
     for (name, value) in &order.params {

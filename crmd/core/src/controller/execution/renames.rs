@@ -1,7 +1,12 @@
 //! Takes over the running instances of a renamed resource.
 //!
-//! Release 0.4 also renames instances whose agents depend on the resource ID. Such an instance keeps the ID that it was
-//! started with until it stops. That ID is stored in its [`Service`] as [`STARTED_AS`], and thus outlives the daemon.
+//! A rename leaves a resource running, so its [`Service`] (the agent and parameters that it runs with) moves to the new
+//! name. That is enough if the agent ignores the resource ID.
+//!
+//! A cluster with a member of release 0.4 also renames instances whose agents depend on the ID. If `a` is renamed to
+//! `b`, the agent is still called with `a` until the instance stops. That ID is stored in the `Service` as
+//! [`STARTED_AS`], and thus outlives the daemon. If a new resource `a` has the same agent, its operations would act on
+//! the instance of `b`. They are marked with [`ID_USED_BY`], and the executor does not call the agent for them.
 
 use crm_core::model::status::changes::{self, AgentSees, Renamed};
 use crm_core::model::status::history;
@@ -37,10 +42,12 @@ impl Execution {
         if agent_sees == AgentSees::OldId {
             service.meta.entry(STARTED_AS.into()).or_insert_with(|| old.into());
         }
+        // The instance has been renamed back to the ID with which it was started.
         if service.meta.get(STARTED_AS).is_some_and(|id| id == new) {
             service.meta.remove(STARTED_AS);
         }
 
+        // `set_running` clears the mark of a resource that comes from an earlier daemon, but its first probe needs it.
         let is_inherited = self.inherited.contains(old);
         self.set_running(new, Some(service), out);
         if is_inherited {
@@ -53,7 +60,7 @@ impl Execution {
 
     /// Adds a parameter to an order that a rename affects: [`STARTED_AS`] if its resource was started under another ID,
     /// or [`ID_USED_BY`] if another resource still runs under the ID of this one.
-    pub(super) fn address(&self, order: &mut Order) {
+    pub(super) fn add_rename_params(&self, order: &mut Order) {
         let own = self.running.get(&order.resource);
         if let Some(id) = own.and_then(|service| service.meta.get(STARTED_AS)) {
             order.params.insert(STARTED_AS.into(), id.clone());

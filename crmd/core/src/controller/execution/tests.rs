@@ -146,7 +146,7 @@ fn an_instance_that_an_older_release_has_renamed_keeps_its_id_to_itself() {
     let addressed = |resource: &str| {
         let mut order =
             Order { resource: resource.into(), agent: agent.clone(), ..Order::default() };
-        execution.address(&mut order);
+        execution.add_rename_params(&mut order);
         Vec::from_iter(order.params)
     };
 

@@ -1,6 +1,12 @@
 //! Cleanups: erases operation history and fail counts, for an administrator or as an action of a transition.
 //!
 //! The message is `Forget`. An empty `resource` or `node` selects all, and only a transition's cleanup has a `key`.
+//!
+//! Every member erases the same entries ([`erase`]), updates the affected remote nodes ([`remote`]), and notifies the
+//! other components of each erased history. The member that has sent the message answers its client.
+//!
+//! A *hold* is a resource that an offline member is recorded as still running, which keeps it from starting elsewhere.
+//! The router releases the holds that a cleanup selects before it calls [`on_cleanup`].
 
 use std::collections::BTreeMap;
 
@@ -72,6 +78,7 @@ fn erase(cx: &mut StatusWriter<'_>, forget: &Forget, cleaned: &mut Vec<(Host, St
         failed_only: forget.failed_only,
         keeps_counts: forget.history_only,
         keeps_history: forget.counts_only,
+        // Release 0.2 selects differently what to erase, and all members must erase the same.
         as_release_02: !cx.all_support(Capability::Release03),
     };
 
@@ -88,6 +95,7 @@ fn erase(cx: &mut StatusWriter<'_>, forget: &Forget, cleaned: &mut Vec<(Host, St
 /// The cluster nodes whose history a cleanup may erase. The history of an unreachable node is the only record of what
 /// it may still run, and no probe can replace it.
 fn cleanable_members(cx: &Context) -> BTreeMap<NodeId, String> {
+    // Release 0.1 cleans up every listed node, and all members must erase the same.
     if !cx.all_support(Capability::Release02) {
         return cx.nodes().clone();
     }
@@ -100,7 +108,10 @@ fn cleanable_members(cx: &Context) -> BTreeMap<NodeId, String> {
 
 fn is_cleanable(cx: &Context, node: NodeId) -> bool {
     match cx.standing(node) {
+        // Its resources may be running: it is unreachable and its time to stop them has not expired, or its daemon is
+        // restarting.
         Some(Standing::Leased | Standing::Away) => false,
+        // It is unreachable. With fencing, its history stays until it has been fenced.
         Some(Standing::Lost) => !cx.is_fencing_enabled(),
         _ => true,
     }

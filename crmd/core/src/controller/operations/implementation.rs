@@ -3,6 +3,11 @@
 //! The instances of a replicated clone find each other through state that only one implementation understands, so they
 //! must all use the same. When a start is delivered, every member chooses the implementation from the histories, and
 //! records it before the next start is delivered.
+//!
+//! A clone is *replicated* if it is promotable or gets notifications. For its start *order* (the coordinator's request
+//! to run the operation), all members call [`choose`], and the member that runs the agent reads the choice back with
+//! [`chosen`]. The result then reports what has really run ([`record`]). Members before release 0.3 record no
+//! implementation, and all must write the same status, so none of this applies while there is such a member.
 
 use crm_core::model::status::history;
 use crm_core::scalar::Implementation;
@@ -13,7 +18,8 @@ use crate::controller::cib::calls::{self, Host};
 use crate::controller::context::{Context, StatusWriter};
 use crate::controller::membership::Capability;
 
-/// The implementation that an order has to use. Call this before the order is recorded.
+/// The implementation that an order has to use; none if the executing node is free to choose. Call this before the
+/// order is recorded.
 pub(super) fn choose(cx: &Context, order: &Order) -> Option<Implementation> {
     if !is_chosen_by_cluster(cx, order) {
         return None;

@@ -51,6 +51,7 @@ pub(super) fn log_result(
         id: recorder::result_id(name, result),
         causes: Vec::from_iter(cause),
         resource: result.resource.clone(),
+        // A probe that finds its resource active is unexpected for the plan, but nothing has failed.
         failed: failed && !calls::is_discovery(result),
         action: result.operation.clone(),
         exit_code: Some(result.rc),

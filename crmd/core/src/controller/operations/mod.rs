@@ -3,6 +3,13 @@
 //! An *order* is the coordinator's request to run one operation on a member, or on a remote node through its *holder*,
 //! the member that is connected to it. Every member records every such message. The component has no state besides the
 //! status section.
+//!
+//! [`on_order`] records an operation as *pending*, and [`on_result`] replaces that entry by the result. [`on_failure`]
+//! records a failure that no order has produced. An operation that will never have a result is closed by [`abandon`].
+//!
+//! All members must write the same status. A rule that a release has added therefore applies only if `cx.all_support`
+//! that release. [`StatusWriter::change`] is a faster [`StatusWriter::update`], for an edit that is sure to make a
+//! difference.
 
 mod cleanup;
 pub mod implementation;
@@ -53,6 +60,7 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
 
     if history::is_recorded(&order.operation) && order.agent.is_some() {
         record_pending(cx, &node, &order);
+        // If the order begins a live migration, the target's history is updated too.
         migrations::on_order(cx, &node, &order, out);
     }
     if calls::ends_recurring(&order) {
@@ -61,13 +69,15 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
     }
 
     if is_cut_off {
+        // No member can run the order, so each records the same failure for it.
         record_result(cx, executor, not_connected(order), out);
     } else if executor == cx.local() || must_stop_arrival(cx, &order) {
         out.raise(Event::Ordered(Box::new(order)));
     }
 }
 
-/// Why an order cannot be executed. It `is_cut_off` if it is for a remote node of which its executor is not the holder.
+/// Why an order is dropped without being recorded. It `is_cut_off` if it is for a remote node of which its executor is
+/// not the holder.
 fn reason_to_refuse(
     cx: &Context,
     node: &Host,
@@ -81,6 +91,7 @@ fn reason_to_refuse(
     if changes::is_for_old_name(cx, node, &order.resource) {
         return Some("a resource has been renamed");
     }
+    // An order for a node whose connection has failed (`Lost`) is accepted, and fails; see `not_connected`.
     if is_cut_off && remote_state::phase(cx.document(), &order.remote) != Phase::Lost {
         return Some("the connection to a remote node has moved or ended");
     }
@@ -90,8 +101,11 @@ fn reason_to_refuse(
 fn record_pending(cx: &mut StatusWriter<'_>, node: &Host, order: &Order) {
     let name = cx.name_of_host(node);
     let kept = calls::KeptHistory {
+        // A stop keeps the last successful monitors.
         monitors: cx.all_support(Capability::UniformStatus),
+        // A demotion or stop keeps the monitor that shows the resource as promoted, until it has succeeded.
         promotion: cx.all_support(Capability::Release03),
+        // A reload keeps a promoted instance on record as promoted.
         role_in_reload: cx.all_support(Capability::Release04),
     };
     let implementation = implementation::choose(cx, order);
@@ -114,6 +128,7 @@ pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &
     let node = cx.name_of_host(node);
     let resource = resource.to_string();
     if is_probed(cx, &node) {
+        // Erasing the history, but not the fail counts, makes the scheduler probe the resource.
         out.send(Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }));
     } else {
         out.send(Body::Failure(Failure {
@@ -132,7 +147,8 @@ pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &
 fn is_probed(cx: &Context, node: &str) -> bool {
     let cib = cx.document();
     let is_excluded = constraint_forbids_probes(cib, node) || attribute_forbids_probes(cib, node);
-    // An older member would keep the operation pending after the failure, which blocks every recovery.
+    // Before release 0.4, a reported failure does not end a pending operation, which then blocks every recovery. With
+    // such a member, `abandon` has to erase the history even where probes are forbidden.
     let exclusion_counts = is_excluded && cx.all_support(Capability::Release04);
 
     cx.properties().probes_at_startup() && !exclusion_counts
@@ -157,7 +173,9 @@ fn attribute_forbids_probes(cib: &Element, node: &str) -> bool {
     [permanent, transient].into_iter().flatten().any(|value| parse_bool(value) == Some(false))
 }
 
-/// Whether an order for another member migrates a resource to this one, which has to stop it if it loses quorum.
+/// Whether an order for another member migrates a resource to this one, in a cluster without fencing. There, a node
+/// that loses quorum must stop its resources before its *lease* expires and the others recover them. This node
+/// therefore has to learn of the resource before it arrives.
 fn must_stop_arrival(cx: &Context, order: &Order) -> bool {
     migrations::target_of(cx, order) == Some(Host::Member(cx.local()))
         && order.remote.is_empty()
@@ -198,6 +216,7 @@ pub fn on_result(cx: &mut StatusWriter<'_>, from: NodeId, result: OpResult, out:
 fn record_result(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, out: &mut Outbox) {
     let node = &Host::of(from, &result.remote);
     let name = cx.name_of_host(node);
+    // The scheduler sorts a history by call IDs, so a result that comes without one is numbered as the latest.
     if result.call_id == 0 && (is_of_connection(cx, &result) || !result.remote.is_empty()) {
         result.call_id = history::next_call_id(cx.document(), node, &result.resource);
     }
@@ -207,6 +226,7 @@ fn record_result(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, 
     let follow_up = FollowUp::new(cx, &result, failed, is_first_run);
     let is_current = write_result(cx, node, &name, &result, &follow_up);
     if result.operation == "stop" && !failed {
+        // Erases what the histories still show of the resource's migrations from and to this node.
         migrations::on_stopped(cx, node, &result.resource);
     }
     if !is_current {
@@ -223,6 +243,7 @@ fn record_result(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, 
         alerts::resource(cx, &name, &result, out);
     }
 
+    // A degraded resource is logged as a failure, but the transition continues.
     let failed = failed && !calls::is_degraded(&result);
     out.changed(Change::Result { result: Box::new(result), failed, is_first_run });
 }
@@ -232,7 +253,8 @@ fn is_of_connection(cx: &Context, result: &OpResult) -> bool {
     calls::is_connection(result.agent.as_ref()) && cx.supports_remote_nodes()
 }
 
-/// Writes a result into the history of `node`, which is called `name`. Returns false if it has been superseded.
+/// Writes a result into the history of `node`, which is called `name`. Returns false if the result was not recorded,
+/// because it has no agent, or is that of a recurring operation that has been superseded.
 fn write_result(
     cx: &mut StatusWriter<'_>,
     node: &Host,
@@ -263,6 +285,9 @@ fn write_result(
 }
 
 /// What a result changes in the status besides its own entry. It is decided before that entry is written.
+///
+/// A *connection* is the resource that links a member to a remote node. Release 0.3 has added the first two changes,
+/// and release 0.4 the third.
 struct FollowUp {
     /// A demotion or a stop has succeeded, so the entries that show the resource as promoted are erased.
     ends_promotion: bool,
@@ -271,8 +296,8 @@ struct FollowUp {
     /// The failed start of a connection replaces the entry of its stop. Once that failure expires, an older
     /// `migrate_from` would show the connection as running, so it is erased.
     forgets_arrival: bool,
-    /// The scheduler fences the node behind a connection that has failed and is not stopped yet. If the node is
-    /// accounted for, a stop is recorded to prevent that.
+    /// The scheduler fences the remote node behind a connection that has failed and is not stopped yet. That is
+    /// needless if the node is *accounted for*: its history has everything that may run there. A stop is then recorded.
     records_connection_stop: bool,
 }
 
@@ -337,6 +362,7 @@ fn record_failure(
     let resource = &failure.resource;
     let name = cx.name_of_host(node);
     let releases = cx.releases();
+    // The failure comes from `abandon`. Members before release 0.4 ignore this flag.
     if failure.ends_pending && cx.all_support(Capability::Release04) {
         cx.update(|status| status.forget_operations(node, resource, |op| op.is_pending()));
     }
@@ -353,6 +379,7 @@ fn record_failure(
 }
 
 fn result_of_failure(cx: &Context, node: &Host, failure: &Failure) -> Option<OpResult> {
+    // A member before release 0.4 ignores `stop_key`, and records an `asyncmon` failure. All must then do so.
     let is_overdue_stop = !failure.stop_key.is_empty() && cx.all_support(Capability::Release04);
     if is_overdue_stop {
         stop_timeout(cx.document(), node, failure)

@@ -1,4 +1,9 @@
 //! The effects of a cleanup on remote and guest nodes. The *holder* of such a node is the member connected to it.
+//!
+//! A *cleanup* erases operation history and fail counts ([`cleanup`](super::cleanup)). A remote node has a *connection*
+//! resource of the same name, and a guest node also a *container* resource, the machine in which it runs. The node's
+//! [`Phase`] is what is known of the connection: `Up`, failed (`Lost`), stopped by a plan (`Stopped`), or ended by
+//! fencing (`Fenced`).
 
 use crm_core::cib::Element;
 use crm_core::model::status::Standing;
@@ -52,16 +57,20 @@ pub(super) fn after_cleanup(
         }
 
         match state.phase() {
-            // Until its container and connection are probed, the guest would count as failed with active resources.
+            // Until its container and connection are probed, the guest would count as failed with active resources. Its
+            // own history is therefore erased too, and its resources are probed again.
             Phase::Up if state.container().is_some() => {
                 let resources = history::resources(&before, name).map(ResourceHistory::id);
                 erased.extend(resources.map(|id| (Host::Remote(name.into()), id.to_string())));
                 cx.update(|status| status.remote(name).node().erase_history());
             }
-            // The administrator wants the connection tried again, in place of fencing.
+            // The administrator wants the connection tried again, in place of fencing. No plan starts the connection of
+            // an *awaited* node, which is known to be unreachable, so that mark is cleared. An erasure of only the
+            // history merely asks for a probe.
             Phase::Lost if !forget.history_only => {
                 cx.update(|status| status.remote(name).set_awaited(false));
             }
+            // Nothing runs on the node, and nothing refers to it any more.
             Phase::Stopped | Phase::Fenced if is_deleted(&before, name) => {
                 cx.update(|status| status.forget_node(name));
             }

@@ -5,6 +5,13 @@
 //!
 //! [`Driver::next_input`] lists the sources of input by priority, and [`Driver::perform`] routes each effect to its
 //! part. Work that may block runs in the [`background`].
+//!
+//! - The *supervisor* is the parent process. It gets this loop's heartbeats, and feeds the watchdog.
+//! - The *observer* is a child process for readiness checks and notifications. Its *ledger* is its state between runs.
+//! - A *trouble* is a problem that `crm status` shows. The parts find those of this machine, and the controller
+//!   publishes them.
+//! - The *replica* is this node's copy of the CIB.
+//! - A node list is *in force* once the ring counts votes by it; see [`crate::nodelist`].
 
 mod alarm;
 mod background;
@@ -209,6 +216,8 @@ impl Driver {
         }
         self.flush();
 
+        // The engine may hold a new view back until the watchdogs of absent nodes have expired. The controller cannot
+        // know that, but the health that the supervisor gets depends on it.
         let is_view_withheld = self.parts.group.engine().withholds_view();
         self.parts.supervision.set_health(self.controller.health_with(is_view_withheld));
 
@@ -257,14 +266,17 @@ impl Driver {
 
     /// Does the periodic work of the parts. Returns the machine's load, if it is known, as the next input.
     fn every_second(&mut self) -> Result<Option<Input>, End> {
+        // Keep the runtime files for agents up to date, and ask for a newer node list if quorum has long been missing.
         self.parts.scores.follow(self.controller.replica().cib());
         self.parts.lone_writers.every_second(&self.controller);
         self.parts.configuration.poll_peers();
 
+        // A failed test of the disk counts as a failed write.
         if let Some(error) = self.parts.disk_probe.every_second() {
             self.step(Input::Stored(Err(error)))?;
         }
 
+        // The controller has no clock, so it is notified when the time zone's offset changes.
         let utc_offset_s = crm_core::rules::Moment::now().offset;
         if utc_offset_s != self.controller.utc_offset_s() {
             self.step(Input::UtcOffset(utc_offset_s))?;
@@ -316,6 +328,7 @@ impl Driver {
             }
             SupervisionInput::Stalled(stall) => {
                 let event = self.parts.events.stalled(stall);
+                // The controller logs the stall, and broadcasts it to the other members.
                 Input::Share(Box::new(event))
             }
         }
@@ -325,6 +338,7 @@ impl Driver {
     fn on_group(&mut self, input: GroupInput) -> Result<Option<Input>, End> {
         match input {
             GroupInput::Event(event) => self.on_group_event(event),
+            // The state of the quorum device.
             GroupInput::Device(report) => {
                 self.parts.observer.on_witness(&report);
                 self.controller.set_quorum_device(report);
@@ -370,10 +384,12 @@ impl Driver {
         let Parts { configuration, events, observer, .. } = &mut self.parts;
         let input = match completion {
             Completion::Input(input) => Some(input),
+            // A member has asked this node to reload cluster.conf. The finding is the reply to that member.
             Completion::ConfigRead(reply, read) => {
                 let finding = configuration.reload(reply, *read);
                 Some(Input::Found(Box::new(finding)))
             }
+            // The first step of a change of the node list has ended, so the ring can get the list.
             Completion::NodeListPrepared(outcome) => {
                 match *outcome {
                     Ok(prepared) => {
@@ -387,16 +403,19 @@ impl Driver {
                 }
                 None
             }
+            // The second step. The list is in force even if the file could not be written.
             Completion::NodeListWritten(list, outcome) => {
                 if let Err(why) = outcome {
                     events.membership_failure(&format!("cluster.conf cannot be written: {why}"));
                 }
                 Some(Input::ListInForce(list))
             }
+            // A peer's cluster.conf has a newer node list than this node's.
             Completion::NewerNodeList(conf) => {
                 configuration.peer_has_list(conf.list);
                 Some(Input::News(conf))
             }
+            // A member has asked for a run of the observer, and waits for the reply.
             Completion::Requested(duty, reply) => {
                 observer.request(duty, reply, &self.controller, self.started.elapsed());
                 None

@@ -6,6 +6,8 @@
 //! 1. [`prepare`] writes the future cluster.conf to the *pending file*, `cluster.conf.next` in the state directory.
 //! 2. [`finish`] copies the pending file to cluster.conf when the ring reports that the list is in force.
 //!
+//! Between the steps, the members *agree* to the list in the ring, which stores that on disk.
+//!
 //! If the daemon dies between the steps, the next one calls [`recover`], which consults the ring's stored state.
 //!
 //! cluster.conf may be managed by an external tool, as when it is a link to corosync.conf. Such a tool does not write

@@ -7,7 +7,10 @@
 //! - the daemon has reported that it has quorum. With disks, this counts only if the settings allow it.
 //!
 //! Peers rely on a node without evidence being reset at most 1.8 T after its last evidence. That bound holds because
-//! evidence expires after 0.6 T, and the watchdog fires T after the last feed.
+//! evidence expires after 0.6 T, so no feed comes later than that, and the watchdog fires T after the last feed.
+//!
+//! The *supervisor* is the daemon's parent process, which has the watchdog open. It records disk reads and the daemon's
+//! reports in a [`Permission`], and asks for a [`Verdict`] at every [`Permission::interval`].
 
 use std::time::Duration;
 
@@ -125,7 +128,7 @@ impl Permission {
 ///
 /// No process checks quorum or reads the disks during a handover, so the watchdog must fire before peers assume that
 /// the node has been reset. The `wanted` time is shortened accordingly, but never below the normal `timeout`. `msgwait`
-/// is `None` on a node without disks.
+/// is how long peers wait after they have written a fencing request to the disks; `None` on a node without disks.
 pub fn handover_time(wanted: Duration, timeout: Duration, msgwait: Option<Duration>) -> Duration {
     // Without disks, peers wait for at least twice the timeout.
     let peers_assume_reset_after = msgwait.unwrap_or(2 * timeout);

@@ -2,6 +2,13 @@
 //!
 //! A [`Changeset`] holds the edits until the commit. Its draft has two configurations: `start` is the one without the
 //! edits, and `now` is the one with them.
+//!
+//! A *revision* names one committed version of the configuration. A user may edit an older one, as in a form that has
+//! been open for a while. [`Client::changeset`] then applies the edits to that revision, and merges the result
+//! three-way with the current configuration. [`Client::commit_changeset`] checks the result and hands it to
+//! [`Client::commit`].
+//!
+//! A secret is *masked* in the text that a user sees. An edit that leaves the mask in place keeps the stored value.
 
 use crm_core::cib::{Element, parse};
 use crm_core::model::ownership::{keep_holds_and_records, keep_records};
@@ -120,6 +127,7 @@ impl Client<'_> {
             changeset.draft.now = Configuration::new(&document).with_renames(edited.renames());
         }
 
+        // `apply_edit` has moved `start`. The commit needs it to be the configuration that the cluster has.
         changeset.draft.start = current;
         Ok(changeset)
     }
@@ -168,7 +176,8 @@ impl Client<'_> {
     }
 
     /// Restores the records that the edits of a changeset have changed, and with `keeps_holds` also the holds. Returns
-    /// the restored holds, which the changeset would have ended.
+    /// the restored holds, which the changeset would have ended. This keeps a file that knows nothing of either from
+    /// deleting them.
     ///
     /// A *record* is state that an agent or the cluster stores in the configuration. A *hold* is an operator's
     /// temporary instruction, such as standby. See [`crm_core::model::ownership`].
@@ -177,6 +186,7 @@ impl Client<'_> {
         if start.root() == edited.root() {
             return Vec::new();
         }
+        // The records and holds of a renamed resource have to be restored under its new ID.
         let current = edited.renames().applied_to(start.root());
 
         // This runs on a copy, only to learn which records to report.
@@ -203,6 +213,7 @@ impl Client<'_> {
     /// Checks the changed objects and the configuration as a whole. The findings are among the messages.
     pub fn verify(&mut self, changeset: &mut Changeset) -> Verdict {
         let moment = Moment::now();
+        // The checks have to know whether access control lists hide objects from this user.
         changeset.draft.is_partial = self.access.sight().is_ok_and(|sight| sight.is_partial());
 
         let verdict =
@@ -224,6 +235,7 @@ impl Client<'_> {
         if let Some(refusal) = verdict.refusal(self.settings.force) {
             return Err(Reason { help: refusal.help, ..Reason::new(refusal.text) }.into());
         }
+        // `other` counts the errors that only a forced commit gets past.
         if verdict.other > 0 {
             self.note("commit forced");
         }
@@ -286,6 +298,7 @@ fn rejection_error(rejected: Rejected, messages: &mut Vec<Message>) -> Error {
     }
 }
 
+/// Carries out one edit on the draft's `now`.
 fn apply(editing: &mut Editing<'_>, edit: &Edit) -> draft::Result<()> {
     match edit {
         Edit::Rename { old, new } => editing.draft.rename(old, new),

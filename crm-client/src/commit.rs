@@ -3,6 +3,17 @@
 //! Commits are optimistic. Each names the CIB that it is based on, and is refused as *stale* if another commit came
 //! first. The client then reads the CIB again, merges the two changes, and retries, unless [`Terms::expected`] forbids
 //! that.
+//!
+//! There are three ways in. [`Client::commit`] takes a finished [`Commit`]. `Client::change` reads the CIB, lets a
+//! closure edit it, and commits that. `Client::change_repeatedly` runs its closure again instead of merging.
+//!
+//! - A *revision* names one committed version of the configuration. A [`Note`] is sent with a commit: what the history
+//!   records about it, and how the daemon is to carry it out.
+//! - A *trial* is a commit that the daemon rolls back unless it is confirmed in time.
+//! - The cluster stops a removed resource in the order of its old constraints, and lets a renamed one keep running if
+//!   its agent allows that. A member with an older release cannot, and such resources are then stopped as *orphans*: in
+//!   no order, and with the default timeout.
+//! - A *shadow copy* is a file with a copy of the cluster's CIB, which is edited and committed later.
 
 use std::time::Duration;
 
@@ -96,6 +107,7 @@ impl Client<'_> {
 
         let mut terms = terms.clone();
         terms.note.renames = renames;
+        // A plain commit asks the daemon to treat removed and renamed resources as orphans.
         terms.note.is_plain |= leaves_orphans;
         self.write_merging(commit, &terms)?;
 
@@ -114,6 +126,7 @@ impl Client<'_> {
     fn announce_rollback(&mut self, timeout: Duration, note: &Note) {
         let time_left = duration(i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX));
 
+        // With awaited resources, the cluster confirms the commit itself if they are up when the time ends.
         if note.awaited.is_empty() {
             self.warn(format!(
                 "this commit is rolled back in {time_left} unless you run 'crm configure confirm' on any node"
@@ -178,6 +191,8 @@ impl Client<'_> {
         }
 
         let state = self.access.state(None).ok();
+        // `orderly_changes` means that all members have release 0.4 or later, and can follow a rename. A shadow copy
+        // has no members to ask; they are considered when it is committed.
         let is_shadow_copy = shadow::revision_of(cib).is_some();
         let can_follow_rename =
             is_shadow_copy || state.as_ref().is_some_and(|state| state.orderly_changes);
@@ -187,6 +202,8 @@ impl Client<'_> {
         }
 
         let configuration = Configuration::new(cib);
+        // Release 0.4 guesses renames from equal parameters. Later ones follow those that a commit states, and restart
+        // the resource unless its agent is known to ignore the ID.
         let follows_stated_renames =
             is_shadow_copy || state.is_some_and(|state| state.stated_renames);
         let needs_restart = is_primitive(&configuration, id)
@@ -228,6 +245,7 @@ impl Client<'_> {
         self.check_revision(&base, terms)?;
 
         for _ in 0..MAX_ATTEMPTS {
+            // The schema is an attribute of the CIB, outside the configuration, so a new one is passed in `base`.
             if wanted.schema_name() != start.schema_name() {
                 base.set_attr("validate-with", wanted.schema_name());
             }
@@ -376,6 +394,7 @@ impl Client<'_> {
     }
 
     /// Like [`change`](Self::change), for an edit that is repeated instead of merged if another commit comes first.
+    /// `edit` receives the whole CIB. The questions and warnings of [`commit`](Self::commit) are skipped.
     pub(crate) fn change_repeatedly(
         &mut self,
         terms: &mut Terms,
@@ -404,7 +423,8 @@ impl Client<'_> {
     }
 }
 
-/// Distinguishes a commit that has failed from one whose outcome is unknown.
+/// Distinguishes a commit that has failed from one whose outcome is unknown. If the connection was lost or the request
+/// timed out, the cluster may have applied the commit all the same.
 fn commit_error(error: AccessError) -> Error {
     match error {
         AccessError::Lost(_) | AccessError::TimedOut(_) | AccessError::Undecided(_) => {

@@ -9,6 +9,13 @@
 //!   describes a complete result, so it fails if one of its own resources has no node to run on.
 //!
 //! A *trial* is a commit that awaits confirmation. The daemon reverts it if the confirmation does not arrive in time.
+//!
+//! - An [`Outlook`] is the prediction of what a change does: where each resource runs before and after it, and with
+//!   which effects. The resources that it places are *expected*, and the wait fails unless they come up.
+//! - A *shortfall* is a resource that is down although it is expected, or because of a failure. A *grave setback* is a
+//!   failed stop or a fenced member. Either fails the wait; see `outcome.rs`.
+//! - A failed wait leaves the commit *in force* unless it was a trial. `in_force` turns the reason into an error that
+//!   states so, and the *way back* is the advice on how to revert the commit.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -109,6 +116,7 @@ impl Guards {
             return Some(not_applied("its effects cannot be predicted", help));
         }
 
+        // An effect is deferred if it concerns a resource in maintenance, and so happens only when that ends.
         let disruptive = list_effects(outlook.effects.iter().filter(|effect| effect.disturbs));
         let deferred = list_effects(outlook.effects.iter().filter(|effect| effect.deferred));
 
@@ -213,6 +221,8 @@ impl Client<'_> {
         guards: &Guards,
         terms: Terms,
     ) -> Result<Watched> {
+        // Without changes there is nothing to predict, so all that the declaration names has to be up. An added
+        // resource has to be up even if the prediction has no node for it.
         let expected = if changes.is_empty() {
             guards.subjects.clone()
         } else {
@@ -221,8 +231,9 @@ impl Client<'_> {
             expected
         };
 
-        // Unchanged files can still declare a value as a secret, which needs a commit. That commit may fail for any
-        // reason: scripts apply unchanged files during a failover, without write access, and to read-only CIB files.
+        // Unchanged files can still declare a value as a secret, which needs a commit. A failure of that commit must
+        // not fail the request, because scripts apply unchanged files during a failover, without write access, and to
+        // read-only CIB files. A caller that expects a certain revision still gets the error.
         let is_commit_optional =
             changes.is_empty() && !guards.subjects.is_empty() && terms.expected.is_none();
 
@@ -237,6 +248,7 @@ impl Client<'_> {
                     return Ok(Watched::RolledBack);
                 }
             }
+            // Without changes there is nothing to roll back, so `RollBack` only waits.
             Watch::Wait | Watch::RollBack(_) => {
                 self.commit_declaration(commit, &terms, is_commit_optional)?;
 
@@ -306,6 +318,7 @@ impl Client<'_> {
         // The confirmation or the revert is not a trial itself, and comes after the expected revision.
         let closing_terms = Terms { expected: None, note: terms.note.clone() };
         terms.note.trial = Some(timeout.saturating_add(CONFIRMATION_MARGIN));
+        // If this client dies, the cluster still confirms the trial, provided that these resources are up at its end.
         terms.note.awaited = expected.iter().cloned().collect();
         self.commit(commit, &terms)?;
 
@@ -404,6 +417,7 @@ impl Client<'_> {
         let trials = self.access.state(None)?.trials;
         let Some(trial) = trials.first() else { return Ok(()) };
 
+        // A watched trial is one like that of `commit_as_trial`, which ends without an administrator.
         let reason = if trial.is_watched {
             let revision = number(trial.version);
             Reason::new(format!("not applied: another run is still watching revision {revision}"))

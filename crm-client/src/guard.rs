@@ -2,6 +2,15 @@
 //!
 //! The check collects [`Objections`] from the state of replicated data and from the predictor. If there are any, the
 //! user has to confirm the work.
+//!
+//! [`Client::guard`] has three steps:
+//!
+//! 1. If the work needs a *copy* (a DRBD or MySQL instance on another node) to take over, it waits while that copy is
+//!    catching up. What waiting does not resolve is a [`Hindrance`].
+//! 2. The predictor simulates the work. The outages that it expects are the work's [`Cost`].
+//! 3. [`Client::overrule`] prints both as warnings, and asks the user.
+//!
+//! A *readiness check* is a member's periodic test of whether it has what a start needs, such as an agent or a file.
 
 use std::time::Duration;
 
@@ -36,6 +45,7 @@ pub enum Planned<'a> {
 }
 
 impl<'a> Planned<'a> {
+    /// Whether the work is of a kind that can leave a service down, and so is checked.
     fn is_guarded(self) -> bool {
         let Planned::Action(action) = self else { return true };
         self.departure().is_some() || matches!(action, Action::Stop(_) | Action::Restart(_))
@@ -183,10 +193,12 @@ impl Client<'_> {
 
     /// Tries an action on a copy of the CIB, and predicts the cost of the result.
     fn predict_action_cost(&mut self, cib: Element, action: &Action) -> Result<Cost> {
+        // A restart is tried as its first half, the stop. `Work::Restart` predicts whether everything starts again.
         let first_step = match action {
             Action::Restart(names) => &Action::Stop(names.clone()),
             other => other,
         };
+        // The rehearsal applies the action to a copy of the CIB, and returns that copy.
         let (rehearsal, _) = self.rehearse_quietly(&cib, first_step);
         // An impossible action has no cost. It reports the reason itself when it is applied.
         let Ok(changed_cib) = rehearsal else { return Ok(Cost::default()) };
@@ -226,6 +238,7 @@ impl Client<'_> {
 /// A copy that has just caught up gets its score only with its agent's next action. A switchover causes such an action,
 /// so the prediction has to assume that score.
 fn anticipate_scores(cib: &mut Element, data: &Replicated) {
+    // The score of a MySQL replica is its agent's verdict on the data, and is never assumed.
     if data.drbd.is_none() {
         return;
     }
@@ -235,7 +248,8 @@ fn anticipate_scores(cib: &mut Element, data: &Replicated) {
     let Some(primary_score) = promotion_score(cib, &primary.node, &attribute) else { return };
 
     for copy in data.copies.iter().filter(|copy| copy.is_up_to_date()) {
-        let is_usable = data.obstacle(copy, false).is_none();
+        let is_cluster_busy = false;
+        let is_usable = data.obstacle(copy, is_cluster_busy).is_none();
         let score = promotion_score(cib, &copy.node, &attribute);
 
         if is_usable && score.is_none_or(|score| score < primary_score) {

@@ -6,6 +6,19 @@
 //!   down. Any other outage causes only a warning.
 //! - A *setback* is a failed operation or a fencing during the change, even if the cluster has recovered from it; see
 //!   [`setbacks`].
+//!
+//! The wait is a loop. It waits until the cluster is idle, and reads the problems. Without an outage, the change has
+//! succeeded. Otherwise `judge_outages` takes the first of these steps that applies:
+//!
+//! 1. A resource is down after a new failure, or an expected one is down after any failure: a shortfall.
+//! 2. A clone that matters is not promoted yet: keep waiting. The cluster is idle until an agent sets a promotion
+//!    score, so being idle does not show that the outage is final.
+//! 3. An *expected* resource, one that the `Goal` requires to be up, is down: a shortfall.
+//! 4. A resource is *held down*: a probe or an older failure keeps it from running. That is a shortfall too, once no
+//!    promotion can be hoped for. The predictor finds older failures by simulating a `Repair` of them.
+//! 5. Otherwise the change has succeeded, with a warning.
+//!
+//! A `Load` is the set of resources that work in some state of the cluster, real or predicted.
 
 mod setbacks;
 
@@ -165,7 +178,8 @@ pub(crate) fn primitives_of(cib: &Element, names: &[String]) -> BTreeSet<String>
 }
 
 /// Whether a problem is an outage. A condition that an agent reports is not: the resource has started, and what it
-/// serves may be set up later.
+/// serves may be set up later. `ServiceDown` is left out too: it is about a whole service, and depends on how long
+/// that has been down.
 fn is_outage(problem: &Problem) -> bool {
     problem.scope == Scope::Resource
         && problem.severity == Severity::Critical
@@ -184,8 +198,8 @@ fn has_failed(problems: &[Problem], resource: &str) -> bool {
         .any(|problem| problem.code == Code::OperationFailed && subject(problem) == resource)
 }
 
-/// A failed probe is normal on a node that lacks the software. Unlike other failures, it must therefore not end the
-/// wait for a promotion.
+/// Whether a probe of the resource has failed. This is separate from [`has_failed`], because a failed probe is normal
+/// on a node that lacks the software, and so must not end the wait for a promotion.
 fn has_failed_probe(problems: &[Problem], resource: &str) -> bool {
     problems.iter().any(|problem| problem.code == Code::ProbeFailed && subject(problem) == resource)
 }
@@ -228,7 +242,7 @@ pub(crate) fn with_way_back(error: Error, way_back: Option<String>) -> Error {
 }
 
 impl Client<'_> {
-    /// The wait that `-w` asks for. Fails after a shortfall or a grave setback.
+    /// The wait that `-w` asks for. Fails after a shortfall or a grave setback: a failed stop, or a fenced member.
     pub(crate) fn await_goal(&mut self, before: &Element, goal: &Goal) -> Result<()> {
         in_force(self.await_outcome(before, goal, WAIT)?)?;
         self.report_setbacks(before)
@@ -302,16 +316,17 @@ impl Client<'_> {
         }
 
         // Wait for a promotion only for the sake of a resource that matters to this change.
-        let missed = observation.outage_of(|resource| goal.expected.contains(resource));
-        let may_be_promoted = self.may_be_promoted(observation, missed.is_some(), wait)?;
-        let is_worth_waiting =
-            missed.is_some() || observation.interrupted_outage().is_some() || wait.is_held_down;
+        let expected_outage = observation.outage_of(|resource| goal.expected.contains(resource));
+        let may_be_promoted = self.may_be_promoted(observation, expected_outage.is_some(), wait)?;
+        let is_worth_waiting = expected_outage.is_some()
+            || observation.interrupted_outage().is_some()
+            || wait.is_held_down;
         if may_be_promoted && is_worth_waiting {
             std::thread::sleep(POLL);
             return Ok(Decision::KeepWaiting);
         }
 
-        if let Some(problem) = missed {
+        if let Some(problem) = expected_outage {
             return Ok(Decision::Shortfall(reason(problem)));
         }
 
@@ -326,15 +341,19 @@ impl Client<'_> {
         };
 
         if may_be_promoted {
+            // This makes the promotion worth waiting for from the next observation on.
             wait.is_held_down = true;
             return Ok(Decision::KeepWaiting);
         }
         Ok(Decision::Shortfall(reason(problem)))
     }
 
-    /// Whether a clone lacks a promotion, and there is still time to wait for it. While an expected resource is down,
-    /// that time lasts until the deadline. Otherwise it lasts for at most [`PROMOTION_WAIT`], and only if a score would
-    /// help.
+    /// Whether a clone lacks a promotion, and there is still time to wait for it:
+    ///
+    /// - While an expected resource is down, that time lasts until the deadline.
+    /// - Otherwise it lasts for at most [`PROMOTION_WAIT`], and only if a promotion score would end an outage.
+    ///
+    /// The first call starts that timer in `wait`, which also caches the prediction.
     fn may_be_promoted(
         &mut self,
         observation: &Observation<'_>,
@@ -391,6 +410,7 @@ impl Client<'_> {
         let predictor = Predictor::new(self.access, &current)?;
 
         let mut down = observation.outages.clone();
+        // A resource that works despite its problem is not held down.
         down.retain(|problem| !load.serves(subject(problem)));
 
         // A resource that was up before: any failure counts, including a replica that cannot take over.
@@ -411,7 +431,8 @@ impl Client<'_> {
         }
 
         // A resource that was down before concerns the change only if the change has offered it a node on which it has
-        // failed, or whose replica cannot be promoted. In that case a repair helps after the change, but not before it.
+        // failed, or whose replica cannot be promoted. For example, it has failed on A, and the change ends the standby
+        // of A. A repair of A brings it up after the change, but would not have done so before it.
         let was_down = outages_of(&down, |resource| earlier.down.contains(resource));
         let repairs_of_single_nodes = nodes_with_failures(&current).map(Repair::OperationsOn);
         for repair in repairs_of_single_nodes.chain([Repair::OperationsAndReplicas]) {

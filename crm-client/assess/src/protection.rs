@@ -2,6 +2,16 @@
 //!
 //! A risk is *chosen* if the same configuration would also have it in the *intact* cluster, in which nothing has
 //! failed. Otherwise a failure has caused it.
+//!
+//! [`protection`] simulates the loss of each node, first in the actual cluster. Only if a service would not survive
+//! does it repeat that in the intact one, to classify the risk. For example, `db` runs on A, and B is the only other
+//! node. If the administrator has banned `db` from B, the risk is chosen. If `db` has failed to start on B, it is not.
+//!
+//! - A [`Baseline`] is a cluster that has carried out all pending actions. The simulations start from it.
+//! - A [`Scenario`] is the result of one simulated failure, with an [`Impact`] on each service.
+//! - A [`Finding`] groups the services that do not survive for the same cause. An [`Exposure`] is the chosen part of a
+//!   finding, or the rest of it.
+//! - A *hold* is an operator's temporary instruction, such as standby. Here, a service is *held* if it is unmanaged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -177,15 +187,19 @@ struct Intact {
 }
 
 impl Intact {
+    /// Removes the failures from `cib`, and simulates the loss of each node. Returns `None` if `may_continue` cancels.
     fn simulate(
         cib: &Element,
         actual: &Cluster,
         settings: &Settings,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<Option<Intact>, Error> {
+        // A lossy instance could take over only with a loss of data. If the administrator has configured that, as
+        // with a replication filter, it is no failure, so the intact cluster keeps the ban that stands for it.
         let mut chosen_losses = settings.lossy_instances.clone();
         chosen_losses.retain(|instance| instance.is_chosen);
 
+        // The other settings report faults, such as failed tests and stale copies, and are left out.
         let settings =
             Settings { now: settings.now, conf: settings.conf.clone(), ..Settings::default() };
         let mut intact_cib = without_failures(cib, actual, &settings);

@@ -1,4 +1,8 @@
 //! Finds the fencings and failed operations that a CIB has recorded since an earlier one.
+//!
+//! These are the *setbacks* of a change: `--wait` reports them even if the cluster has recovered. A *grave* one fails
+//! the request, and any other is a warning. The CIB's records are compared as sets, so the time in each distinguishes a
+//! repeated failure from the earlier one.
 
 use std::collections::BTreeSet;
 
@@ -25,6 +29,7 @@ fn recorded_in(cib: &Element, before: &Element) -> BTreeSet<Setback> {
     let mut setbacks = failed_operations(cib);
 
     for fencing in status::fencing::attempts(cib).filter(|attempt| attempt.has_fenced()) {
+        // Fencing a node that was already lost before the change is not grave, because the change has not caused it.
         let standing = status::node_named(before, fencing.target).and_then(|node| node.standing());
         setbacks.insert(Setback {
             time: fencing.completed.cast_signed(),

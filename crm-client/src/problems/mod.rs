@@ -3,6 +3,16 @@
 //! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms, the console and the metrics all present this
 //! list. [`Assessment::new`] is pure; [`ask`] fetches its inputs. The health check adds an [`Examination`], which waits
 //! for a reply from every member, and [`advice`], which is also what `crm lint` prints.
+//!
+//! [`Assessment::new`] runs the scheduler on the CIB, and then the checks in the submodules, each of which adds
+//! [`Problem`]s. Its inputs and results:
+//!
+//! - A [`Daemon`] is what the local daemon has answered: its state, its *troubles* (the problems that it knows of
+//!   itself), and the members' reports. There is none for a CIB file.
+//! - A [`Service`] is a top-level resource with its state. Its *protection* is whether it would survive the loss of a
+//!   node. That needs a simulation, so [`Assessment::with_protection`] adds it separately.
+//! - A *condition* is a fault that an agent reports about a running resource, such as a broken replication.
+//! - A user's [`Sight`] is how much of the CIB the access control lists let that user read.
 
 pub mod advice;
 pub mod agents;
@@ -203,7 +213,8 @@ pub struct Assessment {
     pub replicated: Vec<Replicated>,
     /// The prediction on which the protection of the services is based; see [`Assessment::with_protection`].
     pub forecast: Option<Forecast>,
-    /// See [`manages_nothing`]. `cluster` and `schedule` then have maintenance mode and fencing on.
+    /// No resource is managed, because fencing is disabled on the Corosync engine. `cluster` and `schedule` then have
+    /// maintenance mode and fencing on; see [`as_planned`].
     manages_nothing: bool,
     /// The cached result of [`Assessment::stuck`].
     stuck: OnceLock<BTreeSet<String>>,
@@ -271,11 +282,14 @@ impl Assessment {
         problems.extend(twins::check(&self.cib));
 
         nodes::check(self, daemon, now, &mut problems);
+        // With `manages_nothing`, fencing is on only for the plan, and the daemon reports that it is disabled. A node
+        // that awaits its configuration cannot be given a fence device yet.
         if !self.manages_nothing && !self.awaits_configuration(&problems) {
             fencing::check(self, moment, &mut problems);
         }
 
         resources::check(self, daemon, &mut problems);
+        // An agent also warns of an unreachable peer if the cluster has stopped that peer, which is no fault.
         conditions::excuse_stopped_peers(&self.cluster, &mut problems);
         agents::check(self, &mut problems);
         agents::failed_probes(self, &mut problems);
@@ -293,6 +307,7 @@ impl Assessment {
         }
 
         self.services = serving::all(self, daemon, problems);
+        // Sets a service to unknown if a weighted check of the VRRP router that places it fails on every node.
         vrrp::doubt_services(self, daemon, problems);
     }
 
@@ -324,6 +339,8 @@ impl Assessment {
             return assessment.with_protection(daemon, budget);
         }
 
+        // A process that acts for the user may have the whole CIB. It then assesses that, and filters the results.
+        // Otherwise only the part is available, and the results that hidden objects could change are dropped.
         let (filter, whole_cib) = Filter::new(sight, cib);
         match whole_cib.and_then(|whole_cib| upgrade(&whole_cib).ok()) {
             Some(whole_cib) => {
@@ -405,6 +422,7 @@ impl Assessment {
             problems.push(Problem::new(Code::NoQuorum, "", text, help));
         }
 
+        // With `manages_nothing`, it is `as_planned` that has turned maintenance mode on, and not the administrator.
         if self.cluster.options.maintenance && !self.manages_nothing {
             let text = "maintenance mode is on: resources are not monitored or recovered";
             let help = if has_code(problems, Code::ConfigurationReadOnly) {
@@ -441,7 +459,10 @@ fn schedule_like_daemon(planned: &Element, cluster: &Arc<Cluster>, moment: Momen
 }
 
 /// The CIB as the daemon plans with it: [corrected](Situation::corrected), and with the restrictions that the daemon
-/// has reported.
+/// has reported. There are two:
+///
+/// - On the Corosync engine without fencing, it plans as in maintenance mode.
+/// - It *holds* the unmanaged resources that may still run on an offline node: they count as active there.
 pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     let mut planned = Situation::corrected(cib);
     let properties = Properties::in_force(cib);

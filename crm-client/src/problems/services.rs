@@ -1,7 +1,17 @@
 //! The problems that follow from the state of the services: outages, and missing or unknown protection.
 //!
-//! A service is *protected* if it would survive the loss of any one node. It has a *risk* if the prediction shows that
-//! it would not, and a *doubt* if the cluster would move it, but it is not known whether that would work.
+//! [`outages`] reports the services that are down although they should run. [`Assessment::with_protection`] takes the
+//! *prediction*, which simulates the loss of each node, and gives each running service one of three results:
+//!
+//! - It has a *risk* if it would not survive the loss of some node. The prediction lists risks as [`Exposure`]s, each
+//!   with the services that share one cause. A risk is *chosen* if it follows from the configuration or from a *hold*
+//!   (an operator's temporary instruction, such as standby or a ban), and is then only a notice. A risk that a failure
+//!   has caused is a warning.
+//! - It has a *doubt* if the cluster would move it, but it is not known whether that would work; see [`doubts`].
+//! - Otherwise it is *protected*.
+//!
+//! The *evidence* of a service is shown with that result: where the service has run, and the readiness checks of other
+//! nodes; see [`proof`].
 
 mod doubts;
 mod proof;
@@ -12,7 +22,7 @@ use std::time::Duration;
 use crm_assess::{Exposure, Protection};
 use crm_core::model::status::history::base;
 
-use self::doubts::{Doubt, Term};
+use self::doubts::{Doubt, Persistence};
 use super::code::MEMBERSHIP;
 use super::forecast::forecast;
 use super::{Assessment, Cause, Code, Daemon, Problem, Scope, Severity};
@@ -22,7 +32,7 @@ use crate::service::{LASTING_S, Risk, Service, Serving};
 /// Ensures that every outage is at least a warning, and a lasting one critical, even if no other check knows its
 /// reason.
 pub(super) fn outages(assessment: &Assessment, now: i64, problems: &mut Vec<Problem>) {
-    let reported = reported_outages(problems);
+    let reported = severities_of_outage_reports(problems);
 
     for service in assessment.services.iter().filter(|service| service.has_outage()) {
         let problem = outage_problem(service, now);
@@ -34,8 +44,11 @@ pub(super) fn outages(assessment: &Assessment, now: i64, problems: &mut Vec<Prob
     }
 }
 
-/// The highest severity with which each resource is already reported as down, by its ID.
-fn reported_outages(problems: &[Problem]) -> BTreeMap<String, Severity> {
+/// The highest severity among the problems that already stand for an outage of each resource, by its ID.
+///
+/// Every critical problem of a resource counts. Of the warnings only `ResourceStarting` does, which means that the
+/// resource is down and the cluster is bringing it up.
+fn severities_of_outage_reports(problems: &[Problem]) -> BTreeMap<String, Severity> {
     let mut reported = BTreeMap::new();
 
     for problem in problems.iter().filter(|problem| problem.scope == Scope::Resource) {
@@ -70,9 +83,12 @@ impl Assessment {
     /// out of date, and a new one takes longer than `budget`.
     #[must_use]
     pub fn with_protection(mut self, daemon: Option<&Daemon>, budget: Duration) -> Assessment {
+        // A CIB file, or a daemon that has not returned its state, leaves the protection unknown.
         let Some(daemon) = daemon.filter(|daemon| daemon.state().is_some()) else { return self };
+        // If nothing runs, there is nothing to protect, and the prediction is skipped. A service that is down still
+        // has evidence: where it has run, and what the nodes lack.
         if self.services.iter().all(|service| service.serving == Serving::Down) {
-            proof::collect(&mut self, &daemon.observed, None);
+            proof::set_evidence(&mut self, &daemon.observed, None);
             return self;
         }
 
@@ -81,7 +97,7 @@ impl Assessment {
             Some(forecast) => forecast.result.as_ref().map_err(String::as_str),
             None => Err("the coordinator has yet to simulate the latest change"),
         };
-        proof::collect(&mut self, &daemon.observed, protection.ok());
+        proof::set_evidence(&mut self, &daemon.observed, protection.ok());
 
         match protection {
             Ok(protection) => {
@@ -109,7 +125,7 @@ impl Assessment {
     /// Decides whether the services without a risk are protected. They are if they run, and there is no doubt about
     /// them.
     fn judge_services_without_risk(&mut self) {
-        let mut doubts = doubts::all(self, self.cluster.now.epoch);
+        let mut doubts = doubts::by_service(self, self.cluster.now.epoch);
         let mut doubted: BTreeMap<Doubt, Vec<&str>> = BTreeMap::new();
 
         for service in self.services.iter_mut().filter(|service| service.risk.is_none()) {
@@ -123,7 +139,7 @@ impl Assessment {
                 service.protected = Some(false);
             } else if let Some(doubt) = doubts.remove(&service.name) {
                 service.evidence.doubt = Some(doubt.text.clone());
-                service.evidence.is_doubt_permanent = doubt.term == Term::Permanent;
+                service.evidence.is_doubt_permanent = doubt.persistence == Persistence::Permanent;
                 doubted.entry(doubt).or_default().push(&service.name);
             } else {
                 service.protected = Some(true);
@@ -131,7 +147,9 @@ impl Assessment {
             }
         }
 
-        for (doubt, names) in doubted.into_iter().filter(|(doubt, _)| doubt.term != Term::Transient)
+        // Services with the same doubt share one problem. A transient doubt is about to end by itself, and gets none.
+        for (doubt, names) in
+            doubted.into_iter().filter(|(doubt, _)| doubt.persistence != Persistence::Transient)
         {
             let names = node_list(names, ", ");
             self.problems.push(protection_unknown(&names, &doubt.text, &doubt.help));
@@ -173,6 +191,7 @@ impl Assessment {
                 }
             }
 
+            // A problem has one subject, so the first service stands for all that its text names.
             let Some(&first) = names.first() else { continue };
             let text = format!("{} would not survive {}", node_list(names, ", "), risk.text);
             let problem = if risk.chosen {

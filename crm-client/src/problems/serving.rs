@@ -5,6 +5,14 @@
 //! - An *instance* is one primitive on one node.
 //! - A *part* is a primitive with all of its instances, and has the state of the best one.
 //! - A *service* has the state of its worst part.
+//!
+//! [`all`] builds a [`Judge`], which works from the instances up. From worst to best, the states are down, unknown and
+//! up. In the scheduler's model, `top` is a top-level resource, and its *leaves* are the instances of its primitives.
+//!
+//! - An *impairment* keeps a running instance from serving, although its monitor succeeds; see [`Daemon::impairments`].
+//! - A part is *wanted* unless it is disabled or *stopped on purpose*, as when it depends on a disabled one; see
+//!   [`intent`]. Only the wanted parts count for the state of a service.
+//! - A [`Trouble`] is a problem that the daemon reports. The [`Bulletin`] is what the coordinator's observer publishes.
 
 mod intent;
 
@@ -82,8 +90,9 @@ impl Daemon {
     }
 }
 
-/// Extends the impairment of a DRBD device to the resources that use it on that node, whatever their monitors report.
-fn with_users(mut impairments: Impairments, replicated: &[Replicated]) -> Impairments {
+/// Extends the impairment of a DRBD device to its *users* on that node, whatever their monitors report. Those are the
+/// resources that must be colocated with it.
+fn extend_to_drbd_users(mut impairments: Impairments, replicated: &[Replicated]) -> Impairments {
     for data in replicated.iter().filter(|data| data.drbd.is_some()) {
         for copy in &data.copies {
             let device = (data.id.clone(), copy.node.clone());
@@ -194,7 +203,7 @@ impl<'a> Judge<'a> {
 
         Judge {
             assessment,
-            impairments: with_users(impairments, &assessment.replicated),
+            impairments: extend_to_drbd_users(impairments, &assessment.replicated),
             intent,
             histories,
             restarting_nodes: status::away(&assessment.cib).filter_map(NodeState::name).collect(),
@@ -216,9 +225,11 @@ impl<'a> Judge<'a> {
         let lacks_ticket = ids.iter().any(|id| self.has_problem(Code::ResourceAwaitsTicket, id));
 
         let WantedParts { states, stop_cause } = self.wanted_parts(&primitives);
+        // The cause explains the service only if no part is left to run. A missing ticket is reported on its own.
         let is_wholly_stopped = states.is_empty() && !lacks_ticket;
         let stop_cause = if is_wholly_stopped { stop_cause } else { None };
 
+        // The worst part decides. A service without a wanted part is down, but has no outage.
         let serving = states.iter().map(|part| part.serving).min().unwrap_or(Serving::Down);
         let worst_parts: Vec<&State> =
             states.iter().filter(|part| part.serving == serving).collect();
@@ -293,6 +304,7 @@ impl<'a> Judge<'a> {
             }
         }
 
+        // `Reverse` makes the earliest time the greatest. Any time is greater than none.
         let best = states.into_iter().max_by_key(|state| (state.serving, state.since.map(Reverse)));
         best.unwrap_or_else(|| self.inactive_part(leaves))
     }
@@ -328,6 +340,7 @@ impl<'a> Judge<'a> {
             return State::unknown(format!("{id} is not monitored during maintenance"));
         }
         if cluster[node].unclean || !cluster[node].online {
+            // The cluster does not stop or recover an unmanaged resource, so it may still be serving there.
             let reason = format!("{host} is lost");
             return if resource.managed { State::down(reason) } else { State::unknown(reason) };
         }
@@ -396,7 +409,7 @@ mod tests {
         let data = Replicated { id: "disk".into(), ..Replicated::example(&["", ""]) };
         let entry = |id: &str| ((id.to_string(), "n1".to_string()), "writes wait".to_string());
         assert_eq!(
-            with_users([entry("disk")].into(), &[data]),
+            extend_to_drbd_users([entry("disk")].into(), &[data]),
             [entry("db"), entry("disk")].into()
         );
     }

@@ -1,4 +1,12 @@
 //! Whether a remaining copy of replicated data can take over during planned work, such as a standby or a move.
+//!
+//! A *copy* is the instance of a DRBD or MySQL clone on one node, and the data's *users* are the clone and all that
+//! must run with it. [`Replicated::hindrance`] divides the copies into those that the work, a [`Departure`], rules out,
+//! and those that stay. If clients depend on one that is ruled out, the best of the others must be able to take over.
+//!
+//! For example, A is primary and B is resynchronizing. A standby of A is hindered until B has caught up, but a standby
+//! of B is not hindered at all. A copy is *current* if it has all data, and *banned* while the constraint of DRBD's
+//! fence handler forbids its promotion.
 
 use crm_core::scalar::condition::REPLICATION_FILTERED;
 
@@ -31,31 +39,34 @@ impl Replicated {
     ///
     /// Returns `None` if a copy can take over, if no takeover is needed, or if there is no copy to wait for.
     pub fn hindrance(&self, departure: Departure<'_>, is_busy: bool) -> Option<Hindrance> {
-        let (leaving, staying): (Vec<&Replica>, Vec<&Replica>) =
-            self.copies.iter().partition(|copy| self.is_leaving(copy, departure));
+        let (ruled_out, staying): (Vec<&Replica>, Vec<&Replica>) =
+            self.copies.iter().partition(|copy| self.is_ruled_out(copy, departure));
 
         let needs_takeover =
-            self.is_managed && leaving.iter().any(|copy| copy.is_serving(departure));
+            self.is_managed && ruled_out.iter().any(|copy| copy.is_serving(departure));
         if !needs_takeover {
             return None;
         }
 
-        // The best candidate decides. `None`, which stands for a copy without an obstacle, sorts first.
+        // The best candidate decides. `None`, which stands for a copy without an obstacle, sorts first. Without any
+        // candidate there is nothing to wait for; the guard's prediction reports that outage.
         let candidates = staying.into_iter().filter(|copy| copy.is_takeover_candidate());
         candidates.map(|copy| self.obstacle(copy, is_busy)).min().flatten()
     }
 
     /// Whether `departure` rules out a copy as the place where the service runs.
-    fn is_leaving(&self, copy: &Replica, departure: Departure<'_>) -> bool {
+    fn is_ruled_out(&self, copy: &Replica, departure: Departure<'_>) -> bool {
         match departure {
             Departure::Nodes(nodes) => nodes.iter().any(|node| copy.is_on(node)),
             Departure::From(id, Some(node)) => self.users.contains(id) && copy.is_on(node),
             Departure::From(id, None) => self.users.contains(id) && copy.is_promoted,
+            // A move to one node rules out the copies on all others.
             Departure::To(id, node) => self.users.contains(id) && !copy.is_on(node),
         }
     }
 
-    /// Why a copy cannot take over at present.
+    /// Why a copy cannot take over at present. While the cluster `is_busy` with its plan, a copy that does not run may
+    /// be about to start, so it counts as catching up.
     pub fn obstacle(&self, copy: &Replica, is_busy: bool) -> Option<Hindrance> {
         let may_be_starting = !copy.is_active && is_busy;
         if copy.resync.is_some() || may_be_starting {
@@ -83,6 +94,7 @@ impl Replicated {
         let mut statuses = self.copies.iter().filter_map(|other| other.drbd.as_ref());
         match statuses.find(|status| status.primary) {
             Some(primary) => primary.has_good_peer(),
+            // Nothing is known against the copy, unless its agent reports that it cannot read DRBD's state.
             None => !copy.is_unreadable,
         }
     }

@@ -2,6 +2,15 @@
 //!
 //! A [`Replicated`] is one such primitive, and has a [`Replica`] (a *copy*) for each node. The state of a copy combines
 //! the CIB, the scheduler's plan, the DRBD state in its member's report, and the conditions that its agent reports.
+//!
+//! `all` builds the copies from the CIB and the plan, and then adds what is reported. `handover.rs` decides whether a
+//! copy can take over. Most of the rest of this file puts the state of a copy into words.
+//!
+//! - A *report* is what a member's observer has found on its machine; see [`Observed`].
+//! - A *condition* is a finding of an agent's monitor about a running instance. The daemon passes it on as a
+//!   [`Trouble`].
+//! - A copy is *banned* while the constraint of DRBD's fence handler forbids its promotion.
+//! - The [`Verdict`] is whether the MySQL agent considers a replica promotable.
 
 mod handover;
 mod verdict;
@@ -132,6 +141,7 @@ impl Replica {
         let disk = status.disk();
         let has_consistent_data =
             matches!(disk, Disk::UpToDate | Disk::Consistent | Disk::Outdated);
+        // DRBD's own name for the disk's state is used unless it would hide that the data is not the primary's.
         if has_consistent_data && !status.primary && status.abandoned_peer().is_some() {
             "possibly diverged".into()
         } else if status.differing_kib().is_some() {
@@ -254,6 +264,7 @@ impl Replicated {
     fn drbd_copy(&self, copy: &Replica) -> Option<DrbdCopy> {
         let status = copy.drbd.as_ref()?;
 
+        // DRBD can call a disk UpToDate although another node has continued without it. Such a copy is superseded.
         let has_other_primary =
             !status.primary && self.copies.iter().any(|other| other.is_promoted);
         let is_superseded = copy.is_banned || has_other_primary;
@@ -313,6 +324,7 @@ pub(crate) fn all(
 }
 
 /// The copy on a node, as far as the CIB and the plan describe it. None if the node is not meant to have one.
+/// `instances` are those of one primitive in the clone.
 fn copy_on(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) -> Option<Replica> {
     let top = cluster.top_of(*instances.first()?);
     let host = &cluster[node];
@@ -330,6 +342,7 @@ fn copy_on(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) ->
         return None;
     }
 
+    // Only a running MySQL instance has a verdict. The state of DRBD comes from the report of its node.
     let verdict = match active {
         Some(instance) if &*instance.agent.kind != crm_drbd::AGENT => {
             Verdict::read(cluster, instance, host)
@@ -399,11 +412,13 @@ fn add_reports(data: &mut Replicated, observed: &Observed, troubles: &[Trouble])
             let condition = Condition::new(*severity, code, text, advice);
             copy.conditions.push(Condition { progress: *progress, ..condition });
 
-            // A database with a critical condition may only be busy, and then still needs a replica that can take over.
+            // A failed primary serves nobody, so planned work may stop it without a copy that can take over. That must
+            // not apply to a database, whose critical condition may only mean that it is busy.
             copy.is_failed |= is_drbd && *severity == Severity::Critical;
             copy.is_unreadable |= code == crm_drbd::conditions::STATE_UNKNOWN;
 
-            // A DRBD primary also reports this condition while a peer is the one that catches up.
+            // For DRBD, the progress was taken from its status above. The condition would be wrong there, because a
+            // primary also reports it while a peer is the one that catches up.
             if code == RESYNC && !is_drbd {
                 copy.resync = Some(*progress);
             }

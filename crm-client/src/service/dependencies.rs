@@ -1,4 +1,8 @@
 //! Which resources cannot run without which others, according to the mandatory colocations and orders.
+//!
+//! The *dependent* needs the *primary*, as in a colocation; this has nothing to do with a promoted instance. A
+//! *service* is a top-level resource. A *stack* is a set of services that such dependencies tie together: if `web`
+//! needs `fs`, and `fs` needs `drbd-clone`, these three are a stack, with `drbd-clone` at its *bottom*.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +25,7 @@ impl Side {
 
     /// The role that one side of an order leads to. None unless its action is a start or a promotion.
     fn of_order(side: &OrderSide) -> Option<Side> {
+        // The number in a key is the interval of the operation.
         match *side {
             OrderSide::Key(resource, Key::Op(Task::Start, 0)) => {
                 Some(Side { resource, is_promoted: false })
@@ -53,6 +58,7 @@ pub(crate) fn all(constraints: &Constraints) -> Vec<Dependency> {
         }
     }
 
+    // The scheduler marks mandatory orders with one of these flags.
     let mandatory = OrderFlags::FIRST_RUNNABLE | OrderFlags::ASYMMETRIC;
     for order in constraints.orderings.iter() {
         if order.flags.intersects(mandatory)
@@ -88,7 +94,8 @@ pub(crate) fn stacks(plan: &Plan) -> BTreeMap<String, String> {
         .collect()
 }
 
-/// Follows the first primary of each service until it reaches one that depends on nothing.
+/// Follows the dependencies from `service` to a service that depends on nothing. Of several primaries, it takes the
+/// first by name.
 fn bottom_of_stack<'a>(service: &'a str, primaries: &BTreeMap<&str, BTreeSet<&'a str>>) -> &'a str {
     let mut path = vec![service];
     let mut current = service;

@@ -1,4 +1,11 @@
 //! The evidence for a service's protection: where it has actually run, and the results of the readiness checks.
+//!
+//! A service is *protected* if it is predicted to survive the loss of any one node. The [`Evidence`] shows what
+//! supports that prediction; `problems/services/proof.rs` fills it in.
+//!
+//! [`Runs`] has a *record* for each primitive and node: when the primitive last ran or failed there, and its
+//! [`definition`] at that time, which is a digest of its agent and parameters. A [`NodeRun`] combines the records of
+//! all primitives of a service. A *leaf* is one instance of a primitive in the scheduler's model.
 
 use crm_core::scheduler::model::{Cluster, NodeIx, RscIx};
 use schemars::JsonSchema;
@@ -97,11 +104,13 @@ impl NodeRun {
         }
 
         // The oldest time counts. `None` sorts first, so if a primitive has only ever failed, the service has not run.
+        // The `?` returns if the list is empty, which means that no primitive has a record.
         let last_ran: Option<i64> = run_times.into_iter().min()?;
         Some(NodeRun {
             node: node_name.into(),
             running: false,
             last_ran,
+            // A service that has never run there has no earlier definition to differ from.
             definition_changed: has_other_definition && last_ran.is_some(),
             failed_since,
         })

@@ -3,6 +3,14 @@
 //! A service is a top-level resource, other than a fence device or the connection to a remote node. Its state is a
 //! function of the CIB and of what the members have [`Observed`], so it is the same on every node. An
 //! [`Assessment`](crate::problems::Assessment) derives it.
+//!
+//! - [`Serving`] is whether clients are served now. A service is *wanted* unless it is stopped on purpose or waits for
+//!   a ticket, and only a wanted service that is down has an *outage*.
+//! - A running service is *protected* if it would survive the loss of any one node. It has a [`Risk`] if it would not,
+//!   and a *doubt* in its [`Evidence`] if that is not known.
+//! - A *hold* is an operator's temporary instruction, such as standby or a ban; see [`crm_core::model::ownership`].
+//!
+//! This module has the types. `problems/serving.rs` decides what serves, and `problems/services.rs` what is protected.
 
 pub(crate) mod dependencies;
 mod evidence;

@@ -1,7 +1,12 @@
 //! What the observers on the members share with the cluster: each member's report, and the coordinator's bulletin.
 //!
-//! The *ledger* is the state that the coordinator's observer keeps between its runs, and of which every member has a
-//! copy. The *bulletin* is the part of the ledger that clients read.
+//! The *observer* is a child process that each daemon runs periodically (docs/design/observer.md).
+//!
+//! - A *report* is what a member has found on its own machine, such as its readiness checks and the state of DRBD.
+//! - The *ledger* is the state that the coordinator's observer keeps between its runs. Every member has a copy.
+//! - The *bulletin* is the part of the ledger that clients read.
+//!
+//! The daemon returns reports and ledger as JSON, which [`Observed`] parses.
 
 use std::collections::BTreeMap;
 
@@ -64,6 +69,7 @@ fn parse_report(json: &[u8]) -> NodeReport {
 
 /// The bulletin is empty if the ledger is missing or unreadable.
 fn parse_bulletin(ledger_json: &[u8]) -> Bulletin {
+    /// The observer's ledger, without the fields that clients do not read.
     #[derive(Default, Deserialize)]
     struct Ledger {
         bulletin: Bulletin,

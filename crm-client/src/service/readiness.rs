@@ -3,6 +3,17 @@
 //! Each member checks whether it has what a takeover would need, such as agents, files and users. Many results only
 //! have a meaning next to those of the other members: a file that no node has may be optional, but one that a single
 //! node lacks is not. The comparison yields defects, differences, and the evidence that is shown for a service.
+//!
+//! A check has a *need*, which is the kind of thing (such as a file), and a *subject*, which names it (such as the
+//! path). Each member publishes its checks in a *report*, together with those that it has *skipped* (`unchecked`). An
+//! *active* node is one that runs a resource of the check. What an [`Outcome`] means:
+//!
+//! - `Failed`: the subject is unusable. That is always a *defect*.
+//! - `Absent`: the node lacks it. That is a defect only if another node has it, or the active node reports it
+//!   `Missing`. Otherwise it may be optional, or on shared storage that only the active node has mounted.
+//! - `Missing`: like `Absent`, for something that a start certainly needs. It is also a defect if the active node does
+//!   not need the subject at all.
+//! - `Present`, with a digest or a version. If the nodes disagree about that, it is a *difference*.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -144,8 +155,8 @@ impl<'a> Readiness<'a> {
             None
         };
 
-        // The node that runs a resource skips what is on its shared storage. What it reports as missing is therefore
-        // not on that storage either.
+        // Shared storage could explain why a passive node lacks the subject. But the active node skips the checks of
+        // whatever is on that storage. If it reports the subject as missing, that explanation is ruled out.
         let is_missing_on_active_node = checks.iter().any(|&NodeCheck { node, check }| {
             matches!(check.outcome, Outcome::Missing(_))
                 && runs_any(self.cib, node, &check.resources)
@@ -171,6 +182,7 @@ impl<'a> Readiness<'a> {
             self.defects.push(Defect { node, check, reason });
         }
 
+        // With a correct owner, the nodes that deviate have got a defect instead.
         if differs && correct_owner.is_none() {
             self.differences.push(Difference { check: first, variants });
         }
@@ -214,6 +226,7 @@ fn variants<'a>(checks: &[NodeCheck<'a>]) -> Vec<Variant<'a>> {
 /// Whether a report has results for a resource of `check`, and is from a release that also lists the skipped checks.
 fn is_comparable(report: &NodeReport, check: &Check) -> bool {
     let mut checked_resources = report.checks.iter().flat_map(|own| &own.resources);
+    // Release 0.4 reports neither `checked_at` nor the skipped checks.
     report.checked_at.is_some() && checked_resources.any(|id| check.resources.contains(id))
 }
 
@@ -224,7 +237,8 @@ fn mentions_subject(report: &NodeReport, check: &Check) -> bool {
     checked.chain(skipped).any(|key| key == (check.need, &check.subject))
 }
 
-/// Why the node that made `check` could not take the database over from the `active` node.
+/// Why the node that made `check` could not take the database over from the `active` node: the check has failed on
+/// either of them, or they have different settings for the data files.
 fn data_files_defect(check: &Check, active: Option<&NodeCheck<'_>>) -> Option<String> {
     if let Outcome::Failed(reason) = &check.outcome {
         return Some(reason.clone());
@@ -289,6 +303,8 @@ impl<'a> Readiness<'a> {
         if let Some(reason) = &report.outdated {
             return Some(unknown(reason));
         }
+
+        // A report lacks the time if the checks have not run, or if it is from release 0.4.
         if checked_at.is_some() {
             return None;
         }
@@ -368,7 +384,10 @@ impl<'a> Readiness<'a> {
         }
     }
 
-    /// Whether something that no node has found is optional, or is on storage that the active node does not check.
+    /// Whether it is expected that no node has found the subject of `check`. That is so in two cases:
+    ///
+    /// - It is `Absent`, and so may be optional. This does not apply to a test command.
+    /// - A node has skipped the same check for an expected reason, as the active node does on shared storage.
     fn may_be_absent(&self, check: &Check) -> bool {
         if matches!(check.outcome, Outcome::Absent(_)) {
             return check.need != Need::Test;

@@ -1,7 +1,14 @@
-//! When each primitive has last run on each node. The CIB forgets that with a cleanup or a restart, so the coordinator
-//! keeps it in its ledger.
+//! When each primitive has last run on each node. This shows whether a failover to that node has ever been tested.
 //!
-//! A promotable primitive has run on a node only if it was promoted there.
+//! The CIB forgets past runs with a cleanup or a restart. The coordinator's observer therefore keeps them in its
+//! *ledger*, the state that it stores between its runs. [`Runs::update`] has two sources:
+//!
+//! - The event history shows starts, stops, failures and lost nodes, even for a run that began and ended between two
+//!   updates. Each such event is a `Step`.
+//! - The current state shows the runs that are in progress.
+//!
+//! A run only counts for the `definition` (agent and parameters) that it had. A promotable primitive has run on a node
+//! only if it was promoted there. A *leaf* is one instance of a primitive in the scheduler's model.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +39,7 @@ pub(crate) struct Run {
     pub failed_ms: Option<u64>,
 }
 
-/// The records, by primitive and node.
+/// The records, by primitive ID and then by node name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Runs(BTreeMap<String, BTreeMap<String, Run>>);
 
@@ -104,6 +111,7 @@ impl Recorder<'_> {
         let Some(node) = self.cluster.node_named(&event.node) else { return };
 
         if event.code() == Some(Code::Lost) {
+            // The event lists what was active and promoted on the lost node. Those runs have lasted until now.
             for id in &event.active {
                 let Some(&leaf) = by_id.get(base(id)) else { continue };
                 if !is_promotable(self.cluster, leaf) || event.promoted.contains(id) {
@@ -118,6 +126,7 @@ impl Recorder<'_> {
         }
     }
 
+    /// Updates the record of a primitive on a node with a step that happened at `time_ms`.
     fn add_step(&mut self, leaf: RscIx, node: NodeIx, step: &Step, time_ms: u64) {
         let known = self.known(leaf, node);
 
@@ -128,10 +137,12 @@ impl Recorder<'_> {
         }
 
         let run = match step {
+            // The record gets the current definition, so a start with other parameters must not count.
             Step::Began if has_used_current_parameters(self.cluster, leaf, node) => {
                 let definition = definition(self.cluster, leaf, node);
                 Run { definition, ran_ms: Some(time_ms), failed_ms: None }
             }
+            // An end only extends a successful run. A stop after a failed start does not show that anything ran.
             Step::Ended if known.ran_ms.is_some() && known.failed_ms.is_none() => {
                 Run { ran_ms: Some(time_ms), ..known }
             }
@@ -178,7 +189,8 @@ impl Recorder<'_> {
 
 /// What the result of an operation means for the run of its primitive, if anything.
 fn step_of(result: &Event, is_promotable: bool) -> Option<Step> {
-    // Only the first run of a recurring monitor has a cause. If it fails, the start has merely seemed to succeed.
+    // Of the results of a recurring monitor, only the first names the events that caused it. If that one is a failure,
+    // the start has merely seemed to succeed.
     let is_first_monitor = result.interval_ms > 0 && !result.causes.is_empty();
     let is_degraded = result.exit_code.is_some_and(|code| DEGRADED_EXIT_CODES.contains(&code));
 

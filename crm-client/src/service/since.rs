@@ -1,6 +1,9 @@
 //! Since when a resource has been in its current state.
 //!
 //! The time is derived from the operation histories in the CIB, so it is the same on every node, and needs no storage.
+//!
+//! A history ([`Record`]) has the operations of one resource on one node, as in `lrm_resource`. The state dates from
+//! the last operation in it that changed the resource's role, or from the probe that first found the resource.
 
 use crm_core::scheduler::model::{HistoryOp, Record, Task};
 
@@ -35,7 +38,7 @@ pub struct Since {
     pub cause: Cause,
 }
 
-/// Since when a resource is in its state on the node that has this history; none if nothing is known.
+/// The last change of state in the history of a resource on one node. `None` if the history has no dated change.
 pub fn of(history: &Record) -> Option<Since> {
     // The latest change is chosen by call ID, which only grows, whereas the clock can jump.
     let changes = history.ops.iter().filter_map(|op| Some((op.call, change(op)?)));
@@ -51,6 +54,7 @@ fn change(op: &HistoryOp) -> Option<Since> {
         (Task::Promote, OCF_SUCCESS) => Cause::Promoted,
         (Task::Demote, OCF_SUCCESS) => Cause::Demoted,
         (Task::MigrateFrom, OCF_SUCCESS) => Cause::Migrated,
+        // This is the source of a live migration, which the resource has left.
         (Task::MigrateTo, OCF_SUCCESS) => Cause::Stopped,
         (Task::Monitor, OCF_SUCCESS | OCF_RUNNING_PROMOTED) if op.is_probe() => Cause::Found,
         (Task::Monitor, OCF_NOT_RUNNING) if op.is_probe() => Cause::Stopped,

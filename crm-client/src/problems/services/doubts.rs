@@ -1,4 +1,15 @@
 //! Finds the *doubts*: reasons why it is not known whether a service is protected, although the cluster would move it.
+//!
+//! A *takeover node* is one on which the prediction starts or promotes the service after the loss of a node. The
+//! prediction assumes that this succeeds. A service gets the first of these doubts that applies to a takeover node:
+//!
+//! 1. A weighted check of a VRRP router that places the service fails there.
+//! 2. Its MySQL agent is an *installed* one, and not the built-in one, so the state of the replica is not reported.
+//! 3. A [readiness check](crate::service::readiness) is inconclusive because of a fault.
+//! 4. Its copy of [replicated data](crate::replicas) has not started yet.
+//!
+//! A service without a doubt of its own inherits that of a service on which it depends. A missing monitor is a doubt
+//! too, and replaces any other.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +31,7 @@ const CHECK_FAILED: &str = "check-failed";
 
 /// How long a doubt will last, from the longest to the shortest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Term {
+pub(super) enum Persistence {
     /// As long as the configuration stays as it is.
     Permanent,
     /// Until a fault has been repaired.
@@ -29,16 +40,17 @@ pub(super) enum Term {
     Transient,
 }
 
-/// Why it is not known whether a service is protected.
+/// Why it is not known whether a service is protected. In the derived order, the longest-lasting doubt is the least.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Doubt {
-    pub term: Term,
+    pub persistence: Persistence,
     pub text: String,
     pub help: String,
 }
 
-/// The doubt about each service that has one, by its name. The evidence must have been collected.
-pub(super) fn all(assessment: &Assessment, now: i64) -> BTreeMap<String, Doubt> {
+/// The doubt about each service that has one, by its name. `proof::set_evidence` must have run, because it sets the
+/// takeover nodes and the checks.
+pub(super) fn by_service(assessment: &Assessment, now: i64) -> BTreeMap<String, Doubt> {
     let implementations = Implementations::of(&assessment.cib);
 
     let mut doubts = BTreeMap::new();
@@ -60,7 +72,10 @@ pub(super) fn all(assessment: &Assessment, now: i64) -> BTreeMap<String, Doubt> 
     for service in assessment.services.iter().filter(|service| service.lacks_monitor) {
         let text = service.reason.clone().unwrap_or_default();
         let help = format!("add one with '{}'", monitor_command(&assessment.cluster, service));
-        doubts.insert(service.name.clone(), Doubt { term: Term::Permanent, text, help });
+        doubts.insert(
+            service.name.clone(),
+            Doubt { persistence: Persistence::Permanent, text, help },
+        );
     }
     doubts
 }
@@ -71,6 +86,7 @@ fn monitor_command(cluster: &Cluster, service: &Service) -> String {
     let active = leaves.map(|leaf| &cluster[leaf]).filter(|leaf| !leaf.active_on.is_empty());
     let lacking = active.filter(|leaf| crm_assess::monitor_interval(leaf).is_none());
 
+    // A promoted instance is preferred, because `false` sorts first.
     match lacking.min_by_key(|leaf| leaf.role != Role::Promoted) {
         // The monitors of two roles need different intervals.
         Some(leaf) if leaf.role == Role::Promoted => {
@@ -87,6 +103,7 @@ fn pass_to_dependents(assessment: &Assessment, doubts: &mut BTreeMap<String, Dou
     let dependencies = dependencies::all(&plan.constraints);
     let service_of = |rsc: RscIx| &*plan[plan.top_of(rsc)].xml_id;
 
+    // Each pass moves the doubts at least one step along the chains of dependencies, until none is added.
     loop {
         let previous_count = doubts.len();
         for dependency in &dependencies {
@@ -122,16 +139,16 @@ fn doubt_about_check(
     check: &CheckEvidence,
     now: i64,
 ) -> Doubt {
-    let term = if precedes_first_check(assessment, service, check, now) {
-        Term::Transient
+    let persistence = if precedes_first_check(assessment, service, check, now) {
+        Persistence::Transient
     } else {
-        Term::UntilRepaired
+        Persistence::UntilRepaired
     };
 
     // Only a check that has passed lacks a reason.
     let reason = check.reason.as_deref().unwrap_or_default();
     Doubt {
-        term,
+        persistence,
         text: format!("{} on {} is not checked: {reason}", check.subject, check.node),
         help: "'crm cluster health' checks again".into(),
     }
@@ -173,7 +190,7 @@ fn failing_router_check(assessment: &Assessment, service: &Service) -> Option<Do
             && followers.iter().any(|id| service.has_part(id));
         if is_affected {
             return Some(Doubt {
-                term: Term::UntilRepaired,
+                persistence: Persistence::UntilRepaired,
                 text: format!("{router} on {}: {}", condition.node, condition.text),
                 help: problem.help.clone(),
             });
@@ -200,7 +217,7 @@ fn unstarted_copy(assessment: &Assessment, service: &Service) -> Option<Doubt> {
     })?;
 
     Some(Doubt {
-        term: Term::Transient,
+        persistence: Persistence::Transient,
         text: format!("{} has not started on {} yet", data.id, copy.node),
         help: WATCH.into(),
     })
@@ -215,6 +232,7 @@ fn unreported_replication(
 ) -> Option<Doubt> {
     let cluster = &*assessment.cluster;
     let mut replicated = assessment.replicated.iter();
+    // Replicated data that is not DRBD is a MySQL database.
     let database = replicated.find(|data| data.drbd.is_none() && data.clone == service.name)?;
 
     let leaves = cluster.leaves(cluster.resource(&database.clone)?);
@@ -226,7 +244,7 @@ fn unreported_replication(
 
     let nodes = node_list(nodes, ", ");
     Some(Doubt {
-        term: Term::Permanent,
+        persistence: Persistence::Permanent,
         text: format!(
             "the installed agent of {} does not report whether the replica on {nodes} has all data",
             database.id

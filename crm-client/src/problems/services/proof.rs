@@ -1,4 +1,11 @@
 //! Collects the evidence for each service's protection: its earlier runs, and the readiness checks of other nodes.
+//!
+//! A *takeover node* of a service is one on which the prediction ([`Protection`]) starts or promotes the service after
+//! the loss of a node. A *readiness check* tests, without a start, whether a node has what the start needs; see
+//! [`Readiness`]. A *run* records that the service has run on a node, or has failed to start there; see [`NodeRun`].
+//!
+//! [`set_evidence`] comes first, for every service. [`judge_failover_test`] follows for those that turn out to be
+//! protected. In the scheduler's model, `top` is a top-level resource, and its *leaves* are its primitives' instances.
 
 use crm_assess::Protection;
 use crm_core::scheduler::model::{Cluster, RscIx};
@@ -8,7 +15,7 @@ use crate::service::readiness::Readiness;
 use crate::service::{Evidence, NodeRun, Observed, Service};
 
 /// Sets the evidence of every service. Without a prediction, it is not known which nodes would take over.
-pub(super) fn collect(
+pub(super) fn set_evidence(
     assessment: &mut Assessment,
     observed: &Observed,
     protection: Option<&Protection>,
@@ -30,6 +37,8 @@ pub(super) fn collect(
         let takeovers = protection.and_then(|protection| protection.takeovers.get(&service.name));
         let takeover_nodes: Vec<String> = takeovers.into_iter().flatten().cloned().collect();
 
+        // Without a takeover node, the checks of the other members may show why there is none. That lists every
+        // member for every such service, and is limited to small clusters.
         let checked_nodes = if takeover_nodes.is_empty() && is_small {
             other_online_members(cluster, &runs)
         } else {
@@ -50,7 +59,8 @@ fn other_online_members<'a>(cluster: &'a Cluster, runs: &[NodeRun]) -> Vec<&'a s
         .collect()
 }
 
-/// The primitives that a takeover would start. The disabled members of a running group are not among them.
+/// The primitives that a takeover would start, each as the list of its instances. If the service runs, its inactive
+/// primitives are disabled members of a group, and are left out.
 fn needed_parts(cluster: &Cluster, top: RscIx, service: &Service) -> Vec<Vec<RscIx>> {
     let is_active =
         |leaves: &Vec<RscIx>| leaves.iter().any(|&leaf| !cluster[leaf].active_on.is_empty());

@@ -2,6 +2,13 @@
 //! disabled them: through a resource that they depend on, or with a location rule about the time.
 //!
 //! A ban or a standby that leaves a service without a node does not count as intended, and remains an outage.
+//!
+//! [`Intent::read`] starts from three direct causes: a target role, a ticket that is not granted, and a rule about the
+//! time. It passes each cause on to whatever depends on that resource. For example, if `fs` is disabled and `db` must
+//! run with it, `db` "does not run, because fs is disabled". That is a notice instead of a critical problem.
+//!
+//! A cause keeps a primitive either from starting or only from being promoted; see [`NeededRole`]. In a dependency, the
+//! *dependent* cannot run without the *primary*. The *leaves* of a resource are the instances of its primitives.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -142,6 +149,9 @@ impl Intent {
     }
 
     /// Adds the resources that a rule about the time excludes from all nodes that other constraints allow.
+    ///
+    /// Only fixed locations count as exclusions. If a rule excludes node A at night, and a failure excludes node B, the
+    /// resource is meant to run on B, so it has an outage.
     fn add_time_rules(&mut self, plan: &Plan, rules: &LocationRules<'_>) {
         for location in plan.locations.iter() {
             let Some(constraint) = rules.timed.get(&*location.id) else { continue };
@@ -216,9 +226,10 @@ impl<'a> LocationRules<'a> {
                 continue;
             }
 
+            // The scheduler names a location after its rule or, without a rule, after the constraint.
             for element in constraint.children_named("rule").chain([constraint]) {
                 let Some(id) = element.id() else { continue };
-                if reads_state(element) {
+                if may_read_changing_attribute(element) {
                     continue;
                 }
 
@@ -251,8 +262,9 @@ impl<'a> LocationRules<'a> {
     }
 }
 
-/// Whether a rule may read a node attribute that an agent changes.
-fn reads_state(rule: &Element) -> bool {
+/// Whether a rule may read a node attribute that an agent changes. Any attribute but the node's name may be one, and a
+/// rule that is referenced by ID is not followed.
+fn may_read_changing_attribute(rule: &Element) -> bool {
     rule.descendants().chain([rule]).any(|element| {
         element.attr("attribute").is_some_and(|name| name != "#uname")
             || element.attr("score-attribute").is_some()

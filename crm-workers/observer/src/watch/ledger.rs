@@ -1,6 +1,13 @@
 //! The ledger: the state that one run of the watch leaves for the next.
 //!
 //! Every member has a copy, because the next run may be on another member.
+//!
+//! The *watch* is the part of the observer that follows the services and sends notifications; see [`super`]. Each write
+//! of the ledger has a *serial number*, and the members keep the version with the highest one.
+//!
+//! In a partition, both sides write. Suppose that B notifies of an *alarm* (a problem with a beginning and an end), and
+//! that the ledger of A wins when they meet again. A would never report the end of that alarm, so [`Ledger::merge`]
+//! takes it over. The version vector `writes` tells such a diverged ledger from one that is merely older.
 
 use std::collections::BTreeMap;
 
@@ -16,6 +23,7 @@ use crate::notify::Outbox;
 pub struct Ledger {
     /// The part that clients read.
     pub bulletin: Bulletin,
+    /// The outages and other states of the services that are being followed.
     pub states: States,
     /// None while there is no recipient.
     pub alarms: Option<Alarms>,
@@ -27,7 +35,7 @@ pub struct Ledger {
 
 impl Ledger {
     /// Adds a write to the version vector.
-    pub fn note_write(&mut self, node: &str, serial: u64) {
+    pub fn record_write(&mut self, node: &str, serial: u64) {
         let known = self.writes.entry(node.into()).or_default();
         *known = serial.max(*known);
     }
@@ -40,11 +48,12 @@ impl Ledger {
         }
 
         for (node, serial) in &other.writes {
-            self.note_write(node, *serial);
+            self.record_write(node, *serial);
         }
         if let Some(own) = &mut self.alarms
             && let Some(theirs) = other.alarms
         {
+            // An alarm of which no recipient has been notified needs no end.
             own.adopt(theirs, |id| other.queues.has_delivered(id));
         }
     }

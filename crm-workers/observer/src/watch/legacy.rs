@@ -1,6 +1,13 @@
 //! Reads the open alarms from a ledger that release 0.4 has written.
 //!
 //! The types here are the relevant parts of that release's format.
+//!
+//! The *ledger* is the JSON state that the observer keeps between its runs. An alarm is *open* if the recipients have
+//! been notified of its beginning, but not of its end. After an upgrade, the first run takes these alarms over, so that
+//! they still get their end.
+//!
+//! Release 0.4 had an alarm for each incident, one for all outages, and one for all services that have lost their
+//! protection, which it called *exposed*. The last two have fixed IDs.
 
 use serde::Deserialize;
 

@@ -3,6 +3,16 @@
 //! Each run renews the prediction and the record of where each primitive has run, records lasting states of the
 //! services in the event history, and sends notifications. What it has to remember is in the [`Ledger`], of which every
 //! member has a copy.
+//!
+//! A *run* is one short-lived process, which the daemon starts with an [`Order`] after events and every 30 s. The
+//! daemon stores the ledger and the events of its [`Output`]. See docs/design/observer.md.
+//!
+//! - The *prediction*, or forecast, is what the loss of each node would do to the services.
+//! - A *state* is an outage, an agent's warning or an unmonitored period; see [`states`].
+//! - An *alarm* is a problem of which the *recipients* in the CIB are notified when it begins and ends; see [`Alarms`].
+//! - The *bulletin* is the part of the ledger that clients read.
+//! - The [`Survey`] caches the problems that only a query of all members finds.
+//! - Each version of the ledger has a *serial number*, and the members keep the version with the highest one.
 
 mod ledger;
 mod legacy;
@@ -30,8 +40,8 @@ use crate::{Result, history};
 
 /// How long the prediction for a large cluster may take.
 const PREDICTION_BUDGET: Duration = Duration::from_secs(120);
-/// A partition with quorum raises the serial number at least by this much, so that its ledger replaces that of a
-/// minority.
+/// A partition with quorum raises the serial number at least by this much, and a minority only by 1. When the two meet
+/// again, the ledger of the partition with quorum therefore replaces the other.
 const QUORATE_STEP: u64 = 1 << 20;
 /// The events of this many seconds are searched for resources that ran only briefly. That covers a watch that was
 /// delayed or killed.
@@ -64,6 +74,7 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
 
     let recipients = notifications::recipients(&cib);
     let has_outage = assessment.services.iter().any(Service::has_outage);
+    // The history is analyzed only if this run needs it: to date an outage, to notify of incidents, or to end a state.
     let needs_history = has_outage || !recipients.is_empty() || has_recorded_states(access)?;
     let analysis =
         if needs_history { incident::read(&mut history()?, access)? } else { Analysis::default() };
@@ -82,11 +93,13 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
         let incidents = &analysis.incidents;
         let view =
             View::new(&assessment, &state, &daemon.observed, survey.problems(), incidents, now);
+        // A ledger without alarms may be from release 0.4. What that has reported as begun still needs its end.
         let first_alarms = || Alarms::new(&view, legacy::open_alarms(&stored.ledger));
         ledger.alarms.get_or_insert_with(first_alarms).update(&view)
     };
 
     conceal_secrets(&mut news.messages, &cib);
+    // This sends the new and the queued messages, and returns why some still wait.
     ledger.bulletin.undelivered = ledger.queues.deliver(&recipients, &news.messages, &state, now);
 
     let waits_s = [ledger.queues.due_in(now), changes.again_in, news.again_in];
@@ -105,7 +118,7 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
     let serial = next_serial(stored.ledger_serial, state.quorate, now);
     let has_changed = ledger != previous;
     if has_changed {
-        ledger.note_write(&state.local_node, serial);
+        ledger.record_write(&state.local_node, serial);
     }
     let ledger_json = serde_json::to_string(&ledger)?;
 

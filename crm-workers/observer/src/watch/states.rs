@@ -1,10 +1,17 @@
 //! Follows the states of the services over time, and decides which have lasted long enough to be recorded in the event
-//! history.
+//! history. The analysis of incidents (`crm_client::incident`) reads those events to compute downtimes.
 //!
 //! A *state* is an outage, a warning from a resource's agent, or a period in which services are not monitored. Each has
-//! a name, such as `down web`, which is the `action` of its events. A state is first a *candidate*. It is *recorded*
-//! with an event once it has qualified for its hold time, and with a second event when it ends.
+//! a name, such as `down web`, which is the `action` of its events. Each run of the watch calls [`States::update`], and
+//! a state passes through these stages:
 //!
+//! 1. It is a [`Candidate`] in every run in which it is present.
+//! 2. It *qualifies* while it is not explained by work in progress. An outage, for example, qualifies only while the
+//!    cluster is idle. If it stops qualifying, its time starts again.
+//! 3. It is *recorded* with an event once it has qualified for its *hold time*.
+//! 4. A second event ends it when it is no longer present.
+//!
+//! [`States`] is kept between the runs in the [ledger](super::ledger), whose *bulletin* is the part that clients read.
 //! Times are seconds of the epoch.
 
 use std::collections::BTreeMap;
@@ -26,7 +33,10 @@ const STRANDED_HOLD_S: i64 = 5;
 const MAX_NAMES: usize = 200;
 /// Limits the events of one run. Recording them triggers the next run, which continues with the rest.
 const MAX_EVENTS: usize = 50;
-/// A state may have begun this long before the run that sees it.
+/// A state may have begun this long before the run that sees it, because a run waits up to 10 s for a quiet cluster.
+///
+/// An unmonitored state is backdated by this much, so that the unmonitored period is not understated. An outage does
+/// not need that, because the CIB has its beginning.
 const LAG_S: i64 = 10;
 
 /// The cluster as one run of the watch sees it.
@@ -62,13 +72,13 @@ pub struct States {
     down: BTreeMap<String, i64>,
     /// Since when each unmonitored service has been in an unknown state.
     unknown: BTreeMap<String, i64>,
-    /// Since when each state has qualified for the history, by its name.
+    /// Since when each candidate has qualified, by its name. One that does not qualify at present has no entry.
     candidates: BTreeMap<String, i64>,
     /// The text of the event that will end each recorded state, by its name.
     recorded: BTreeMap<String, String>,
 }
 
-/// A state that is recorded in the history if it lasts.
+/// A state that is present in this run, whether or not it qualifies or is already recorded.
 struct Candidate {
     name: String,
     /// The event that records its beginning.
@@ -100,6 +110,7 @@ impl States {
     /// Follows the current situation, and returns the events to record. `open` has the first event of each state that
     /// the history shows without an end.
     pub fn update(&mut self, situation: &Situation<'_>, open: &[Event]) -> Changes {
+        // This reads the outages of the last run, which the next line replaces.
         let given_up = self.given_up_outages(situation.services);
         self.update_service_times(situation);
 
@@ -167,7 +178,10 @@ impl States {
         update_times(&mut self.unknown, unknown);
     }
 
-    /// Ends the outages of services that were given up. Of all ends, only these name their service.
+    /// Ends the outages of services that were given up.
+    ///
+    /// Of all ends, only these set the event's `resource`. The analysis of incidents relies on that to tell them from a
+    /// recovery: it takes such an event to mean that the service is no longer wanted (`incident/downtime/intent.rs`).
     fn record_given_up(&mut self, services: Vec<String>, changes: &mut Changes) {
         for resource in services.into_iter().take(MAX_EVENTS) {
             let action = outage_name(&resource);
@@ -221,6 +235,7 @@ impl States {
         changes: &mut Changes,
     ) {
         for (name, candidate) in current {
+            // A candidate without an entry does not qualify.
             let Some(&qualified_since) = self.candidates.get(&name) else { continue };
             if self.recorded.contains_key(&name) || changes.events.len() >= MAX_EVENTS {
                 continue;
@@ -239,8 +254,8 @@ impl States {
         }
     }
 
-    /// The services that became unknown together are one state. If some of them are monitored again, the rest is a new
-    /// one.
+    /// The services that became unknown together are one state, whose name is a digest of their names. If some of them
+    /// are monitored again, that state ends, and the remaining services begin a new one.
     fn unmonitored_states(&self, situation: &Situation<'_>) -> Vec<Candidate> {
         let mut by_time: BTreeMap<i64, Vec<String>> = BTreeMap::new();
         for (name, since) in &self.unknown {
@@ -281,6 +296,7 @@ fn outage_name(service: &str) -> String {
 fn outage(situation: &Situation<'_>, service: &Service, since: i64) -> Candidate {
     let name = &service.name;
     let cause = situation.problems.iter().find(|problem| explains_outage(problem, service));
+    // `ResourceStopped` means that no node may run the resource.
     let is_stranded = cause.is_some_and(|problem| problem.code == Code::ResourceStopped);
     let reason = match cause {
         Some(problem) => problem.text.clone(),

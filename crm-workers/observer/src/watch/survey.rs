@@ -1,6 +1,10 @@
 //! Caches the problems that can only be found by querying the members, such as a unit that is also enabled in systemd.
 //!
 //! The queries cost more than a whole run of the watch, so the daemon passes the answers from one run to the next.
+//!
+//! A *survey* is one round of these queries, and a *finding* is a problem that it has found. The *watch* (see
+//! [`super`]) reads the [`Survey`] from the daemon's cache, raises alarms for its findings, and renews it when the
+//! cluster is quiet.
 
 use crm_client::access::Access;
 use crm_client::problems::{self, Assessment, Code, Problem};
@@ -58,6 +62,7 @@ impl Survey {
     pub fn renew(&mut self, assessment: &Assessment, access: &mut dyn Access, now: i64) {
         let is_clean = self.findings.as_ref().is_none_or(Vec::is_empty);
         let period = if is_clean { PERIOD_S } else { SHORT_PERIOD_S };
+        // A time in the future, as after the clock was set back, does not count as fresh.
         let is_fresh =
             self.asked_at.is_some_and(|asked_at| (0..period).contains(&(now - asked_at)));
         if is_fresh {

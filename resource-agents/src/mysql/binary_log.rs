@@ -3,6 +3,10 @@
 //! After `RESET MASTER` it repeats GTIDs, which a replica skips. Positions cannot show that, because the new log soon
 //! has as many transactions as the old one. The primary therefore remembers its current log file, and looks for it
 //! again.
+//!
+//! A *position* is a set of transactions, and the remembered file is the [`Mark`]. If the file is still there with the
+//! same header, the log has continued. Otherwise it was either purged or reset. After a purge, the transactions that
+//! precede the oldest remaining file include all those of the mark; after a reset they do not.
 
 use std::fmt;
 use std::fs::File;

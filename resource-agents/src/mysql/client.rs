@@ -8,6 +8,10 @@
 //! 1. [`Client::run`] switches to the substitute account after a refusal.
 //! 2. [`Client::run_when_vacant`] retries during exhaustion.
 //! 3. [`Client::run_once`] uses a session that is kept open, or starts the program anew.
+//!
+//! The [`Substitute`] is a second account, which [`login`](super::login) sets up. [`Login`] decides how long a session
+//! lasts. The exception to the layers is a [connected](Client::connected) client, whose [`Client::rows`] uses its one
+//! session directly.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,5 +1,9 @@
 //! Whether a server has any tables of an application. GTID positions reveal nothing about data that is older than the
 //! binary log, so they cannot distinguish an existing database from a new installation.
+//!
+//! Each node [publishes](publish) the answer in a node attribute. An empty server looks for [`populated_peers`], so
+//! that it is not promoted in place of a server with data. If the data directory leaves the answer open, a server
+//! counts as neither empty nor populated.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -3,6 +3,11 @@
 //! The dialect follows from the variables that the server has. Where releases differ in syntax, a statement has several
 //! *wordings*, which are tried in turn until the server can parse one. A *channel* is one replication connection of a
 //! replica; the agent manages the unnamed default channel, and the administrator may configure others.
+//!
+//! A replica's *receiver* thread copies the source's binary log into the relay log, and its *applier* commits from
+//! there. A *position* is a set of transactions, given by their GTIDs. MariaDB numbers its GTIDs within a *domain*, and
+//! has two positions: what it has logged (`gtid_binlog_pos`), and what it has applied as a replica (`gtid_slave_pos`),
+//! after which replication continues. `gtid_current_pos` combines them.
 
 use std::time::Duration;
 

@@ -3,6 +3,9 @@
 //! Numbers, GTIDs, and the names of tables, accounts, options and files may leave. So may the answers to the agent's
 //! own administrative statements. An application's statements and values must not, and any other message may quote
 //! them.
+//!
+//! So an error is reported by its number ([`describe`], [`ThreadError`]), and a line of a log is cut before the first
+//! text that may be data ([`excerpt`]).
 
 use std::fmt;
 

@@ -3,6 +3,9 @@
 //! A replica gives every event the same status, whether or not it is enabled on the primary. So the primary records
 //! which ones are, in a cluster property, and a promotion enables those. An event is recorded together with the time
 //! of its last change: one that was altered after the record is unknown, and is left to the administrator.
+//!
+//! The primary's monitor and its demotion store [`Record::renewed`]. A promotion calls [`Record::apply`]. An event that
+//! still has its replicated status afterwards, and is not recorded as disabled, is reported by [`Record::problem`].
 
 use std::collections::BTreeMap;
 use std::fmt;

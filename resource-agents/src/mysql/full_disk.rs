@@ -4,6 +4,9 @@
 //! replica can receive it. If its session is ended, also by a shutdown, the transaction is rolled back, but its GTID
 //! stays, and the log keeps a partial event. Only a crash recovery discards both. MySQL counts a transaction at its
 //! commit.
+//!
+//! [`last_commit`] detects such a commit, and returns the position without it. The agent publishes that position, which
+//! the replicas can reach, and its demotion kills the server instead of shutting it down.
 
 use std::thread::sleep;
 use std::time::Duration;

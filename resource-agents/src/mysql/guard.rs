@@ -6,6 +6,13 @@
 //! The action that supervises the primary starts the guard, which stands by for as long as that action's process lives.
 //! A recurring monitor's process lives until the monitor is canceled or the daemon exits. The next action replaces the
 //! guard before it changes anything, so only one of them acts at a time.
+//!
+//! [`Guard`] is the actions' side, and [`Watch`] is the guard's own process. The *supervisor* is the action's process,
+//! identified by its *stamp* (PID and start time). Once the guard is in charge, it releases commits in two steps:
+//!
+//! 1. It *rules out a failover*: it writes [`Mode::Alone`] into the cluster's [record of the last primary](Primary),
+//!    which forbids the promotion of any replica. An unreachable node has not seen that, and must have been fenced.
+//! 2. It *suspends* the server's waiting for replicas, or, in maintenance, gives that waiting a timeout.
 
 use std::io;
 use std::os::fd::AsFd as _;
@@ -224,6 +231,7 @@ impl Watch<'_> {
             self.log("no replica acknowledges commits: semi-synchronous replication is suspended");
         }
 
+        // Commits do not wait, or no longer do. The record must show that before the guard exits.
         self.rule_out_failover()?;
         Ok(Next::Exit)
     }

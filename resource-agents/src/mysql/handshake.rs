@@ -67,6 +67,7 @@ impl Greeted {
             &[UTF8],
             &RESERVED,
             user.as_bytes(),
+            // The end of the user name, an empty password, and the authentication method.
             b"\0\0mysql_native_password\0",
         ];
         send(&mut self.stream, 1, &response.concat())?;
@@ -75,6 +76,7 @@ impl Greeted {
             let (sequence, body) = receive(&mut self.stream)?;
             match body.first() {
                 Some(&OK) => return send(&mut self.stream, 0, &[COM_QUIT]),
+                // The server asks for another method, which gets an empty password too.
                 Some(&AUTH_SWITCH) => send(&mut self.stream, sequence.wrapping_add(1), &[])?,
                 _ => break,
             }

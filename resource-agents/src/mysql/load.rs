@@ -1,4 +1,7 @@
 //! The conditions of a server that is busy. A restart would only add an outage to them.
+//!
+//! A *condition* is reported to the administrator without failing the monitor. There are two kinds here: the server has
+//! no free connection, or sessions wait for a lock, which a [`Blockage`] describes.
 
 use crm_scalar::condition::{Condition, Severity};
 

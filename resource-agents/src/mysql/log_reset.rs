@@ -2,6 +2,13 @@
 //!
 //! They are listed in a cluster property, so that a replica learns of the reset although it was stopped at that time,
 //! and although the primary has failed since.
+//!
+//! A listed node is called *stale*. It leaves the list through a reseed, which copies the primary's data:
+//!
+//! 1. The primary detects a reset, and lists node B as `B`.
+//! 2. B begins a copy, and changes its entry to `B:copying`. It still counts as stale.
+//! 3. B has installed the copy, and removes `B:copying`. If another reset has turned the entry back into `B` meanwhile,
+//!    the copy may be older than that reset, and B stays listed.
 
 use std::collections::BTreeSet;
 

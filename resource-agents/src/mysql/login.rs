@@ -1,4 +1,7 @@
 //! The agent's login to a replicated server. A server that refuses it is alive, and a restart would not help.
+//!
+//! The *substitute* is a second account, to which a [`Client`] switches when the server rejects the first one's login.
+//! It is `test_user`, if that is root.
 
 use std::sync::OnceLock;
 

@@ -9,6 +9,15 @@
 //! - [`eligibility`] decides whether a replica may be promoted.
 //! - [`reseed`] replaces a replica's data with a copy of the primary's.
 //! - [`client`] and [`database`] run the SQL.
+//!
+//! The dispatch below the declaration uses these terms:
+//!
+//! - The *record* is the cluster property that names the [last primary](primary), and what it has acknowledged.
+//! - An instance *announces* itself by publishing its GTID position and promotion score in node attributes. A replica
+//!   *follows* a primary by replicating from it, and *drains* a demoted one by receiving its last transactions.
+//! - The [commit guard](guard) and the workers of a reseed are background processes, which run the action `serve`.
+//!   A worker *owns* the server while it installs a copy, and a reseed is *settled* unless that installation is
+//!   unfinished.
 
 use std::time::{Duration, Instant};
 
@@ -338,6 +347,7 @@ fn prepare_role_change<'a>(
     Replication::new(context, server)
 }
 
+/// Starts the server. A replicated one starts read-only, and follows the primary if there is one.
 fn start(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     if !context.is_promotable() {
         return server.start(&[]);

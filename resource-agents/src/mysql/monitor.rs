@@ -4,6 +4,18 @@
 //! *condition* is something that a restart would not repair, such as a refused login or a lagging replica: it is
 //! reported to the administrator, and the monitor succeeds. If the executor does not support conditions, those
 //! added with [`Monitor::degrade`] give a degraded result instead, and the others are dropped, whatever their severity.
+//!
+//! [`Monitor::check`] finds the server's process, and then checks either a single server, or a replicated one in its
+//! role. The check of a replicated server also acts: it publishes the promotion score, maintains
+//! [replication](super::replication), and starts the workers of a reseed.
+//!
+//! - A [*reseed*](super::reseed) replaces a replica's data with a copy of the primary's. Its background worker *owns*
+//!   the server while it installs the copy, and the monitor then checks nothing.
+//! - A replica's [`Verdict`] has an *obstacle* if it must not be promoted, a *problem* if it is degraded, and a
+//!   *remedy* if it is known how it catches up.
+//! - A *refusal* is a rejected login, and *exhaustion* means that no connection is free. Both show that the server
+//!   runs.
+//! - A *note* is a run-time file in which one action leaves state for later ones.
 
 use crm_scalar::condition::{Condition, REPLICATION_FILTERED, SUPPORTED, Severity};
 
@@ -87,6 +99,7 @@ impl Monitor<'_> {
 
     /// The result while a reseed controls the server: the instance counts as running, even if the server is stopped.
     fn report_reseed(&mut self) -> Outcome {
+        // Forbid the promotion, and keep readers away.
         self.reseed.withdraw();
 
         let without_progress = || resync("this replica is being reseeded".into(), None);
@@ -97,11 +110,14 @@ impl Monitor<'_> {
 
 // The checks of any server.
 impl Monitor<'_> {
+    /// Checks the server, and collects the conditions. The result is the role, or a failure.
     fn check(&mut self) -> Outcome {
         let Some(pid) = self.server.process() else { return self.check_without_process() };
         let data = self.server.data();
+        // The server may have been started outside the cluster. Note its process, so that a stop finds it.
         self.server.adopt();
 
+        // If the check hangs, a note lets the recovery skip its own wait. A full disk is added to a failure's reason.
         let limit = self.server.timeouts().greeting;
         let outcome = noting_hang(&self.server.note(HUNG), limit, || self.check_running());
         let code = outcome.map_err(|failure| space::explain(data, failure))?;
@@ -114,6 +130,7 @@ impl Monitor<'_> {
             self.inform(low_space);
         }
 
+        // Have the executor repeat the monitor as soon as the process exits.
         crate::watch::process(pid);
         Ok(code)
     }
@@ -218,6 +235,7 @@ impl Monitor<'_> {
 impl Monitor<'_> {
     fn check_replicated(&mut self) -> Outcome {
         let Self { context, server, .. } = *self;
+        // An interrupted installation of a copy fails the monitor, because only a start completes it.
         self.reseed.require_settled()?;
         if let Some(reminder) = self.reseed.reminder() {
             self.inform(reminder);
@@ -232,7 +250,8 @@ impl Monitor<'_> {
             Err(failure) => failure,
         };
 
-        // Each statement logs in anew, so the check also fails if the password has changed in the middle of it.
+        // Each statement logs in anew, so the check also fails if the password has changed in the middle of it. A new
+        // login distinguishes that case, which is only a condition, from a real failure.
         match Database::open(login::client(context, server)?) {
             Err(error) if error.is_refusal() => self.handle_login_error(error),
             _ => Err(failure),
@@ -251,6 +270,8 @@ impl Monitor<'_> {
             // A promotion would fail without a login.
             attribute::forbid_promotion(self.context);
         }
+        // This monitor cannot release blocked semi-synchronous commits. The commit guard, a background process that has
+        // connected in advance, does that in its place.
         Guard::new(self.context).hand_over()?;
 
         if error.is_exhaustion() {
@@ -271,6 +292,7 @@ impl Monitor<'_> {
 
     /// Determines whether the server is the primary or a replica, and checks it in that role.
     fn check_role(&mut self, database: Database<'_>) -> Outcome {
+        // If the server refuses `replication_user`, the client has logged in as root instead.
         let substitution = login::substituted(&database.client);
         let is_password_accepted = substitution.is_none();
         if let Some(condition) = substitution {
@@ -281,6 +303,7 @@ impl Monitor<'_> {
         let is_primary = replication.is_primary();
         replication.note_role(is_primary);
 
+        // A probe only reports the role. The checks of the roles would change the server and the cluster.
         let result = if self.context.is_probe() {
             Ok(())
         } else if is_primary {

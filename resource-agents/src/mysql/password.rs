@@ -1,6 +1,10 @@
 //! Decides when a running replica reconnects with a new password. It performs no I/O.
 //!
 //! The monitor does that, because a changed secret causes no reload.
+//!
+//! The agent keeps a [`fingerprint`] of the password with which it last started replication, and compares that with the
+//! configured one. A replica's *receiver* thread holds the connection to the primary, and its *applier* commits what
+//! was received.
 
 use ring::digest::{SHA256, digest};
 
@@ -24,9 +28,12 @@ pub fn is_due(replica: &Replica, used: Option<&str>, wanted: &str, is_proven: bo
     let is_denied = !replica.connected && replica.receiver_errno == ACCESS_DENIED;
 
     match used {
+        // An earlier change was interrupted, and may have left the receiver stopped.
         Some(CHANGING) => true,
+        // A reconnection discards the relay log, which a stopped applier cannot apply first.
         _ if used == Some(wanted) || !replica.applying => false,
         Some(_) => is_denied || (is_proven && replica.connected),
+        // The password in use is unknown, and may be the right one.
         None => is_denied,
     }
 }

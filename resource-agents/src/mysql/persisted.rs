@@ -1,4 +1,8 @@
 //! MySQL's `SET PERSIST` file. Its values override the command line, and so could make a replica start writable.
+//!
+//! Before each start of a replicated server, [`reset_conflicts`] removes the values that contradict the agent's
+//! options. That includes an event scheduler that is turned on, which must run only on the primary; the caller is told
+//! of it, so that a promotion can start the scheduler.
 
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -1,4 +1,7 @@
 //! Where a server keeps the files that a start or a crash recovery needs, according to its options. It performs no I/O.
+//!
+//! A [`Place`] is a file or directory that an option names. [`all`] lists them. [`misplaced`] finds one that rules out
+//! a *reseed*, which replaces only the data directory with a copy from the primary.
 
 use std::fmt;
 use std::path::{Component, Path, PathBuf};

@@ -1,4 +1,11 @@
 //! The record of the last primary. It is a cluster property, so it survives the loss of that node.
+//!
+//! A replica cannot ask a failed primary what it acknowledged, so [`eligibility`](super::eligibility) decides from this
+//! record whether a promotion would lose transactions. A *position* is a set of transactions, given by their GTIDs.
+//!
+//! The primary writes the record at its promotion, when its [`Mode`] changes, and at its demotion; it does not write it
+//! for each commit. A replica writes it if its source runs as the primary without being recorded, and the administrator
+//! writes a bare node name to choose the next primary. [`record`](super::record) does the reading and writing.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -39,7 +46,8 @@ pub struct Primary {
     pub origin: Option<String>,
     /// What it had committed when the record was written.
     pub position: Position,
-    /// The former primaries of which it has every acknowledged transaction.
+    /// The former primaries of which it has every acknowledged transaction. After a crash, those may
+    /// [truncate](super::truncation) their binary log.
     pub covers: BTreeSet<String>,
 }
 

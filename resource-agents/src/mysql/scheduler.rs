@@ -1,4 +1,7 @@
 //! The event scheduler, which runs only on the primary: `read_only` does not bind an event with a privileged definer.
+//!
+//! On a replica, the agent *holds* the scheduler: it turns it off, and notes in a file that it should run. A promotion
+//! *releases* it. A scheduler that the administrator has turned off has no such note, and so stays off.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};

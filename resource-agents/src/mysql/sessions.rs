@@ -1,4 +1,10 @@
 //! The server's sessions: which of them wait for a lock, and how a promotion ends those that block it.
+//!
+//! [`Sessions`] is a snapshot of the process list. It shows who waits, but not who holds the lock. That has two
+//! results:
+//!
+//! - A report gives a [`Blockage`]: the lock, and the clients that are likeliest to hold it.
+//! - [`overriding_locks`] cannot pick the holder, and so disconnects all clients that were there before its work began.
 
 use std::cmp::Reverse;
 use std::fmt;

@@ -1,4 +1,8 @@
 //! Distinguishes a server that is recovering from one that hangs in its start.
+//!
+//! A crash recovery can take very long, so its duration proves nothing. The start instead samples the [`Work`] of the
+//! server's processes, and [`Stall`] reports when neither their I/O nor their processor time has grown enough for
+//! `start_stall_timeout`.
 
 use std::fs;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! How long an action waits for a server that is slow or has no free connection.
+//!
+//! A monitor that has waited in vain leaves the *note* [`HUNG`], a run-time file. The actions that then recover the
+//! server wait only briefly for it, so that the failover is not delayed by one full timeout for each of them.
 
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -31,6 +34,7 @@ impl Timeouts {
 
         // A recurring monitor or a notification waits only briefly for a free connection: the next monitor makes up for
         // it, and a notification holds up the whole cluster.
+        // `is_probe` is true for every action without an interval.
         let is_recurring = !context.is_probe();
         let can_be_skipped = is_recurring || context.meta("notify_type").is_some();
 

@@ -4,6 +4,10 @@
 //! so the server diverges from its successor. The recovery of a replica instead rolls back whatever InnoDB has only
 //! prepared. InnoDB does not sync its commits, so after a power loss that includes acknowledged transactions: they must
 //! be on the successor, and replication must bring them back.
+//!
+//! For example, primary A logs transaction 11 and crashes before sending it. B is promoted with 1 to 10, and writes
+//! into the cluster's [record of the last primary](Primary) that it *covers* A: it has everything that A acknowledged
+//! ([`covered`]). When A starts again, it finds B as its [`successor`], and may therefore drop 11 and follow B.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -26,10 +30,13 @@ pub fn covered(facts: &Facts, instances: usize) -> BTreeSet<String> {
     let has_compared_all = compared + 2 >= instances;
 
     let has_everything = match last.mode {
+        // The administrator has named this node, and accepted a loss.
         Mode::Chosen => false,
         _ if last.node == facts.node => true,
+        // The last primary recorded its final position, which the promotion has required.
         Mode::Demoted => true,
         Mode::SemiSync => has_compared_all,
+        // The last primary acknowledged commits without waiting for a replica.
         Mode::Async | Mode::Alone => false,
     };
     if !has_everything {

@@ -1,7 +1,15 @@
 //! The single checks of a read-only instance. Each returns a [`Defect`], with advice for the administrator, or `None`
 //! if the instance passes. [`Facts::verdict`] decides which of them apply, and in which order.
 //!
-//! The terms are defined in the [parent module](super).
+//! - The *last primary* is the server in the cluster's [record](crate::mysql::primary). The record has its [`Mode`],
+//!   and its *position*, or set of transactions, at the time of writing. `a.holds(b)` means that `a` has got as far as
+//!   `b`.
+//! - A replica's *receiver* thread fills the relay log, and its *applier* commits from there. The *available*
+//!   transactions are those that are committed, or that a running applier will commit.
+//! - The [`History`] of earlier checks shows whether the replica was *in sync* with the primary.
+//! - An *outdated* replica fails its monitor if `evict_outdated_slaves` is set.
+//!
+//! The [parent module](super) has the other terms.
 
 use crm_scalar::gtid::Position;
 
@@ -86,16 +94,19 @@ impl Facts {
         let primary = self.primary.as_ref()?;
         let node = &primary.node;
 
-        // The primary may have acknowledged more transactions after it recorded its position.
+        // This server needs the recorded position, and whatever the primary acknowledged after recording it. The mode
+        // decides whether it can be assumed to have those later transactions.
         let has_later_transactions = match primary.mode {
             Mode::Chosen => {
                 let text = format!("{node} was chosen as the next primary");
                 return Some(Defect::new(text, "this server follows it after the promotion"));
             }
+            // This server is the last primary, and committed them itself.
             _ if *node == self.node => true,
             // There are none: the recorded position is final.
             Mode::Demoted => true,
             Mode::Async | Mode::SemiSync => history.is_in_sync_with(node),
+            // The primary had suspended semi-synchronous replication, and acknowledged commits without any replica.
             Mode::Alone => false,
         };
         if has_later_transactions && self.available().holds(&primary.position) {

@@ -1,6 +1,14 @@
 //! What is known about a read-only instance at one moment, and what follows from comparing the positions.
 //!
-//! The terms are defined in the [parent module](super).
+//! A *position* is a set of transactions, and `a.holds(b)` means that `a` has got as far as `b`. A replica's *receiver*
+//! thread fills the relay log, and its *applier* commits from there. That gives three positions, each of which includes
+//! the one before: [`Facts::executed`], [`Facts::available`] and [`Facts::stored`].
+//!
+//! They are compared with two positions of the *last primary*: the one in the cluster's [record](Primary) of it, and
+//! the one that its node *publishes* in an attribute while it is online. Both can be out of date. A transaction whose
+//! *origin*, the server that first committed it, is the primary therefore never counts as a difference.
+//!
+//! The [parent module](super) has the other terms.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -114,6 +122,7 @@ impl Facts {
         let primary = self.active_remote_primary()?;
         let must_attach = match &self.replica {
             Some(replica) => is_restarted || replica.source != primary.node,
+            // A diverged server has had its replication removed on purpose.
             None => self.divergence().is_none(),
         };
 
@@ -123,7 +132,12 @@ impl Facts {
 
 // Differences from the primary that replication cannot repair.
 impl Facts {
-    /// Why this server must not replicate from the last primary, if it has diverged.
+    /// Why this server must not replicate from the last primary, if it has diverged. That is the case if either:
+    ///
+    /// - its position is beyond the primary's, through transactions of other origins, or
+    /// - it has errant transactions, and the applier has stopped at a sequence number that both servers have used.
+    ///
+    /// Errant transactions alone are not enough, because replication can continue after them.
     pub fn divergence(&self) -> Option<String> {
         let primary = self.primary.as_ref()?;
         if primary.node == self.node {
@@ -183,6 +197,7 @@ impl Facts {
     /// binary log.
     pub(super) fn node_with_missing_tables(&self) -> Option<&str> {
         let Some(primary) = &self.primary else {
+            // Before the first promotion, any node with tables is a better primary than this empty one.
             return self.populated.first().map(String::as_str);
         };
         if !self.populated.contains(&primary.node) {
@@ -196,6 +211,7 @@ impl Facts {
         let has_applied_everything = is_at_same_position && !self.has_backlog();
         let has_applier_failed = self.applier_error().is_some();
 
+        // In both cases, nothing more will arrive that could create the tables.
         (has_applier_failed || has_applied_everything).then_some(primary.node.as_str())
     }
 }

@@ -3,6 +3,14 @@
 //! A replica of a busy primary always trails a little, so a single comparison proves nothing. A replica is *in sync*
 //! once it is connected and has received a position that the primary published, at this check or an earlier one. It
 //! drops out of sync if it lacks published transactions and is also disconnected, stalled, or too far behind.
+//!
+//! For example, check 1 sees that the primary has published transaction 100, while the replica has 98. Position 100 is
+//! then *awaited*. At check 2 the primary has published 150, and the replica has 148. It trails again, but it has the
+//! awaited position, so it is in sync, and 150 is awaited next.
+//!
+//! A *position* is a set of transactions, which each online node *publishes* in a node attribute. The *receiver* is the
+//! replica's thread that fetches the primary's binary log. The caller keeps the [`History`] in a file between checks.
+//! When the primary fails, its published position disappears, and the last result stands: it decides the failover.
 
 use std::fmt;
 
@@ -70,12 +78,14 @@ impl History {
 
     /// Updates the history with the facts of a new check.
     pub fn observe(&mut self, facts: &Facts) {
+        // After a long gap between two checks, the earlier observations prove nothing.
         let age = facts.now.saturating_sub(self.checked_at);
         if age > facts.max_lag.max(VALID_SECONDS) {
             *self = Self::default();
         }
         self.checked_at = facts.now;
 
+        // An empty server can have the primary's position without its tables, if those are older than the binary log.
         if facts.node_with_missing_tables().is_some() {
             self.in_sync_with.clear();
             return;
@@ -88,9 +98,10 @@ impl History {
             return;
         }
 
-        // The primary publishes no position. If its record has an origin, its node has left the cluster, and a
-        // connection that looks open proves nothing. Without an origin the primary may run outside the cluster, and the
-        // connection is all that is known.
+        // The primary publishes no position. The cluster's record of it has an origin (its server ID) only if its own
+        // agent wrote the record:
+        // - With an origin, its node has left the cluster, and a connection that looks open proves nothing.
+        // - Without one, the primary may run outside the cluster, and the connection is all that is known.
         if primary.origin.is_none() && facts.is_connected() && self.awaited.is_none() {
             self.in_sync_with.clone_from(&primary.node);
         }
@@ -113,6 +124,7 @@ impl History {
             self.awaited = None;
         }
 
+        // `populated` has entries only if this server has no tables at all.
         let lacks_tables = facts.populated.contains(primary);
         if facts.is_connected() && (has_published || has_awaited) && !lacks_tables {
             primary.clone_into(&mut self.in_sync_with);

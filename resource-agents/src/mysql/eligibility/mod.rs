@@ -14,6 +14,8 @@
 //!   attribute. A node counts as *online* here if it has a published position.
 //! - The *last primary* is the server in the cluster's [record](super::primary::Primary). It may still run, have
 //!   failed, or have been demoted.
+//! - The record's [*mode*](super::primary::Mode) states what a replica can assume about the transactions that the
+//!   primary acknowledged. The administrator *chooses* a node by writing only its name into the record.
 //! - The *origin* of a transaction is the ID or UUID of the server that first committed it.
 //! - A replica has two threads. The *receiver* copies the primary's binary log into the local *relay log*, and the
 //!   *applier* commits the transactions from there.

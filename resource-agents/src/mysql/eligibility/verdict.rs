@@ -2,7 +2,20 @@
 //!
 //! A verdict answers two separate questions. An *obstacle* forbids a promotion; a *problem* is reported to the
 //! administrator. A replica that is catching up can have an obstacle without a problem, and one that has just lost its
-//! primary has a problem without an obstacle. The other terms are defined in the [parent module](super).
+//! primary has a problem without an obstacle.
+//!
+//! [`Facts::verdict`] takes the first of these cases that applies:
+//!
+//! 1. The administrator has *chosen* this node as the next primary. It only has to apply its relay log.
+//! 2. Its data is unusable, and needs a *reseed*, a new copy of the primary's. It is older than a reset of the
+//!    primary's binary log, has *diverged* (has transactions that the primary never had), or lacks the primary's
+//!    tables.
+//! 3. Transactions are *stranded*: they are in the relay log, and the applier thread has stopped. While that thread
+//!    runs, they are only a *backlog*.
+//! 4. Otherwise the obstacle, the problem and the remedy are determined separately. The [`History`] of earlier checks
+//!    shows whether the replica was in sync with the primary.
+//!
+//! The [parent module](super) has the other terms.
 
 use crm_scalar::gtid::Surplus;
 
@@ -79,6 +92,8 @@ impl Facts {
             return refusal;
         }
 
+        // In a routine check of a replica that is connected to an online primary, the primary has the transactions too.
+        // The stopped applier is then an ordinary replication problem, which is handled below.
         if let Some(defect) = self.stranded()
             && (stage == Stage::Promotion || !self.is_connected_to_online_primary())
         {
@@ -169,6 +184,7 @@ impl Facts {
             return Some(problem.defect.clone());
         }
 
+        // Under writes, a connected replica is always a little behind the other nodes. That must not cost it its score.
         let may_trail = stage == Stage::Routine && self.is_connected();
         if may_trail {
             return None;
@@ -224,6 +240,7 @@ impl Facts {
         let missing = self.executed.count_missing(&published.union(&replica.received));
         let exceeds_ordinary_lag = history.lag(replica) > ORDINARY_LAG.min(self.max_lag);
         let is_late = missing > 0 && exceeds_ordinary_lag && !replica.is_delayed;
+        // A replica that is not yet known to be in sync counts as catching up, even if it lacks nothing.
         let is_catching_up = is_late || self.possible_loss(history).is_some();
         is_catching_up.then_some(Remedy::Wait { missing })
     }
@@ -239,7 +256,8 @@ impl Facts {
         self.is_online(&primary.node) && self.is_connected()
     }
 
-    /// Whether the last primary wrote its own record, and is not among the other online nodes.
+    /// Whether the last primary wrote the cluster's record itself, and is not among the other online nodes. If the
+    /// administrator or a replica wrote the record, the primary may never have run in the cluster.
     fn has_primary_left_cluster(&self) -> bool {
         let Some(primary) = &self.primary else { return false };
         let wrote_own_record = primary.mode != Mode::Chosen && primary.origin.is_some();

@@ -1,4 +1,15 @@
 //! What a primary does in its monitor: it publishes its state, and supervises semi-synchronous replication.
+//!
+//! The *record* is the cluster's [record of the last primary](crate::mysql::primary). Its [`Mode`] tells the replicas
+//! whether they may take over if this primary fails:
+//!
+//! - `SemiSync`: commits wait for a replica, so a replica that is in sync may be promoted.
+//! - `Alone`: the waiting is *suspended*, so no replica may be promoted.
+//!
+//! A monitored server never stops waiting by itself. If its only replica fails, commits block until
+//! [`Replication::supervise`] has recorded `Alone` and suspended the waiting. It resumes the waiting when a replica
+//! has reached the *checkpoint*: the position, or set of transactions, that the primary had at its previous check.
+//! While no monitor runs, the [commit guard](crate::mysql::guard), a background process, releases blocked commits.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -38,6 +49,7 @@ impl Replication<'_> {
         }
         attribute::promotion(self.context, Some(PROMOTED));
 
+        // This detects a reset of the binary log and handles it. Only a failure of the check itself is reported here.
         let log_problem = self.check_log().err().map(|failure| unchecked_log(&failure));
         let semi_sync_problem = self.check_semi_sync(&position)?;
 
@@ -59,6 +71,8 @@ impl Replication<'_> {
         let others = self.other_positions().ok()?;
         let executed = self.database.executed().ok()?;
 
+        // The record alone proves nothing: one that was restored with an older configuration names a server that has
+        // since become a replica.
         let has_taken_over = recorded.is_ahead_of(&executed, others.get(&recorded.node))
             || attribute::is_promoted_elsewhere(self.context);
         has_taken_over.then_some(recorded.node)
@@ -77,6 +91,7 @@ impl Replication<'_> {
         const SUSPENDED: &str = "no replica acknowledges commits: semi-synchronous replication is suspended, and \
                                  failover is impossible until a replica has caught up";
 
+        // The guard takes over the supervision when this process exits.
         if self.context.is_true("semi_sync") {
             warn_on_failure("cannot start the commit guard", Guard::new(self.context).stand_by());
         }
@@ -97,7 +112,8 @@ impl Replication<'_> {
     /// Suspends or resumes semi-synchronous replication.
     ///
     /// The record must never promise more than the server enforces. To resume, the server is therefore changed before
-    /// the record; to suspend, the record is changed before the server.
+    /// the record; to suspend, the record is changed before the server. Otherwise primary A could acknowledge a commit
+    /// alone and fail, and replica B, which still reads `SemiSync`, would be promoted without that commit.
     fn supervise(
         &self,
         semi_sync: &SemiSync<'_>,
@@ -110,19 +126,23 @@ impl Replication<'_> {
             return Err(Failure::new(Code::Degraded, reason));
         }
         let recorded_mode = recorded.as_ref().map(|primary| primary.mode);
+        // The promotion has listed the former primaries that this one covers. Each new record passes that list on.
         let covers = recorded.map_or_else(BTreeSet::new, |primary| primary.covers);
 
         let limit = self.context.time("semi_sync_timeout").min(self.context.timeout() / 3);
         let has_responsive_replica = semi_sync.has_responsive_replica(limit)?;
 
-        // After a maintenance the server has a timeout of its own. It may have fallen back to asynchronous replication
-        // by itself, or may yet do so for a commit that waits.
+        // During a maintenance, the guard gives the server a timeout of its own (`was_limited`). The server may have
+        // fallen back to asynchronous replication by itself, or may yet do so for a commit that waits. Start again from
+        // the suspended state.
         if semi_sync.was_limited {
             self.record_self(Mode::Alone, covers.clone())?;
             semi_sync.suspend()?;
         }
+        // Whether commits are waiting for replicas at this point, without a timeout.
         let is_enforced = semi_sync.was_waiting && !semi_sync.was_limited;
 
+        // To keep waiting, a responsive replica is enough. To resume, a replica must also have caught up.
         let can_wait = has_responsive_replica && (is_enforced || self.has_current_replica()?);
         self.checkpoint.write(&position.to_string())?;
 
@@ -159,6 +179,9 @@ impl Replication<'_> {
 
     /// After a promotion, or a start on another node: resumes semi-synchronous replication as soon as a replica is
     /// ready.
+    ///
+    /// It repeats the primary's check, which does the resuming, until that reports no problem. It gives up if no other
+    /// node has published a position, or after the catch-up time; the monitor then resumes it later.
     pub fn expect_replica(&self) -> Result<(), Failure> {
         let begin = Instant::now();
         let checkpoint = self.checkpoint.read()?;

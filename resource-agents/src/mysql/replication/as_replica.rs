@@ -1,4 +1,15 @@
 //! What a replica does in its monitor, and when the primary changes.
+//!
+//! The cluster's notifications call [`Replication::drain`] after the old primary's demotion, and
+//! [`Replication::follow`] after the new one's promotion. [`Replication::monitor_replica`] makes up for a missed
+//! notification, and passes a changed password on to replication. Each of them ends by *publishing the verdict*: it
+//! sets this node's position and promotion score, as [`eligibility`](crate::mysql::eligibility) decides.
+//!
+//! - The *receiver* thread copies the binary log of the *source* into the relay log, and the *applier* commits it.
+//!   Unapplied transactions are a *backlog* while the applier runs, and *stranded* if it has stopped.
+//! - A *position* is a set of transactions. *Executed* ones are committed here, *available* ones include the backlog,
+//!   and *stored* ones include the whole relay log. `a.holds(b)` means that `a` has got as far as `b`.
+//! - A server has *diverged* if it has transactions that the primary never had.
 
 use std::time::Instant;
 
@@ -78,12 +89,14 @@ impl Replication<'_> {
         let Some(replica) = &facts.replica else { return Ok(facts) };
 
         let configured = self.password_fingerprint();
+        // A reconnection discards the relay log, so it is ruled out while transactions are stranded there.
         let is_due =
             password::is_due(replica, in_use.as_deref(), &configured, is_password_accepted);
         if !is_due || !self.can_reconnect(replica) || facts.stranded().is_some() {
             return Ok(facts);
         }
 
+        // If this action is interrupted with the receiver stopped, the marker makes the next monitor finish the change.
         self.password.write_private(password::CHANGING)?;
         self.database.stop_receiver()?;
 
@@ -94,6 +107,7 @@ impl Replication<'_> {
             self.replicate_from(&replica.source)?;
         } else {
             self.database.start_receiver()?;
+            // The old password stays in use. An empty fingerprint matches no password, so a later monitor tries again.
             self.password.write_private("")?;
         }
 
@@ -121,6 +135,8 @@ impl Replication<'_> {
             return self.publish_verdict(&facts, Stage::Routine).map(drop);
         }
 
+        // Forget what was observed about the previous primary, and the mark of this server's own binary log, which only
+        // a primary checks for a reset.
         self.history.remove()?;
         self.log_mark.remove()?;
         self.take_role(Role::Replica)?;
@@ -129,11 +145,13 @@ impl Replication<'_> {
         // comparison.
         let without_relay_log = Facts { replica: None, ..facts };
         if without_relay_log.divergence().is_some() {
+            // Remove the replication settings. The verdict then reports the divergence.
             self.database.reset_replica()?;
             return self.check_replica().map(drop);
         }
 
         if let Some(semi_sync) = self.semi_sync()? {
+            // Turn off the primary's side of semi-synchronous replication, and turn on the replica's side.
             semi_sync.suspend()?;
             semi_sync.acknowledge()?;
         }
@@ -145,7 +163,8 @@ impl Replication<'_> {
         self.publish_verdict(&facts, Stage::Routine).map(drop)
     }
 
-    /// After a demotion: receives the last transactions before the old primary is stopped.
+    /// After a demotion: receives the last transactions before the old primary is stopped. The wait ends early if
+    /// replication stops, or makes no progress for [`CATCH_UP`].
     pub fn drain(&self) -> Result<(), Failure> {
         let mut last_progress = None;
         let mut progressed_at = Instant::now();

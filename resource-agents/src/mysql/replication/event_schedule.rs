@@ -1,4 +1,12 @@
 //! Runs the server's scheduled events on the primary only.
+//!
+//! `read_only` does not bind an event with a privileged definer, so two things follow the primary's role:
+//!
+//! - The [scheduler](crate::mysql::scheduler). On a replica the agent *holds* it: it turns it off, and notes that it
+//!   should run. On the primary the agent *releases* it, which turns it on only if it was held.
+//! - The status of each event. A replica cannot see which events are enabled on the primary, so the primary writes that
+//!   into a cluster property, the [`Record`], and a promotion enables those events. An event that was altered after
+//!   the record is *undecided*, and is left to the administrator.
 
 use crm_scalar::condition::Condition;
 
@@ -79,7 +87,7 @@ impl Replication<'_> {
         if is_running { self.record_events(false) } else { Ok(None) }
     }
 
-    /// Enables the events that were enabled on the last primary.
+    /// Enables the events that were enabled on the last primary. `was_primary` is whether that was this server.
     pub(super) fn adopt_events(&self, was_primary: bool) -> Result<(), Failure> {
         let Some((events, record)) = self.events()? else { return Ok(()) };
         Ok(record.apply(&self.database.client, &events, was_primary)?)

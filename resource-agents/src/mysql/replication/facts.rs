@@ -1,4 +1,17 @@
 //! Gathers the facts about a read-only instance, and publishes the verdict.
+//!
+//! [`Replication::facts`] takes one snapshot of the server and the cluster. [`Replication::publish_verdict`] adds it to
+//! the history, lets [`eligibility`](crate::mysql::eligibility) decide, and sets the promotion score accordingly.
+//!
+//! - A *position* is a set of transactions. *Executed* ones are committed on this server; *stored* ones also include
+//!   those that wait in its relay log. The latter are a *backlog* while the applier is working on them.
+//! - The *record* is the cluster property that names the [last primary](Primary), with its mode and position.
+//! - The [`History`] is what earlier checks have observed, above all whether this replica is *in sync* with the
+//!   primary. A failed primary cannot be compared with, so a failover depends on it. It is kept in a local file.
+//! - A node is [*stale*](crate::mysql::log_reset) if its data is older than a reset of the primary's binary log. Its
+//!   GTIDs may then stand for other transactions than the primary's.
+//! - A node is [*populated*](content) if it has an application's tables. That matters only if this server has none.
+//! - *Errant* transactions are committed here, but the last primary never had them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,15 +27,19 @@ use crate::mysql::{content, pause, record};
 use crm_scalar::gtid::{EMPTY, Position};
 
 impl Replication<'_> {
-    /// The last primary, for an instance that replicates from `source` or is about to. The record takes precedence over
-    /// the source, unless the source runs as the primary.
-    fn last_primary(&self, source: Option<&str>) -> Result<Option<Primary>, Failure> {
+    /// The last primary, for an instance that replicates from `source` or is about to. That is the recorded one, with
+    /// two exceptions:
+    ///
+    /// - `source` runs as the primary, but the record does not name it. The cluster's record is then overwritten.
+    /// - There is no record. `source` is then taken for the primary, without recording it.
+    fn read_or_correct_record(&self, source: Option<&str>) -> Result<Option<Primary>, Failure> {
         let recorded = record::read(self.context)?;
         let Some(source) = source else { return Ok(recorded) };
         if recorded.as_ref().is_some_and(|primary| primary.node == source) {
             return Ok(recorded);
         }
 
+        // Nothing is known about the source's mode, so no guarantee of semi-synchronous replication is assumed.
         let assumed = Primary::named(source, Mode::Async);
         if self.runs_as_primary(source) {
             // The record is out of date: an older release promoted the source, or the configuration was rolled back.
@@ -32,7 +49,7 @@ impl Replication<'_> {
         Ok(recorded.or(Some(assumed)))
     }
 
-    /// The positions that the other nodes have published, except those that refer to an earlier binary log.
+    /// The positions that the other nodes have published, except those of stale nodes, which cannot be compared.
     pub(super) fn other_positions(&self) -> Result<BTreeMap<String, Position>, Failure> {
         let stale = self.stale_nodes()?;
         let published =
@@ -50,6 +67,7 @@ impl Replication<'_> {
         Ok(positions)
     }
 
+    /// Sets this node's position attribute, which the other nodes read with [`Self::other_positions`].
     pub(super) fn publish_position(&self, position: &Position) {
         let text = position.to_string();
         let value = if text.is_empty() { EMPTY } else { &text };
@@ -57,6 +75,8 @@ impl Replication<'_> {
     }
 
     /// Asks the server and the cluster. `new_source` is the node from which the instance is about to replicate.
+    ///
+    /// As a side effect, this [corrects an outdated record](Self::read_or_correct_record).
     pub(super) fn facts(&self, new_source: Option<&str>) -> Result<Facts, Failure> {
         // The other nodes are read first, so that a replica that keeps up always has what they have published.
         let others = self.other_positions()?;
@@ -69,9 +89,10 @@ impl Replication<'_> {
         let mut facts = Facts {
             node: self.node.clone(),
             property: record::name(self.context, "primary"),
-            primary: self.last_primary(new_source.or(current_source))?,
+            primary: self.read_or_correct_record(new_source.or(current_source))?,
             executed: self.database.executed()?,
             replica,
+            // Only the verdict needs this, so `publish_verdict` fills it in.
             blockage: None,
             is_log_reset: self.stale_nodes()?.contains(&self.node),
             others,
@@ -81,7 +102,8 @@ impl Replication<'_> {
         };
 
         if facts.replica.is_some() && !facts.errant().is_empty() {
-            // Transactions also look errant if the server has received and committed them between the two queries.
+            // The replication status was read before `executed`. A transaction that was received and committed in
+            // between is executed without appearing as received, and can look errant. A newer status includes it.
             facts.replica = self.database.replica()?;
         }
         Ok(facts)
@@ -136,6 +158,7 @@ impl Replication<'_> {
 
         // A semi-synchronous primary whose daemon is down may have committed more than it has published, and without
         // waiting for a replica. Its published position cannot prove that this replica has become synchronized.
+        // An observation that would newly put the replica in sync is therefore dropped.
         if let Some(Primary { node, mode: Mode::SemiSync, .. }) = &facts.primary
             && updated.is_in_sync_with(node)
             && !previous.is_in_sync_with(node)
@@ -148,6 +171,7 @@ impl Replication<'_> {
         Ok(updated)
     }
 
+    /// Whether the cluster answers, and does not report the node as absent.
     fn is_known_to_be_present(&self, node: &str) -> bool {
         attribute::cluster_status(self.context).is_ok_and(|status| !status.is_absent(node))
     }
@@ -163,6 +187,7 @@ impl Replication<'_> {
         let history = self.update_history(&facts)?;
         let verdict = facts.verdict(&history, stage);
 
+        // The relay log counts: other replicas must see every transaction that this one has received.
         self.publish_position(&facts.stored());
         match verdict.obstacle {
             None => attribute::promotion(self.context, Some(ELIGIBLE)),
@@ -171,7 +196,10 @@ impl Replication<'_> {
         Ok(verdict)
     }
 
-    /// Publishes the verdict if the facts could be gathered. If the cluster did not answer, the instance is degraded.
+    /// Publishes the verdict if the facts could be gathered.
+    ///
+    /// A query that the cluster does not answer fails with [`Code::Degraded`]. Nothing is published then, so the
+    /// promotion score stays as it is, and the returned verdict has that failure as its problem.
     pub(super) fn judge(&self, facts: Result<Facts, Failure>) -> Result<Verdict, Failure> {
         match facts {
             Ok(facts) => self.publish_verdict(&facts, Stage::Routine),

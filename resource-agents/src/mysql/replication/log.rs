@@ -1,4 +1,11 @@
 //! Detects a reset of the primary's binary log. The nodes whose data is older than the reset are called *stale*.
+//!
+//! After `RESET MASTER` the primary uses its GTIDs again, and a replica skips those transactions as already applied.
+//! Positions do not show that. So each check stores a [`Mark`], which identifies the current log file, and the next
+//! check looks for that file again. If the log was reset, all other nodes are [listed as stale](log_reset) in a cluster
+//! property. A stale node is promoted only at the administrator's choice, until a reseed has replaced its data.
+//!
+//! The *record* is the cluster's [record of the last primary](crate::mysql::primary).
 
 use std::collections::BTreeSet;
 
@@ -18,7 +25,7 @@ impl Replication<'_> {
         Ok(nodes)
     }
 
-    /// Makes this server's binary log the only valid one.
+    /// Lists every other node as stale, which makes this server's binary log the only valid one.
     pub(super) fn declare_others_stale(&self) -> Result<(), Failure> {
         self.stale_nodes.take();
         log_reset::list_other_nodes(self.context)

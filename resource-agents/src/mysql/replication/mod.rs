@@ -7,9 +7,16 @@
 //! - [`event_schedule`] keeps scheduled events on the primary.
 //! - [`log`] detects a reset of the primary's binary log.
 //!
-//! The *record* is the cluster's [record of the last primary](super::primary). A *stamp* identifies one run of a
-//! process. A failure with [`Code::Degraded`] is one that a restart of the server would not repair, usually because the
-//! cluster did not answer.
+//! This file has the state and the steps that those modules share. A [`Replication`] lasts for one action, so whatever
+//! a later action needs is kept in one of three places:
+//!
+//! - The *record* is the cluster's [record of the last primary](super::primary): its node, its [`Mode`] and its
+//!   *position*, the set of its transactions. It survives the loss of that node.
+//! - Each instance *publishes* its position and its promotion score in node attributes.
+//! - A *note* is a small run-time file on this node. The [`StateFile`] fields of [`Replication`] are notes.
+//!
+//! A *stamp* is a PID with the process's start time, and so identifies one run of the server. A failure with
+//! [`Code::Degraded`] is one that a restart of the server would not repair, usually because the cluster did not answer.
 
 mod as_primary;
 mod as_replica;
@@ -71,7 +78,8 @@ pub struct Replication<'a> {
     password: StateFile,
     /// Holds the [mark](super::binary_log::Mark) of a primary's previous check. It outlasts the server.
     log_mark: StateFile,
-    /// The [stale nodes](super::log_reset) once they are known, so that a wait does not ask again.
+    /// The [nodes](super::log_reset) whose data is older than a reset of the primary's binary log. They are cached, so
+    /// that a wait does not ask the cluster again at each poll.
     stale_nodes: RefCell<Option<BTreeSet<String>>>,
 }
 
@@ -166,6 +174,8 @@ impl<'a> Replication<'a> {
         Ok(())
     }
 
+    /// What this server has committed. A commit that is [blocked by a full disk](super::full_disk) is left out: MariaDB
+    /// counts it in its position, although no replica can receive it.
     fn committed(&self) -> Result<Committed, Failure> {
         let executed = self.database.executed()?;
 
@@ -177,7 +187,8 @@ impl<'a> Replication<'a> {
         Ok(Committed { position: executed, is_disk_full: false })
     }
 
-    /// Records this server as the last primary, at its current position. `covers` becomes [`Primary::covers`].
+    /// Records this server as the last primary, at its current position. `covers` lists the former primaries of which
+    /// it has every acknowledged transaction.
     fn record_self(&self, mode: Mode, covers: BTreeSet<String>) -> Result<(), Failure> {
         self.record_at(mode, self.committed()?.position, covers)
     }
@@ -207,7 +218,8 @@ impl<'a> Replication<'a> {
         attribute::promotion_of(self.context, node) == Some(PROMOTED)
     }
 
-    /// Publishes the state of this instance, whatever its role.
+    /// Runs the check for this instance's role, which publishes its position and promotion score. Any problem that the
+    /// check finds is left to the monitor to report.
     pub fn announce(&self) -> Result<(), Failure> {
         if self.is_primary() {
             self.check_primary().map(drop)

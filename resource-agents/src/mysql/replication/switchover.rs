@@ -1,4 +1,17 @@
 //! Promotion and demotion.
+//!
+//! A planned switchover from node A to node B has these steps. A failover has only the last two.
+//!
+//! 1. [`Replication::demote`] makes A read-only, and writes A's final position into the *record*, the cluster's
+//!    [record of the last primary](crate::mysql::primary). A *position* is a set of transactions.
+//! 2. [`Replication::prepare_promotion`] lets each replica apply its relay log, and publish whether it may be promoted.
+//! 3. [`Replication::promote`] stops B's replication, checks the [verdict](crate::mysql::eligibility) once more, and
+//!    records B as the primary. Only then does B accept writes.
+//!
+//! The *receiver* thread fills the relay log. Its unapplied transactions are a *backlog* while the applier thread runs,
+//! and *stranded* if that has stopped. The administrator can *choose* a node ([`Mode::Chosen`]) by writing its name
+//! into the record, which accepts the loss of what it lacks. [`overriding_locks`] runs a step, and disconnects the
+//! clients if a lock blocks it. *Other channels* are replication connections that the administrator has configured.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -45,6 +58,7 @@ impl Replication<'_> {
         overriding_locks(self.client(), || self.take_over())
     }
 
+    /// The steps of a promotion. It fails before changing the record if the verdict has an obstacle.
     fn take_over(&self) -> Result<(), Failure> {
         let facts = self.finish_replication()?;
         if let Some(obstacle) = self.publish_verdict(&facts, Stage::Promotion)?.obstacle {
@@ -59,6 +73,7 @@ impl Replication<'_> {
         self.take_over_binary_log(&facts, was_primary)?;
         self.record_promotion(&facts)?;
 
+        // Drop the state of a replica. Semi-synchronous replication resumes when a replica has reached the checkpoint.
         self.database.reset_replica()?;
         self.history.remove()?;
         self.checkpoint.write(&facts.executed.to_string())?;
@@ -75,6 +90,7 @@ impl Replication<'_> {
     fn finish_replication(&self) -> Result<Facts, Failure> {
         let begin = Instant::now();
         let limit = self.context.timeout().mul_f64(APPLY_SHARE);
+        // A connected receiver is stopped at once. A disconnected replica first gets time to apply its backlog.
         let before_stop =
             self.wait_until(limit / 2, |facts| facts.is_connected() || !facts.has_backlog())?;
 
@@ -97,10 +113,13 @@ impl Replication<'_> {
     /// Makes this server's binary log the one that later checks watch for a reset.
     fn take_over_binary_log(&self, facts: &Facts, was_primary: bool) -> Result<(), Failure> {
         if facts.is_log_reset {
-            // The administrator has chosen this copy, and the others may have its GTIDs for other transactions.
+            // This server's data is older than a reset of the last primary's log, so only the administrator's choice
+            // can have led here. The other nodes may have its GTIDs for other transactions, and need a reseed.
             self.declare_others_stale()?;
         }
 
+        // A primary that resumes its role checks whether its log was reset in the meantime. Any other server starts
+        // without a mark of its log, and its first monitor stores one.
         if was_primary && facts.primary.is_some() {
             warn_on_failure("cannot check the binary log", self.check_log());
             Ok(())
@@ -116,7 +135,9 @@ impl Replication<'_> {
             return self.record_self(Mode::Async, BTreeSet::new());
         }
 
-        // With an unknown number of instances, the promotion cannot have compared them all.
+        // `covers` lists the former primaries of which this server has every acknowledged transaction; they may
+        // truncate their binary log after a crash. After a failover that requires a comparison with all other
+        // instances, so an unknown number of instances counts as too many.
         let clone_max = self.context.meta("clone_max").and_then(|text| text.parse().ok());
         let covers = truncation::covered(facts, clone_max.unwrap_or(usize::MAX));
         self.record_self(Mode::Alone, covers)
@@ -134,8 +155,9 @@ impl Replication<'_> {
         self.note_role(true);
         self.database.accept_writes()?;
 
-        // Without a backlog, nothing may have waited for a backup's lock yet. This statement does, so that
-        // `overriding_locks` notices the lock and disconnects its holder.
+        // A backup may hold a global read lock, which would block the applications' writes. `overriding_locks` notices
+        // a lock only when a session waits for it, and without a backlog none has. This statement waits for the lock,
+        // so that its holder is disconnected.
         let writable = self.database.await_writable(self.grace());
         warn_on_failure("cannot check for a global read lock", writable);
         warn_on_failure("cannot start the event scheduler", self.scheduler().release());
@@ -149,6 +171,8 @@ impl Replication<'_> {
 // Demotion.
 impl Replication<'_> {
     /// Stops accepting writes, and records the final position.
+    ///
+    /// [`Self::is_primary`] gives the role at the beginning of the action, even after the server has become read-only.
     pub fn demote(&self, server: &Server<'_>) -> Result<(), Failure> {
         let active_semi_sync = self.semi_sync()?.filter(|semi_sync| semi_sync.was_waiting);
         if active_semi_sync.is_some() && self.is_primary() {
@@ -196,7 +220,8 @@ impl Replication<'_> {
         Ok(())
     }
 
-    /// Records the final position, if this server is the last primary and the cluster answers.
+    /// Records the final position, if this server is the last primary and the cluster answers. A request that the
+    /// cluster does not answer fails with [`Code::Degraded`].
     fn record_demotion(&self, position: Position) -> Result<(), Failure> {
         match self.try_record_demotion(position) {
             // The cluster has no quorum. The server is demoted all the same, and the older record is the more cautious.
@@ -208,6 +233,8 @@ impl Replication<'_> {
         }
     }
 
+    /// Marks this node's own record as demoted, or creates the record if this primary has none. A record that names
+    /// another node, is final already, or holds the administrator's choice is left alone.
     fn try_record_demotion(&self, position: Position) -> Result<(), Failure> {
         match record::read(self.context)? {
             Some(recorded) if recorded.node == self.node && recorded.is_active() => {

@@ -1,4 +1,8 @@
 //! Copies a MariaDB server with `mariadb-backup`.
+//!
+//! The primary runs [`Backup::send`], which streams a backup over a [TLS connection](super::channel). The replica runs
+//! [`Backup::receive`] and then [`Backup::prepare`]. That leaves a usable data directory with the file [`POSITION`],
+//! from which the next start tells the server after which GTIDs replication continues.
 
 use std::fs;
 use std::io::{self, ErrorKind, Write as _};

@@ -1,5 +1,8 @@
 //! The TLS connection for one copy. Each side makes a key for it, and trusts only the certificate that the other has
 //! published through the cluster.
+//!
+//! The replica listens and is the TLS server. The primary connects, and only writes. Certificates are passed as
+//! hexadecimal text, in the form in which they appear in the [node attributes](super::state).
 
 use std::io::{self, Error, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _};

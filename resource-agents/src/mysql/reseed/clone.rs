@@ -2,6 +2,9 @@
 //!
 //! The plug-in needs a running server at both ends. The replica's own may be unable to start, so an empty one stands
 //! in.
+//!
+//! The primary only runs [`offer`]. The replica runs [`fetch`], which keeps the empty server and the copy in the
+//! `scratch` directory of its [workspace](super::workspace). The empty server is killed when its [`Tool`] is dropped.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,4 +1,9 @@
 //! The primary's part of a reseed.
+//!
+//! A *reseed* replaces a replica's data with a copy of the primary's. The primary's monitor starts this background
+//! [worker](super::worker) when a replica publishes [`State::Waiting`] with its TLS certificate. The donor replies with
+//! an [`Answer`] in a node attribute: the size of the data and its own certificate, or the reason of a failure. It
+//! deletes the attribute after a success, and leaves a failure for the replica to read.
 
 use std::time::{Duration, Instant};
 

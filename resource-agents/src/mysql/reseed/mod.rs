@@ -4,7 +4,16 @@
 //! The monitors of both servers then start a background [`worker`] each, which is also how `auto_reseed` works. A
 //! complete copy is *committed*: from then on it replaces the data, even if the installation is interrupted.
 //!
-//! This file has the methods that the agent's actions call.
+//! A reseed of replica B from primary A has these steps. The nodes communicate through [node attributes](state).
+//!
+//! 1. B's monitor ([`Reseed::tend_replica`]) or start ([`Reseed::replaces_start`]) starts the [`recipient`]. That
+//!    publishes `Waiting` with a new TLS certificate, which also identifies the attempt.
+//! 2. A's monitor ([`Reseed::tend_primary`]) sees that state, and starts the [`donor`].
+//! 3. B receives the copy into its [`workspace`], a directory within the data directory, and commits it.
+//! 4. B stops its server, exchanges the files, and starts it again ([`Reseed::start_with`]).
+//!
+//! This file has the methods that the agent's actions call. A *note* is a run-time file in which one action leaves
+//! state for later ones on the same node.
 
 mod backup;
 mod channel;
@@ -69,7 +78,7 @@ pub(super) struct Reseed<'a> {
 
 impl Reseed<'_> {
     fn workspace(&self) -> Workspace<'_> {
-        Workspace(self.server.data())
+        Workspace { data: self.server.data() }
     }
 
     /// Runs file operations as the server's user.
@@ -131,7 +140,7 @@ impl Reseed<'_> {
         }
     }
 
-    /// Takes the instance out of service.
+    /// Takes the instance out of service: forbids its promotion, and clears the attribute that attracts readers.
     pub fn withdraw(self) {
         attribute::forbid_promotion(self.context);
         set_readable(self.context, false);
@@ -193,7 +202,8 @@ impl Reseed<'_> {
         })
     }
 
-    /// Whether the worker is in charge of the server, which other actions must then leave alone.
+    /// Whether the worker is in charge of the server, which other actions must then leave alone. That is so while it
+    /// installs the copy, and while no server runs, as after [`Self::replaces_start`].
     pub fn owns_server(self) -> bool {
         Worker::Recipient.is_running(self.context)
             && (self.state() == Some(State::Installing) || self.server.process().is_none())
@@ -207,7 +217,7 @@ impl Reseed<'_> {
         Ok(())
     }
 
-    /// Ends both workers, before a stop or a change of the role.
+    /// Ends both workers, before a stop or a change of the role. A reseed that was in progress is published as failed.
     pub fn cancel(self) -> Result<(), Failure> {
         // The donor only reads, so it must not fail a demotion.
         warn_on_failure("reseed", Worker::Donor.kill(self.context));

@@ -1,4 +1,15 @@
 //! The replica's part of a reseed. Its data stays as it is until the copy is complete.
+//!
+//! This runs in a background [worker](super::worker). It publishes its [`State`] in a node attribute, and the primary
+//! replies with an [`Answer`] in one of its own:
+//!
+//! 1. It publishes `Waiting` with the certificate of a new [`Identity`], and waits for the primary's [`Offer`].
+//! 2. It receives the copy into the [`workspace`]. A MariaDB primary connects and sends a backup; from MySQL, the
+//!    replica fetches the copy with the clone plug-in.
+//! 3. It *commits* the copy: from then on, any start replaces the data with it. It then restarts the server.
+//!
+//! After a reset of the primary's binary log, the cluster [lists](log_reset) the nodes that need a copy. `begin_copy`
+//! and `end_copy` take this node off that list, unless the log is reset again during the copy.
 
 use std::net::TcpListener;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -35,6 +46,7 @@ pub fn run(reseed: Reseed<'_>, primary: &str) -> Result<(), Failure> {
     let identity = Identity::new().explain("cannot make a key");
     let result = identity.and_then(|identity| Recipient { reseed, primary, identity }.replace());
 
+    // Remove the temporary files and an incomplete copy. A committed copy is not affected.
     if let Err(failure) = reseed.on_files(|workspace| workspace.discard()) {
         crate::warn(&failure.reason);
     }
@@ -70,6 +82,7 @@ impl Recipient<'_> {
         }
         self.require_same_primary()?;
 
+        // Forbid the promotion and keep readers away, before the server is stopped.
         self.reseed.withdraw();
         self.reseed.on_files(|workspace| workspace.commit())?;
         self.reseed.start_with(|| server.start(REPLICATED))?;
@@ -177,7 +190,8 @@ impl Recipient<'_> {
         Ok(offer)
     }
 
-    /// Runs `copy`, while a thread publishes how much of `total` bytes has arrived.
+    /// Runs `copy`, while a thread publishes how much of `total` bytes has arrived. After a success, it publishes
+    /// `Installing`, which makes the agent's other actions leave the server alone.
     fn with_progress(
         &self,
         total: u64,

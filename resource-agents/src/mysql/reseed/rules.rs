@@ -1,4 +1,9 @@
 //! When a server may be reseeded. It performs no I/O.
+//!
+//! A *reseed* replaces a replica's data with a copy of the primary's, and keeps the old files in a directory. The
+//! cluster's [record](Primary) names the last primary, which may have stopped since. A node is therefore copied only if
+//! the record names it as *active* (neither demoted, nor merely chosen by the administrator) and it runs as the
+//! primary.
 
 use crate::mysql::primary::Primary;
 

@@ -1,5 +1,12 @@
 //! The messages by which the shell, the replica and the primary coordinate a reseed. They are transient node
 //! attributes.
+//!
+//! A *reseed* replaces a replica's data with a copy of the primary's. The replica's [`State`] runs through its variants
+//! in their order, and can end in `Failed` at any step. When it is `Waiting`, the primary publishes an [`Answer`].
+//!
+//! Each side makes a new TLS certificate for each attempt, and publishes it here so that the other side can
+//! [trust it](super::channel). An answer begins with the end of the replica's certificate, so that the replica ignores
+//! an answer to another attempt.
 
 use std::fmt;
 

@@ -1,4 +1,8 @@
 //! Runs the programs that make a copy, as the server's user. Their messages go to the worker's log.
+//!
+//! The *worker* is the [background process](super::worker) of a reseed, whose standard error is its log. A caller
+//! builds a command with [`Tool::command`], which removes the agent's passwords from the environment, then starts it
+//! with [`Tool::spawn`], and collects the result with [`Tool::finish`].
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;

@@ -1,5 +1,9 @@
 //! The background process that makes a copy: the agent's action `serve`. An ordinary action that lasted as long as a
 //! copy would hold up the cluster's recoveries.
+//!
+//! A monitor or a start calls [`Worker::start`], which runs this executable again with the job in the variable [`JOB`].
+//! The new process enters [`serve`], and writes the file `ready` when it has taken the job. [`Launch`] lets later
+//! actions find and kill the worker's processes, and [`Resident`] provides its log and that file.
 
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -43,7 +47,8 @@ impl Worker {
         self.launch(context).is_running().unwrap_or(false)
     }
 
-    /// Starts the worker, and waits until it has taken the job.
+    /// Starts the worker in place of any earlier one, and waits until it has taken the job. The wait also ends, without
+    /// a failure, if the worker exits or after a quarter of the action's timeout.
     pub fn start(self, context: &Context, arguments: &[&str]) -> Result<(), Failure> {
         self.kill(context)?;
         let resident = Resident::new(context, AGENT.name);
@@ -105,6 +110,7 @@ pub fn serve(reseed: Reseed<'_>) -> Result<(), Failure> {
         }
         ["recipient", primary] => {
             resident.log(&format!("reseeding from {primary}"));
+            // This precedes `ready`, so that the action that waits for this worker finds the reseed in progress.
             reseed.publish(&State::Checking);
             resident.report_ready()?;
             recipient::run(reseed, primary)

@@ -5,6 +5,9 @@
 //! 1. `scratch/copy` is being received.
 //! 2. `ready` is committed. The old files move from the data directory to `leaving`.
 //! 3. `arriving` moves its files into the data directory, after `leaving` has become `old-TIME`.
+//!
+//! A *reseed* replaces a replica's data with a copy of the primary's. The copy is *committed* once it is complete and
+//! on disk, and the *exchange* is steps 2 and 3.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};
@@ -31,8 +34,11 @@ pub const POSITION: &str = "crm-reseed-position";
 /// The unit in which the kernel reports the allocated size of a file.
 const BLOCK_BYTES: u64 = 512;
 
-/// The workspace in this data directory.
-pub struct Workspace<'a>(pub &'a Path);
+/// The workspace within a data directory.
+pub struct Workspace<'a> {
+    /// The server's data directory.
+    pub data: &'a Path,
+}
 
 /// Accesses files as the server's user, who could otherwise misdirect root with a symbolic link.
 pub fn as_owner<T>((uid, gid): (Uid, Gid), work: impl FnOnce() -> T) -> T {
@@ -71,6 +77,7 @@ fn is_log(path: &Path) -> bool {
 }
 
 /// Whether a file belongs to this node rather than to the data: settings, certificates and the package's marks.
+/// `auto.cnf` is no setting: it holds MySQL's server UUID, and leaves with the old data.
 fn stays(name: &str) -> bool {
     let has_suffix = [".cnf", ".pem", ".flag"].iter().any(|suffix| name.ends_with(suffix));
     [WORKSPACE, "lost+found"].contains(&name) || (has_suffix && name != "auto.cnf")
@@ -95,7 +102,7 @@ fn move_data(from: &Path, to: &Path) -> io::Result<()> {
 impl Workspace<'_> {
     /// The directory itself.
     pub fn root(&self) -> PathBuf {
-        self.0.join(WORKSPACE)
+        self.data.join(WORKSPACE)
     }
 
     /// A directory for temporary files.
@@ -144,9 +151,10 @@ impl Workspace<'_> {
         [READY, ARRIVING].iter().any(|name| self.root().join(name).exists())
     }
 
-    /// Whether a server on this directory must not take a role yet.
+    /// Whether a server on this directory must not take a role yet: the exchange is unfinished, or the server has not
+    /// been given the copy's [`POSITION`].
     pub fn is_unsettled(&self) -> bool {
-        self.is_committed() || self.0.join(POSITION).exists()
+        self.is_committed() || self.data.join(POSITION).exists()
     }
 
     /// Replaces the data with the committed copy. No server may run.
@@ -157,14 +165,14 @@ impl Workspace<'_> {
 
         if ready.exists() {
             create(&leaving)?;
-            move_data(self.0, &leaving)?;
+            move_data(self.data, &leaving)?;
             self.rename(&ready, ARRIVING)?;
         }
         if leaving.exists() {
             self.rename(&leaving, &format!("{OLD}{time}"))?;
         }
 
-        move_data(&arriving, self.0)?;
+        move_data(&arriving, self.data)?;
         fs::remove_dir_all(arriving)
     }
 
@@ -199,7 +207,7 @@ mod tests {
             for (path, text) in stage.split(' ').chain(["key.pem=own"]).map(file) {
                 create(path.parent().unwrap()).and_then(|()| fs::write(&path, text)).unwrap();
             }
-            let workspace = Workspace(data.path());
+            let workspace = Workspace { data: data.path() };
             assert!(workspace.is_unsettled());
             workspace.exchange("T").and_then(|()| workspace.discard()).unwrap();
             for (path, text) in

@@ -24,7 +24,8 @@ use crate::launch::Launch;
 use crate::state::StateFile;
 use crate::web::daemon;
 
-/// Where a reseed works, within the data directory. MySQL does not search a hidden directory for tables.
+/// Where a [reseed](super::reseed) keeps its copy of the primary and the old files, within the data directory.
+/// MySQL does not search a hidden directory for tables.
 pub const WORKSPACE: &str = ".crm-reseed";
 /// Where a program is searched if a parameter names it without a directory.
 const PROGRAM_DIRECTORIES: [&str; 5] =
@@ -52,6 +53,7 @@ pub struct Server<'a> {
     socket: PathBuf,
     /// The data directory.
     data: PathBuf,
+    /// Starts the server's processes, and lets later actions find them.
     launch: Launch,
 }
 

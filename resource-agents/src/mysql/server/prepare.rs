@@ -1,4 +1,8 @@
 //! Prepares the files and settings that a server needs before it is launched.
+//!
+//! A replicated server starts as a replica, so its event scheduler is *held back*: it is turned off until a promotion.
+//! Two *notes*, run-time files for later actions, record that the scheduler should run then (`scheduler`), and that the
+//! server has not taken a role since its start (`restarted`).
 
 use std::fs;
 use std::io::{self, Write as _};

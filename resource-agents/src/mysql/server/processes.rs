@@ -3,6 +3,11 @@
 //! A *foreign* server uses the resource's PID file, but another data directory. Typically systemd has started it. The
 //! agent never reports it as running, and stops it only if it is *hidden*: its directory has the path of the
 //! resource's data directory, but lies under the file system that has been mounted there since.
+//!
+//! The resource's own server may have been started outside the cluster too. The agent then *adopts* it: it writes the
+//! process's *stamp* (PID and start time) into a *note*, a run-time file for later actions. The processes that the
+//! agent has started itself are known to `launch`. A *wrapper* is a script such as `mysqld_safe`, which starts the
+//! server.
 
 use std::fs;
 use std::path::{Path, PathBuf};

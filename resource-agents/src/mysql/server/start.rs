@@ -1,4 +1,9 @@
 //! Launches the server, and waits until it accepts connections.
+//!
+//! A [*foreign* server](super::processes) uses the resource's PID file with another data directory, and fails the
+//! start. The exception is a *hidden* one, whose directory lies under the file system that has since been mounted for
+//! the resource: it is stopped first. The wait ends when the server answers, exits, [stalls](crate::mysql::stall), or
+//! has used up the action's timeout.
 
 use std::process::Child;
 use std::thread::sleep;
@@ -81,6 +86,7 @@ impl Server<'_> {
                     return Err(with_logged_errors(reason));
                 }
                 Startup::Ready => {
+                    // Note the process, so that a stop finds it even if its directory has been unmounted.
                     self.adopt();
                     return Ok(());
                 }
@@ -131,6 +137,7 @@ impl Server<'_> {
 
         let mut command = self.command(&self.program()?);
         command.args([self.option("pid-file", "pid"), self.option("socket", "socket")]);
+        // The directory of a reseed lies within the data directory, and is not a database.
         if self.data.join(WORKSPACE).exists() && self.is_mariadb()? {
             command.arg(format!("--ignore-db-dirs={WORKSPACE}"));
         }

@@ -37,6 +37,7 @@ impl Server<'_> {
         let limit = timeout.mul_f64(STOP_SHARE).saturating_sub(begin.elapsed());
         process::terminate("the server", || self.processes(), grace, limit)?;
 
+        // A foreign server, which has another data directory, uses the same PID file and socket, and still needs them.
         if !self.has_foreign_server() {
             for file in [&self.pid_file, &self.socket] {
                 let _ = fs::remove_file(file);

@@ -7,6 +7,10 @@
 //! The rules are those of Pacemaker 2.1. After a failure or an abort, no further action starts, except pseudo actions
 //! and actions whose priority reaches that of the abort. The latter are the notifications about what has already
 //! happened. A large graph has one more exception: [`Executor::abort_except_probes`].
+//!
+//! A *pseudo action* runs nothing, and only joins the order of other actions. A *probe* is a one-time monitor that
+//! finds out whether a resource is active. An *abort* ends the transition early, so that the scheduler can plan again;
+//! actions in flight still finish.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,8 +29,8 @@ const SMALL_GRAPH: usize = 100;
 pub enum Ending {
     /// As the scheduler expected.
     Done,
-    /// Its agent has returned another result. Of the actions that wait for it, only the closing notifications will
-    /// start.
+    /// Its agent has returned another result. Of the actions that wait for it, only the notifications about what has
+    /// already happened will start.
     Unexpected,
     /// A probe has found its resource active. This is like `Unexpected`, but does not concern other probes.
     Discovery,
@@ -146,8 +150,8 @@ impl Executor {
 
     /// Sets the limits of individual nodes: how many operations each may have in flight. [`Limits::node`] still
     /// applies.
-    pub fn set_node_limits(&mut self, rooms: BTreeMap<String, usize>) {
-        self.node_limits = rooms;
+    pub fn set_node_limits(&mut self, node_limits: BTreeMap<String, usize>) {
+        self.node_limits = node_limits;
     }
 
     /// The graph that is being executed.
@@ -178,6 +182,7 @@ impl Executor {
                 self.complete(ix);
                 continue;
             }
+            // An abort is never lifted, so the action is dropped from the queue.
             if self.is_aborted_for(action.priority) && !self.spared.contains(&ix) {
                 continue;
             }
@@ -237,6 +242,8 @@ impl Executor {
         }
         self.adjust_loads(ix, -1);
 
+        // After an unexpected result the dependents are released, so that the notifications among them can start. The
+        // abort holds back the others.
         match outcome {
             Ending::Done => self.complete(ix),
             Ending::Unexpected => {
@@ -264,10 +271,13 @@ impl Executor {
         }
     }
 
-    /// Aborts, but in a large graph the probes that are ready still start, until the next [`Executor::abort`].
-    /// Without limits they would be in flight already. Adopting many resources would otherwise take a plan for each
-    /// batch.
+    /// Aborts, but in a large graph *spares* the probes that are ready: they still start, until the next
+    /// [`Executor::abort`].
+    ///
+    /// Only the limits have kept those probes from being in flight already. If many resources are found running, each
+    /// batch of probes would otherwise abort the transition, and the next batch would need a new plan.
     pub fn abort_except_probes(&mut self, reason: &str) {
+        // Only the first abort selects probes. A later call keeps those that are left, which `abort` would clear.
         let spared = if self.abort.is_none() && self.rank.len() > SMALL_GRAPH {
             let ready = self.ready.iter().map(|entry| entry.ix);
             ready.filter(|ix| self.graph.get(*ix).is_some_and(Action::is_probe)).collect()

@@ -3,6 +3,9 @@
 //! A *trigger* is an edge that is in effect. The *inputs* of an action are the actions that it waits for through
 //! triggers, and its *dependents* are those that wait for it. A *synapse* is Pacemaker's name for an action with its
 //! inputs in the XML form. References such as "A-4" are to the numbered rules in docs/reference/scheduler.
+//!
+//! The scheduler builds a [`Graph`], the plan rules adjust it, and an [`Executor`](super::executor::Executor) walks it.
+//! Only the *included* actions are carried out; [`Mark`] has the reasons for which a graph contains others.
 
 use std::collections::BTreeMap;
 use std::fmt;

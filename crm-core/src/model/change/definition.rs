@@ -1,5 +1,10 @@
 //! Copies what the scheduler needs in order to stop a removed resource: its agent, its parameters, and the operations
 //! that are part of a stop.
+//!
+//! The new configuration no longer has that definition, nor perhaps the template, the referenced sets and the defaults
+//! that it relied on. [`of_removed`] therefore makes self-contained copies. They are kept in the status until the
+//! resources have stopped, and are added to the scheduler's input. A copy is *disabled*: it has the target role
+//! `Stopped`.
 
 use super::identity::Identity;
 use super::tree::{Resources, is_resource, primitives, section, template_of};
@@ -17,7 +22,7 @@ const DROPPED_META_ATTRIBUTES: [&str; 5] =
 
 /// Whether an element is a primitive other than a fence device or a connection to a remote node. Those two run within
 /// the daemon, so their stop needs no timeout and no order.
-pub(super) fn is_service(primitive: &Element, resources: &Resources<'_>) -> bool {
+pub(super) fn needs_orderly_stop(primitive: &Element, resources: &Resources<'_>) -> bool {
     let Some(Identity { class, provider, kind, .. }) = Identity::of(primitive, resources) else {
         return false;
     };
@@ -43,6 +48,7 @@ pub(super) fn of_removed(
 
     let mut definitions = Element::new("resources");
     for resource in section(old, "resources") {
+        // A removed bundle is not recorded. The scheduler stops it as an orphan.
         if resource.name() != "bundle" && copier.has_removed_primitive(resource) {
             definitions.push(copier.disabled_copy(resource));
         }
@@ -70,11 +76,14 @@ struct Copier<'a> {
 }
 
 impl<'a> Copier<'a> {
-    /// Whether a resource is, or contains, a service that the change removes.
+    /// Whether a resource is, or contains, a primitive that the change removes and that needs an orderly stop.
     fn has_removed_primitive(&self, resource: &Element) -> bool {
         primitives(resource).any(|id| {
             !self.after.contains_key(id)
-                && self.before.get(id).is_some_and(|primitive| is_service(primitive, self.before))
+                && self
+                    .before
+                    .get(id)
+                    .is_some_and(|primitive| needs_orderly_stop(primitive, self.before))
         })
     }
 

@@ -1,4 +1,8 @@
 //! The agent and the parameters of a primitive, whatever its ID is.
+//!
+//! Comparing the [`Identity`] of an ID before and after a commit shows whether the primitive is redefined. Comparing
+//! those of two IDs shows whether they may be one resource. Operations, meta attributes and the IDs of XML elements do
+//! not count.
 
 use std::collections::BTreeMap;
 

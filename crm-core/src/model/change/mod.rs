@@ -11,6 +11,10 @@
 //!   the old resource and starts the new one.
 //! - A [`Thing`] is what a primitive manages, such as an IP address. *Twins* are primitives that manage the same thing.
 //! - A *successor* is an added or changed primitive that must not start until removed ones have stopped.
+//! - A *removal* is the record in the status of what has to stop, in which order, and which successors wait for that.
+//!
+//! [`carry_out`] first moves the histories of the renames in place, and then records one removal for everything else.
+//! In all files here, `old` and `new` are `configuration` elements, and `before` and `after` are their [`Resources`].
 
 mod definition;
 pub(crate) mod identity;
@@ -84,6 +88,7 @@ fn renames_in_place(cib: &Element, old: &Element, new: &Element, renames: &Renam
         let is_primitive = before[id].name() == "primitive";
         // An ID that stands for two resources in this commit would mix their histories.
         let is_unambiguous = !after.contains_key(id) && !before.contains_key(heir);
+        // A running instance can change its ID only if its agent does not use the ID, as for the name of a PID file.
         let can_change_id = ignoring_id.contains(id) || takeover::runs_nowhere(cib, id);
 
         if is_primitive && is_unambiguous && can_change_id && takeover::is_at_rest(cib, id, heir) {
@@ -101,7 +106,8 @@ fn removal(old: &Element, new: &Element, restarting: &Renames) -> Option<Removal
     let definitions = definition::of_removed(old, new, &before, &after);
     let removed: BTreeSet<&str> = primitives(&definitions).collect();
 
-    // These IDs stay configured, but what ran under them passes to another ID.
+    // These IDs stay configured, but what ran under them passes to another ID. That happens in two ways: a resource
+    // is renamed and a different one takes its old ID, or a primitive leaves its thing to another primitive.
     let old_ids = restarting.iter().map(|(id, _)| id);
     let mut replaced: BTreeSet<&str> =
         old_ids.filter(|id| is_redefined(id, &before, &after)).collect();

@@ -2,6 +2,10 @@
 //!
 //! The order is a directed graph. Its vertices are primitives and *junctions*. A junction stands between two sets of
 //! primitives, so that they need no edge for each combination of their members.
+//!
+//! A removed resource loses its group and its constraints, but still has to stop in order. A removal therefore keeps
+//! the part of the old graph [`around`] the removed primitives. For example, the constraint "group (a, b), then c"
+//! gives the edges a → #1, b → #1 and #1 → c, in addition to the group's own a → b.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,6 +88,7 @@ pub(super) fn edges(configuration: &Element, resources: &Resources<'_>) -> Vec<E
     }
 
     for constraint in section(configuration, "constraints") {
+        // `Serialize` only keeps actions from overlapping, and does not define which comes first.
         if constraint.name() != "rsc_order" || constraint.attr("kind") == Some("Serialize") {
             continue;
         }
@@ -91,6 +96,7 @@ pub(super) fn edges(configuration: &Element, resources: &Resources<'_>) -> Vec<E
         for adjacent in steps(constraint).windows(2) {
             let Some((first, then)) = in_start_order(&adjacent[0], &adjacent[1]) else { continue };
 
+            // The number of edges so far serves as a number that no earlier junction with edges has.
             let junction = format!("{JUNCTION_PREFIX}{}", edges.len());
             for primitive in first.primitives(configuration, resources) {
                 edges.push(Edge::new(primitive, &junction));

@@ -2,12 +2,19 @@
 //!
 //! Every member must write the same status, so this module applies while any member runs that release. Its behaviour
 //! must not change.
+//!
+//! The steps are those of the current [`carry_out`](super::carry_out): rename *in place* what can keep running under
+//! its new ID (its *heir*), and record a removal for what has to stop. The differences are:
+//!
+//! - Renames are guessed, and not stated by the commit.
+//! - Every agent is renamed in place unless it is listed here, and is called with the old ID until the instance stops.
+//! - Every added or changed primitive (a *successor*) waits for all removed ones, even for unrelated ones.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::identity::Identity;
 use super::removal::{Awaited, Removal, Successor};
-use super::rename::Renames;
+use super::rename::{OldIds, Renames};
 use super::takeover::is_at_rest;
 use super::tree::{Resources, contained_in, in_order, is_gone, primitives, resources};
 use super::{definition, order};
@@ -66,6 +73,7 @@ pub fn carry_out(status: &mut StatusMut<'_>, old: &Element) -> Renames {
     }
 
     let renames = Renames::from_iter(guessed);
+    // With the renames in place applied to the old configuration, their resources do not appear as removed.
     let old = Renames::from_iter(in_place).applied_to(old);
     if Properties::in_force(status.document()).stops_removed_resources()
         && let Some(removal) = removal(&old, &new, &renames)
@@ -103,12 +111,13 @@ fn removal(old: &Element, new: &Element, renames: &Renames) -> Option<Removal> {
         return None;
     }
 
-    let old_ids = renames.inverse();
+    let old_ids = OldIds::new(renames);
     let mut successors = Vec::new();
     for (&id, resource) in &after {
         let is_added_or_changed = Identity::of_id(id, &before) != Identity::of_id(id, &after);
-        if is_added_or_changed && definition::is_service(resource, &after) {
-            let has_twin = old_ids.contains(id) && removed.contains(old_ids.new_id(id));
+        if is_added_or_changed && definition::needs_orderly_stop(resource, &after) {
+            // The only twin that this release knows is the former ID of a resource that restarts for its rename.
+            let has_twin = old_ids.is_renamed(id) && removed.contains(old_ids.of(id));
             let awaited = Awaited::All { has_twin };
             successors.push(Successor { id: id.into(), awaited, renamed_from: None });
         }

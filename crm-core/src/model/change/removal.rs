@@ -1,4 +1,7 @@
 //! What the cluster has to remember of a commit until the resources that it has removed are stopped.
+//!
+//! [`carry_out`](super::carry_out) builds a [`Removal`] and writes it into the status. The plan rules read it there:
+//! they give the scheduler the removed definitions, so that those stop in order, and they delay each [`Successor`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,12 +10,13 @@ use crate::cib::Element;
 /// The resources that one commit has removed.
 #[derive(Debug)]
 pub struct Removal {
-    /// A `resources` section that disables them.
+    /// A `resources` section with their old definitions, each with the target role `Stopped`.
     pub definitions: Element,
     /// Primitives that stay configured, but whose instances pass to other IDs. The scheduler stops them because their
     /// parameters have changed.
     pub replaced: BTreeSet<String>,
     /// The start order in the old configuration, as `(first, then)` pairs. Resources stop in the reverse order.
+    /// A name that begins with `#` is not a resource, but a junction between two sets of resources (see `order.rs`).
     pub order: Vec<(String, String)>,
     /// The primitives that must not start yet.
     pub successors: Vec<Successor>,
@@ -29,8 +33,8 @@ pub struct Successor {
     pub renamed_from: Option<String>,
 }
 
-/// The removed resources that a successor waits for. A *twin* is known to manage the same thing, so the successor waits
-/// for it even if it cannot be stopped.
+/// The removed resources that a successor waits for. A *twin* is known to manage the same thing as the successor, such
+/// as an IP address, so the successor waits for it even if it cannot be stopped.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Awaited {
     /// All of them.

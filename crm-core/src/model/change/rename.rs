@@ -1,4 +1,7 @@
 //! Renames of resources, and how everything that refers to a resource follows one.
+//!
+//! [`Renames`] are those of one step, such as a commit. A [`Trail`] collects several steps and reduces them to one: a →
+//! b followed by b → c gives a → c.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +57,8 @@ impl Renames {
 
     /// Keeps the renames that describe the change from one configuration to another, and at most one for each new ID.
     ///
-    /// Both IDs must be part of the change. Otherwise a user who may not edit a resource could claim its secrets.
+    /// Both IDs must be part of the change. Secrets are copied to the new ID, so a user who may not edit a resource
+    /// could otherwise obtain its secrets by stating that it has been renamed to a resource of their own.
     #[must_use]
     pub fn between(&self, old: &Element, new: &Element) -> Renames {
         if self.is_empty() {
@@ -112,6 +116,25 @@ impl Renames {
     }
 }
 
+/// Looks renames up backwards, from the new ID to the old one.
+pub(super) struct OldIds(Renames);
+
+impl OldIds {
+    pub(super) fn new(renames: &Renames) -> OldIds {
+        OldIds(renames.inverse())
+    }
+
+    /// Whether the resource with this ID had another one before the renames.
+    pub(super) fn is_renamed(&self, new_id: &str) -> bool {
+        self.0.contains(new_id)
+    }
+
+    /// The ID before the renames. An ID that is not the result of a rename is returned unchanged.
+    pub(super) fn of<'a>(&'a self, new_id: &'a str) -> &'a str {
+        self.0.new_id(new_id)
+    }
+}
+
 /// Collects `(old ID, new ID)` pairs, except those whose IDs are equal.
 impl<S: AsRef<str>> FromIterator<(S, S)> for Renames {
     fn from_iter<I: IntoIterator<Item = (S, S)>>(pairs: I) -> Renames {
@@ -142,7 +165,8 @@ fn reference_attributes(element: &Element) -> &'static [&'static str] {
 pub(crate) fn constraint_id(constraint: &Element, old: &str, new: &str) -> Option<String> {
     let id = constraint.id()?;
 
-    // The ID of a request is `cli-VERB-RESOURCE`, possibly with a suffix.
+    // A request is a constraint that a command such as `resource move`, `ban` or `restart` has created. Its ID is
+    // `cli-VERB-RESOURCE`, possibly with a suffix.
     if requests::is_request(constraint) || restart::is_part_of_request(constraint) {
         let (verb, rest) = id.strip_prefix("cli-")?.split_once('-')?;
         let suffix = rest.strip_prefix(old)?;

@@ -2,11 +2,18 @@
 //!
 //! A configuration file cannot state that one of its resources is an existing one under a new ID, so clients infer that
 //! here. [`carry_out`](super::carry_out) never infers a rename: it follows only those that a commit states.
+//!
+//! A resource is *gone* if only the old configuration has it, and *added* if only the new one has it. Its *heir* is the
+//! added resource that it is renamed to. There are two levels of certainty:
+//!
+//! - [`resembling`] finds the renames that are certain enough to be stated. The two primitives must manage the same
+//!   [`Thing`], which is something that exists only once, such as an IP address or a mount point.
+//! - [`possible_rename`] finds a pair that only has the same agent, or the same [`Identity`] (agent and parameters).
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::identity::Identity;
-use super::rename::Renames;
+use super::rename::{OldIds, Renames};
 use super::thing::Thing;
 use super::tree::{Resources, in_order, is_gone, members, primitives, resources};
 use crate::cib::Element;
@@ -54,7 +61,7 @@ pub fn resembling(old: &Element, new: &Element) -> Renames {
     let difference = Difference { before, after, gone, added };
     let mut renames = difference.renamed_primitives();
 
-    let old_ids = renames.inverse();
+    let old_ids = OldIds::new(&renames);
     difference.add_renamed_containers(&["group"], &old_ids, &mut renames);
     difference.add_renamed_containers(&["clone", "master"], &old_ids, &mut renames);
     renames
@@ -88,7 +95,7 @@ impl<'a> Difference<'a> {
     fn add_renamed_containers(
         &self,
         element_names: &[&str],
-        old_ids: &Renames,
+        old_ids: &OldIds,
         renames: &mut Renames,
     ) {
         // The key is the set of old IDs of the container's primitives. Primitives that are new do not count.
@@ -101,7 +108,7 @@ impl<'a> Difference<'a> {
             let existing_primitives = self
                 .new_primitives_of(id, MAX_NESTING)
                 .into_iter()
-                .map(|primitive| old_ids.new_id(primitive))
+                .map(|primitive| old_ids.of(primitive))
                 .filter(|old_id| self.before.contains_key(old_id))
                 .collect();
             added_by_content.insert(existing_primitives, id);
@@ -112,6 +119,7 @@ impl<'a> Difference<'a> {
                 continue;
             }
 
+            // The same key for the gone container: the old IDs of those of its primitives that still exist.
             let remaining: BTreeSet<&str> = primitives(container)
                 .filter(|primitive| self.after.contains_key(renames.new_id(primitive)))
                 .collect();
@@ -183,8 +191,9 @@ pub fn possible_rename<'a>(
     }
 
     for (identity, &id) in &gone {
-        // If its thing is known, a primitive that is still unmatched manages something else than the added ones. That
-        // includes units, whose type names the unit.
+        // The same agent is no hint if the thing is known. `resembling` has already paired the primitives with equal
+        // things, so the added ones manage other things: two IPaddr2 with different addresses are two resources.
+        // A systemd unit always has a known thing, which is the unit itself.
         if Thing::of(before[id], &before).is_some() {
             continue;
         }

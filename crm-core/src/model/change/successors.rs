@@ -3,19 +3,26 @@
 //! Waiting prevents collisions that the configuration does not show, such as two servers on one port. But a service
 //! must not be down for the sake of an unrelated one, so only a service that is new as a whole waits for every removal.
 //!
+//! - A *successor* is an added or changed primitive that has to wait. [`Awaited`] names what it waits for.
 //! - A *service* is a set of primitives that groups, order constraints or renames connect.
 //! - A primitive of the old configuration is *leaving* if its instances have to stop.
 //! - A *twin* of a successor is a leaving primitive that manages the same [`Thing`], or that was renamed to it.
 //! - A leaving primitive is *related* to an added one if it belongs to the same service, or if it has the same agent
 //!   and its thing is unknown.
+//!
+//! | primitive | waits for |
+//! | --- | --- |
+//! | changed, under the same ID | its twins |
+//! | added to an existing service, or added with a twin | its twins and the related primitives |
+//! | added as part of a new service, without a twin | all removals |
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::definition::is_service;
+use super::definition::needs_orderly_stop;
 use super::identity::Identity;
 use super::order::{self, Edge, JUNCTION_PREFIX};
 use super::removal::{Awaited, Successor};
-use super::rename::Renames;
+use super::rename::{OldIds, Renames};
 use super::thing::Thing;
 use super::tree::{Resources, primitives, resources};
 use crate::cib::Element;
@@ -36,26 +43,29 @@ pub(super) fn of(
 ) -> Vec<Successor> {
     let before = resources(old);
     let after = resources(new);
-    let old_ids = renames.inverse();
+    let old_ids = OldIds::new(renames);
 
     let services = Services::of(old, new, renames);
     let existing_services: BTreeSet<&str> = primitives(old).map(|id| services.name(id)).collect();
     let leaving = Leaving::index(leaving_ids, &before, &services);
 
     let mut successors = Vec::new();
-    for (&id, primitive) in after.iter().filter(|(_, resource)| is_service(resource, &after)) {
+    for (&id, primitive) in
+        after.iter().filter(|(_, resource)| needs_orderly_stop(resource, &after))
+    {
         let old_identity = Identity::of_id(id, &before);
         let is_unchanged = old_identity == Identity::of(primitive, &after);
-        let is_renamed = old_ids.contains(id);
+        let is_renamed = old_ids.is_renamed(id);
         if is_unchanged && !is_renamed {
             continue;
         }
 
-        let old_id = old_ids.new_id(id);
+        let old_id = old_ids.of(id);
         let mut twins = leaving.with_same_thing(primitive, &after);
         if leaving_ids.contains(old_id) {
             twins.insert(old_id);
         }
+        // A primitive does not wait for itself.
         twins.remove(id);
 
         let service = services.name(id);

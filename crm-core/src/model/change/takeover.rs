@@ -1,4 +1,10 @@
 //! Decides whether a primitive can be renamed in place, so that its instances keep running under the new ID.
+//!
+//! [`carry_out`](super::carry_out) requires both of these, and otherwise stops the old resource and starts the new one:
+//!
+//! - The ID does not matter to a running instance: the agent [ignores it](ignoring_their_ids), or the resource
+//!   [runs nowhere](runs_nowhere). An agent that names a PID file after the ID would lose track of its process.
+//! - The resource [is at rest](is_at_rest), so that every node can move its operation history to the new ID.
 
 use std::collections::BTreeSet;
 
@@ -58,6 +64,7 @@ pub(super) fn is_at_rest(cib: &Element, old_id: &str, new_id: &str) -> bool {
     for node in status::node_states(cib) {
         let is_member = node.number().is_some() && node.standing() == Some(Standing::Member);
 
+        // `may_run`: the instance needs a stop, or has an operation in progress. `base` drops its instance number.
         for history in node.resources().filter(|history| changes::may_run(*history)) {
             let id = base(history.id());
             let prevents_rename =

@@ -1,6 +1,10 @@
 //! Things that can exist only once, such as an address, and the primitives that manage them.
 //!
 //! Two primitives for the same [`Thing`] are [`Twins`], unless they can coexist.
+//!
+//! The table of known agents ([`Facts`]) has the kind of thing that an agent manages, and [`Thing::of`] reads from the
+//! parameters which one it is. That serves to recognize renames, to make a new manager of a thing wait until the
+//! previous one has stopped ([`handed_over`]), and to find primitives that would collide ([`twins`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -53,6 +57,7 @@ impl Thing {
     fn of_ocf_agent(kind: String, parameters: &Parameters<'_>) -> Option<Thing> {
         let thing = match Facts::of(&kind).manages {
             Manages::Address => {
+                // `STORED` is the placeholder that the CIB has for a secret, so the address is unknown.
                 let ip = parameters.get("ip").filter(|ip| *ip != STORED)?;
                 Thing::Address(normalized_ip(ip), parameters.text("network_namespace"))
             }
@@ -215,7 +220,12 @@ pub fn new_twins<'a>(old: &Element, new: &'a Element) -> Vec<Twins<'a>> {
     pairs
 }
 
-/// Whether two primitives for one thing use different interfaces, or each use a different node's own copy of it.
+/// Whether two primitives for one thing can both be configured without a collision.
+///
+/// - An address can be on two different interfaces.
+/// - A volume group can never have two managers.
+/// - Each node has its own mount points, units and so on, so two primitives can coexist if they never share a node.
+///   Two mounts must also have different devices.
 fn can_coexist(
     configuration: &Element,
     resources: &Resources<'_>,

@@ -1,4 +1,7 @@
-//! The resources of a `configuration` element.
+//! Finds the resources in a `configuration` element of the CIB, for comparing an old configuration with a new one.
+//!
+//! A *container* is a group, a clone (also in its old form, `master`) or a bundle. Its *members* are its direct
+//! children.
 
 use std::collections::{BTreeMap, BTreeSet};
 

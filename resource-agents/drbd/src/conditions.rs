@@ -1,6 +1,12 @@
 //! The conditions that report a DRBD resource with fewer up-to-date copies than it should have.
 //!
 //! A *condition* is a problem for the administrator's attention, with a code, a description and advice.
+//!
+//! A *copy* is the data of a resource on one node. A *client* is a node that is diskless on purpose, which is no
+//! problem.
+//!
+//! [`of`] derives the conditions that the kernel's state shows. [`unknown`], [`undefined`] and [`readdressed`] are for
+//! callers that find a problem by other means.
 
 use std::net::SocketAddr;
 
@@ -17,6 +23,7 @@ pub const STATE_UNKNOWN: &str = "state-unknown";
 /// Every node reports its own disks and its connections. The primary also reports the disks of its peers, because a
 /// peer may have no monitor.
 pub fn of(status: &Status) -> Vec<Condition> {
+    // A new volume is Inconsistent everywhere. It gets a condition of its own, and must not look like lost data.
     let initialized = status.without(&new_volumes(status));
     let mut conditions = of_volumes_with_data(&initialized);
 

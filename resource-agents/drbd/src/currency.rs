@@ -4,6 +4,9 @@
 //! The state of a disk is not enough. A disconnected secondary stays `UpToDate` both when its primary has died and when
 //! that primary continues without it. Only evidence from the other node distinguishes the two cases, and a node that
 //! has died provides none.
+//!
+//! A *copy* is the data of a resource on one node, and its [`Currency`] is how up to date it is. A *good* peer is a
+//! connected one whose disks are `UpToDate`.
 
 use crate::status::{Disk, Status};
 
@@ -37,6 +40,8 @@ impl Status {
     /// `is_superseded` is the evidence from outside this node: another node [accepts writes](Status::accepts_writes),
     /// or has recorded in a constraint that it continues alone.
     pub fn currency(&self, is_superseded: bool) -> Currency {
+        // The first matching arm wins. What DRBD sees over a connection outranks the outside evidence: a copy is not
+        // behind if it is connected to the primary, or if all peers with disks are connected and UpToDate.
         match self.disk() {
             Disk::UpToDate if self.differing_kib().is_some() => Currency::Differs,
             Disk::UpToDate if self.has_primary_peer() => Currency::Current,
@@ -49,7 +54,8 @@ impl Status {
         }
     }
 
-    /// Whether this copy is known to equal that of a running primary.
+    /// Whether this copy is known to equal that of a running primary. On the primary itself: whether its disks are
+    /// `UpToDate`.
     pub fn is_current(&self) -> bool {
         self.currency(false) == Currency::Current
     }

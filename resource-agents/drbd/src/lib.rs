@@ -1,6 +1,11 @@
 //! Parses the state and the configuration of DRBD, versions 8.4.6 and 9, for all other crates.
 //!
 //! This crate only interprets text; its callers run the tools. A *copy* is the data of a resource on one node.
+//!
+//! - [`read`] turns the output of `drbdsetup` into a [`Status`] for each resource.
+//! - [`Currency`] classifies a copy by whether it has the newest data. [`score`] derives the promotion score from that.
+//! - [`conditions`] derives the warnings for the administrator from a status.
+//! - [`definition`] parses DRBD's configuration.
 
 pub mod conditions;
 mod currency;

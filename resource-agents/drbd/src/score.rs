@@ -1,5 +1,12 @@
 //! Computes the promotion score of a node from the state of its copy. The cluster prefers to promote the node with the
 //! highest score.
+//!
+//! - A *copy* is the data of a resource on one node. It *has all data* if its [`Currency`] allows a takeover without
+//!   loss.
+//! - A *good* peer is a connected one whose disks are `UpToDate`. A node without all data can still serve, because DRBD
+//!   then reads from that peer.
+//! - A *client* is a node that is diskless on purpose.
+//! - A copy is *superseded* if the cluster knows that another node has continued without it.
 
 use crate::{Currency, Disk, Peer, Status};
 
@@ -54,7 +61,8 @@ impl Scores {
         }
     }
 
-    /// The highest score that only a copy without all data gets.
+    /// The threshold for recognizing a copy without all data by its score. It is the score `remote`, but stays below
+    /// `alone`, which a copy with all data can have and which may be configured to the same value.
     pub fn highest_without_data(self) -> i64 {
         i64::from(self.remote).min(i64::from(self.alone) - 1)
     }

@@ -1,4 +1,12 @@
 //! The OCF actions of the `drbd` agent. Each runs after the validation has passed.
+//!
+//! The actions read the kernel's [`Status`] and run `drbdadm` to change it. `self.drbdadm` leaves the exit status to
+//! its caller, while `self.drbdadm_checked` fails unless it is 0. Retries end shortly before the operation's timeout.
+//!
+//! - A resource is *up* if the kernel has it, in either role.
+//! - *Good* data is `UpToDate`, on this node or on a connected peer.
+//! - A peer is *abandoned* if its connection is `StandAlone`: DRBD no longer tries to connect, as after a split brain.
+//! - A *condition* is a warning for the administrator that does not fail the operation.
 
 use std::thread::sleep;
 use std::time::Duration;
@@ -34,7 +42,7 @@ impl Device<'_> {
         }
 
         let brought_up = if self.connects_only_after_promote() {
-            self.attach(&status)
+            self.bring_up_unconnected(&status)
         } else {
             self.adjust(&[])
         };
@@ -63,7 +71,7 @@ impl Device<'_> {
     }
 
     /// Brings the resource up without its connections.
-    fn attach(&self, status: &Status) -> Result<(), Failure> {
+    fn bring_up_unconnected(&self, status: &Status) -> Result<(), Failure> {
         if self.is_drbd_9() {
             return self.adjust(&["--skip-net"]);
         }
@@ -144,7 +152,8 @@ impl Device<'_> {
         }
         self.update_score(&status);
 
-        // On a member, the executor reports an abandoned connection as a condition. Elsewhere the monitor has to.
+        // On a cluster member, the daemon's executor reports an abandoned connection as a condition. Where conditions
+        // are not supported, the monitor reports it with a degraded exit status.
         let executor_reports = self.context.variable(crm_scalar::condition::SUPPORTED).is_some();
         if status.abandoned_peer().is_some() && !executor_reports && !is_probe {
             let code = if status.primary { Code::DegradedPromoted } else { Code::Degraded };
@@ -195,6 +204,7 @@ impl Device<'_> {
 
             let output = self.drbdadm(&["primary"])?;
             if !output.is_success() {
+                // Missing data does not appear by retrying. Any other refusal may be temporary.
                 if output.code == NO_GOOD_DATA || !self.has_time_to_retry() {
                     return Err(self.promotion_failure(&self.status()?, &output.stderr));
                 }
@@ -315,6 +325,7 @@ impl Device<'_> {
         }
 
         let mut status = self.status()?;
+        // The instance on a fenced node counts as stopped, so this notification also follows a fencing.
         if is_stop && self.drop_fenced_peers(&status) {
             status = self.status()?;
         }

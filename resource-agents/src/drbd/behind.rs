@@ -1,4 +1,13 @@
 //! Records that the primary has continued without this copy, whether or not a fence handler has run.
+//!
+//! A *copy* is the resource's data on one node. Suppose that the primary A loses its replication link to the secondary
+//! B, while both stay in the cluster:
+//!
+//! 1. B's disk stays `UpToDate`, because DRBD on B cannot tell whether A has died or is still writing.
+//! 2. A reports to the cluster that it writes alone, and B's daemon lists A in the file [`LONE_WRITERS`].
+//! 3. The agent on B finds that entry, and marks B's copy as `Outdated`, so that B is not promoted if A fails later.
+//!
+//! A primary that has died reports nothing, so an ordinary failover is not affected.
 
 use std::path::Path;
 
@@ -26,6 +35,7 @@ impl Device<'_> {
     /// That report disappears when the peer fails, and the score must not return then. The mark in DRBD's metadata
     /// lasts until the copy has been resynchronized.
     pub(super) fn outdate_if_behind(&self, status: &Status) {
+        // The boolean argument of both calls is whether another node is known to have continued without this one.
         let score_without_report = self.scores().of(status, false);
         let currency_with_report = status.currency(true);
         let should_outdate = matches!(score_without_report, Score::Set(_))

@@ -3,6 +3,9 @@
 //! The kernel runs its handlers through `drbdadm`, which fails without the definition. The writes that wait for the
 //! fence handler would then never complete. The monitor therefore keeps a copy of the configuration, and runs the
 //! handler with that copy.
+//!
+//! The *definition* is the resource's section in DRBD's configuration files. A *condition* is a warning that the
+//! monitor reports to the administrator without failing.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -23,8 +26,13 @@ const PEER_EXCLUDED: [i32; 4] = [3, 4, 5, 7];
 impl Device<'_> {
     /// Returns the condition, if any, that results from a changed or missing definition.
     ///
-    /// A secondary without its definition cannot take over, so this check fails for it. Once that secondary is stopped,
-    /// the primary can return alone after a crash.
+    /// A primary without its definition keeps serving. For a secondary the check fails, so that the cluster stops it.
+    /// With the primary A, and a secondary B that has lost its definition:
+    ///
+    /// - If B kept running and A crashed, neither could be promoted. B needs the definition for that, and A, after its
+    ///   restart, cannot know whether B has newer data.
+    /// - Once B is stopped, A records that B's copy is outdated. After a crash, A therefore knows that it has the
+    ///   newest data, and can be promoted without B.
     pub(super) fn check_definition(&self, status: &Status) -> Result<Option<Condition>, Failure> {
         if let Some(dump) = self.dump_configuration() {
             let definitions = definition::read(&dump);
@@ -38,12 +46,15 @@ impl Device<'_> {
             }
         }
 
+        // The dump has failed or lacks the resource, which does not prove that the definition is lost. Ask `drbdadm`
+        // for this resource alone. If it finds the resource, there is nothing to report.
         let Err(failure) = self.require_definition() else { return Ok(None) };
         if !status.primary {
             return Err(failure);
         }
 
-        // The handlers of DRBD 9 need input that only the kernel has.
+        // On a primary, `is_current` means that its own disks are UpToDate, which it needs to continue alone. The
+        // handlers of DRBD 9 cannot be run from here, because they need input that only the kernel has.
         let should_run_handler = status.awaits_fencing && status.is_current() && !self.is_drbd_9();
         if should_run_handler && let Err(reason) = self.fence_and_resume() {
             crate::warn(&format!("the writes to {} stay suspended: {reason}", self.resource));

@@ -2,6 +2,9 @@
 //!
 //! DRBD notices a dead peer only after its own timeouts. Until then a primary completes no write, and a secondary
 //! cannot be promoted.
+//!
+//! The daemon passes the fenced nodes in the meta attribute [`FENCED_NODES`]. The agent drops their connections before
+//! a promotion, and when it is notified that an instance has stopped.
 
 use crm_drbd::{FENCED_NODES, Peer, Status, definition};
 

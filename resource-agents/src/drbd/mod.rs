@@ -4,6 +4,12 @@
 //! cluster, through promotion scores, which node has up-to-date data, and to the administrator why no node has.
 //!
 //! This file has the declaration and dispatches the actions. The child modules add the methods of [`Device`].
+//!
+//! - `validate` runs before every action, and `actions` has the actions themselves.
+//! - `score` sets the promotion score, and `behind` outdates a secondary that the primary has continued without.
+//! - `definition` checks that DRBD's configuration still defines the running resource.
+//! - `fenced` drops the connections to fenced nodes.
+//! - `programs` runs `drbdadm` and `drbdsetup`, whose output the crate `crm-drbd` interprets.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -143,7 +149,7 @@ struct Device<'a> {
     module: PathBuf,
     /// When this call began.
     started: Instant,
-    /// Whether `drbdadm` needs `--stacked` for this resource, once that is known.
+    /// Whether `drbdadm` needs `--stacked` because the resource lies on top of another one, once that is known.
     stacked: Cell<Option<bool>>,
 }
 

@@ -1,4 +1,8 @@
 //! Keeps the promotion score of this node in line with the state of its copy.
+//!
+//! A *copy* is the resource's data on one node. The cluster prefers to promote the node with the highest score, and
+//! does not promote a node without one. [`Scores::of`] computes the score from DRBD's state. This file adds what only
+//! the cluster knows, and writes the result to the node attribute.
 
 use crm_drbd::Status;
 use crm_drbd::score::{self, Score, Scores};
@@ -22,6 +26,7 @@ impl Device<'_> {
 
         self.unfence_if_replicated(status);
 
+        // A disconnected secondary still looks UpToDate. It is superseded if the primary reports writing without it.
         let is_superseded = !status.primary && self.peer_writes_alone();
         if is_superseded {
             self.outdate_if_behind(status);
@@ -35,7 +40,8 @@ impl Device<'_> {
     }
 
     fn set_score(&self, score: u32) {
-        // A move waits for its notifications, so they skip the update if the score is unchanged, as it mostly is.
+        // Moving a service waits for the notify actions, so they must be fast. They skip the write if the score is
+        // unchanged, as it mostly is.
         let is_notification = self.context.meta("notify_type").is_some();
         if is_notification && attribute::has_promotion_score(self.context, score) {
             return;
@@ -47,7 +53,8 @@ impl Device<'_> {
         attribute::promotion(self.context, None);
     }
 
-    /// Whether `remove_master_score_if_peer_primary` applies.
+    /// Whether `remove_master_score_if_peer_primary` takes the score from this node: it is a secondary, a peer is
+    /// primary, and a peer is UpToDate.
     fn yields_to_primary_peer(&self, status: &Status) -> bool {
         if status.primary || !status.has_primary_peer() || !status.has_good_peer() {
             return false;
@@ -69,7 +76,8 @@ impl Device<'_> {
             && !attribute::is_promoted_elsewhere(self.context)
     }
 
-    /// Applies `unfence_if_all_uptodate`. A failure is only logged.
+    /// With `unfence_if_all_uptodate`, a primary runs DRBD's unfence handler once all disks are UpToDate. That removes
+    /// the constraint with which the fence handler has banned the peer. A failure is only logged.
     fn unfence_if_replicated(&self, status: &Status) {
         let should_unfence = status.primary
             && status.is_fully_replicated()

@@ -1,4 +1,9 @@
 //! Checks a file system with `fsck` where its type needs that, and mounts it.
+//!
+//! The [`Target`] is the file system as the parameters describe it. A start also writes records for the stop: the
+//! [`Origin`] has the real paths, in case a symbolic link changes, and the [`Tree`] is the mounted part of the device,
+//! by which bind mounts are found. `fsck` and `mount` run through a [`Launch`], so that a stop can terminate them if
+//! the start is killed.
 
 use std::fs;
 use std::process::Stdio;

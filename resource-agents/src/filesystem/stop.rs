@@ -1,4 +1,12 @@
 //! Unmounts a file system, together with what is mounted below it and its bind mounts.
+//!
+//! The [`Target`] is the file system as the parameters describe it at present. A start leaves records, so that a stop
+//! does not depend on the parameters alone:
+//!
+//! - The [`Origin`] has the real paths at the time of the start. If a symbolic link has changed since, the file system
+//!   is still mounted at its *former* mount point.
+//! - The *root record* has the [`Tree`], the mounted part of the device, by which its bind mounts are recognized.
+//! - The *launch* identifies the `mount` or `fsck` process, which may outlive a start that was killed.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -32,7 +40,8 @@ pub fn stop(context: &Context, target: &Target<'_>) -> Outcome {
         let was_mounted = former.mounted()?.is_some();
         release(context, &former, &deadlines)?;
 
-        // A symbolic link has changed, and the mount at its new destination may not belong to this resource.
+        // A symbolic link has changed, and the mount at its new destination may not belong to this resource. It is
+        // released only if the former mount point was empty, and the mount matches the parameters.
         if !was_mounted && target.mounted()?.is_some_and(|mount| target.is_ours(&mount)) {
             release(context, target, &deadlines)?;
         }

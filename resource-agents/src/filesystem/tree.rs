@@ -1,4 +1,8 @@
 //! Identifies the part of a block device that a resource has mounted, so that a stop can find its bind mounts.
+//!
+//! The [`Target`] is the file system as the parameters describe it, and the [`Origin`] has the real paths at the time
+//! of the start. A stop takes the [`Tree`] from the mount table or, if the resource's own mount is gone, from the *root
+//! record*, a file that the start has written.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt as _;

@@ -1,6 +1,10 @@
 //! Adds the address, checks that no other host has it, and announces it.
 //!
 //! DAD is the kernel's duplicate address detection for IPv6.
+//!
+//! [`Wanted`] is the address as the parameters describe it, and a [`Plan`] completes it with the interface and the
+//! prefix on this host. The interface is saved in a [`record`], so that a stop finds the address there. `with_step`
+//! adds a description of the step to an error.
 
 use std::net::IpAddr;
 use std::thread::sleep;
@@ -22,6 +26,7 @@ const DAD_POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub fn start(context: &Context, wanted: &Wanted) -> Outcome {
     let mut netlink = kernel::open()?;
 
+    // An address that is already there needs no start, unless DAD has disabled it. It is then removed and added again.
     if let Some(address) = wanted.present(&mut netlink)?.first() {
         if !address.dad_failed {
             record::save_interface(context, wanted, address.index);

@@ -1,4 +1,8 @@
 //! Removes the address from the resource's interface, and leaves it on all other interfaces.
+//!
+//! [`Wanted`] is the address as the parameters describe it. An *entry* is one occurrence of that IP address in the
+//! kernel, with an interface and a prefix. The [`record`] has the interface that the last start used. A *set* is a
+//! resource of the agent `ocf:crm:addresses`, which manages many addresses at once.
 
 use nix::libc;
 

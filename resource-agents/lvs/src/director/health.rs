@@ -1,4 +1,7 @@
 //! Decides from the results of checks whether a real server is up or down.
+//!
+//! Each check of a server has a [`Health`], which [`Health::learn`] updates with every result. The server has one more,
+//! which [`Health::combine`] derives from those of its checks.
 
 use std::time::Instant;
 

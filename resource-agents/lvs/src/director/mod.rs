@@ -6,6 +6,10 @@
 //! - The *fallback server* of a service gets its connections while too few real servers are available.
 //! - In a *slow start*, the weight of a server that has come back grows in steps.
 //! - A *quiescent* server stays in the table with weight 0 while it is down, so that its connections can finish.
+//! - A server's *verdict* is whether its checks show it as up or down; see [`Health`].
+//! - A server is *out* if an administrator has taken it out of service. It *serves* if it is up and not out.
+//! - The *quorum* of a service is the total weight that its serving servers must have. It is unrelated to the
+//!   cluster's.
 //!
 //! Services, servers and checks are identified by their indexes in the configuration.
 
@@ -114,6 +118,7 @@ impl Director {
             for (server, state) in states.iter().enumerate() {
                 for (check, check_state) in state.checks.iter().enumerate() {
                     let target = Target { service, server, check };
+                    // Targets share a check if the configuration gives them the same `Arc`.
                     let identity = Arc::as_ptr(&check_state.check);
                     let first = *first_targets.entry(identity).or_insert(target);
 
@@ -142,7 +147,7 @@ impl Director {
 
         let state = self.check_state(target)?;
         let check = Arc::clone(&state.check);
-        // After a failure, only a full check counts.
+        // Between two full checks, up to `connects` runs only open a connection. After a failure, every run is full.
         let connect_only = state.connect_only_runs < check.connects && state.health.is_clearly_up();
         state.connect_only_runs = if connect_only { state.connect_only_runs + 1 } else { 0 };
 
@@ -173,6 +178,7 @@ impl Director {
         }
 
         if let Some(CheckState { check, health, .. }) = self.check_state(target) {
+            // A result that contradicts the verdict is followed up after the retry interval.
             let mut pause = if health.is_doubtful() { check.retry } else { check.interval };
             if is_first_result {
                 pause = staggered(target, pause);

@@ -1,4 +1,8 @@
 //! The state of one real server: the results of its checks, and the weight that follows from them.
+//!
+//! A *verdict* is whether the checks show the server as up or down. In a *slow start*, the weight of a server that has
+//! come back grows gradually to its full weight. A result of a check ([`Weighed`]) is either an adjustment of the
+//! weight, or the reason for a failure.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

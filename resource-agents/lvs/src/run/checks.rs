@@ -1,4 +1,9 @@
 //! Runs the health checks that are due, passes their results to the director, and reports the resulting events.
+//!
+//! [`Running`] is the state of the event loop, and its `director` decides which checks are due and what their results
+//! mean. A check consists of *questions*, each a probe with the route over which it is sent. Its result ([`Weighed`])
+//! is an adjustment of the server's weight, or the reason for a failure. The *fallback server* ("sorry server" in
+//! keepalived) gets a service's connections while too few real servers are available.
 
 use std::time::{Duration, Instant};
 

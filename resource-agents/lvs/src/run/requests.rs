@@ -2,6 +2,14 @@
 //!
 //! Reading files and resolving host names may block. A `start_...` method therefore does that work on another thread,
 //! which sends the result back to the loop as a message.
+//!
+//! - [`Running`] is the state of the event loop. Its `director` decides, and its `keeper` writes the kernel's IPVS
+//!   table.
+//! - The [`Role`] is whether this node is the active director or a backup.
+//! - The [`Source`] is the file or the resource parameters from which the configuration is read.
+//! - An *out list* names real servers that are taken out of service. One comes from the cluster, and one from the files
+//!   in the maintenance directory.
+//! - `sync` has the interface and the ID for the kernel's sync daemon, which replicates connections to the backups.
 
 use std::path::Path;
 use std::time::Instant;

@@ -308,7 +308,7 @@ impl Assessment {
 
         self.services = serving::all(self, daemon, problems);
         // Sets a service to unknown if a weighted check of the VRRP router that places it fails on every node.
-        vrrp::doubt_services(self, daemon, problems);
+        vrrp::mark_services_unknown(self, daemon, problems);
     }
 
     /// Adds the problems that only apply to a running cluster.

@@ -21,7 +21,7 @@ pub(super) fn check(it: &Assessment) -> Vec<Problem> {
 
 /// If a weighted check fails on every node, the addresses stay where they are. The cluster cannot tell whether their
 /// clients depend on what the check tests, so the state of the services that the router places is unknown.
-pub(super) fn doubt_services(
+pub(super) fn mark_services_unknown(
     assessment: &mut Assessment,
     daemon: Option<&Daemon>,
     problems: &[Problem],

@@ -160,7 +160,7 @@ impl Controller {
         warnings.extend(self.remotes.warnings(cx));
         warnings.extend(self.leases.warnings(cx));
         warnings.extend(node_warnings(cx));
-        warnings.extend(self.coordination.hold_warning(cx));
+        warnings.extend(self.coordination.pause_warning(cx));
         warnings.extend(self.fencing.warnings());
         warnings.extend(
             self.coordination.scheduler_error().map(|error| Trouble::SchedulerFailed { error }),

@@ -57,7 +57,7 @@ impl Controller {
             Input::Gap => self.on_gap(),
             // The ring has heard a new daemon on `node`, so the next view drops the old one. Planning waits for that.
             Input::Silence(Silence::Restarted { node, remaining }) => {
-                self.coordination.hold_for_new_daemon(cx, node, remaining);
+                self.coordination.pause_for_new_daemon(cx, node, remaining);
             }
             Input::Silence(silence) => {
                 self.fencing.on_silence(cx, silence);
@@ -176,7 +176,7 @@ impl Controller {
                 out.send(Body::Fenced(*record));
             }
             // This node has to stop its resources, so planning must no longer wait for absent nodes.
-            Event::LeaseStarted => self.coordination.release_hold(),
+            Event::LeaseStarted => self.coordination.end_pause(),
             Event::StopDue(operation) => self.execution.execute_unordered(cx, *operation, out),
         }
     }

@@ -143,7 +143,7 @@ impl Serving {
             apart.store_at = now + interval;
 
             let parting_ring = is_parting.then(|| cx.ring());
-            cx.cib.note_service(cx.now, parting_ring, out);
+            cx.cib.record_serving(cx.now, parting_ring, out);
         }
     }
 
@@ -184,7 +184,7 @@ impl Serving {
         let may_be_stale = cx.settings().conf.quorum_options.device.is_some()
             && !cx.authority.is_current()
             && !cx.replica().mark().is_last()
-            && cx.minds_absent_commits();
+            && cx.must_allow_for_absent_commits();
         let yields = may_be_stale && (self.since.is_none() || !cx.withheld_promotions().is_empty());
 
         if self.yields_vote != yields {

@@ -159,7 +159,7 @@ impl Controller {
         if let Some(body) = membership.receive(env, from, body, &mut self.out) {
             let bytes = body.encoded_len();
             self.route_message(from, body);
-            self.commits.note_delivered(&self.context, from, bytes);
+            self.commits.count_message(&self.context, from, bytes);
         }
     }
 
@@ -273,7 +273,7 @@ impl Controller {
 
         let agreement = cx.membership.finish_exchange(exchange, adopts);
         cx.cib.finish_exchange(exchange, &cx.membership, cx.roster.local());
-        self.coordination.hold_for_silent_members(cx, exchange);
+        self.coordination.pause_for_silent_members(cx, exchange);
 
         self.merge_member_reports(exchange);
         self.enter_sync(&agreement);
@@ -292,11 +292,11 @@ impl Controller {
         let is_merged =
             branches.contains(&cx.local()) && cib::reunion::includes(cx.replica(), previous);
         if is_merged {
-            self.commits.note_merged(cx, out);
+            self.commits.abandon_merged(cx, out);
         } else {
             cib::log_dropped_commits(cx, previous, out);
         }
-        self.commits.note_dropped(cx, previous);
+        self.commits.detect_dropped_versions(cx, previous);
     }
 
     /// Merges what the members have sent during the exchange into the status and the secrets.
@@ -324,13 +324,13 @@ impl Controller {
 
         let left = membership::write_node_states(&mut cx.status(), &view, agreement);
         cx.membership.enter_sync(&cx.roster, &view, agreement.coordinator, &mut self.out);
-        self.coordination.hold_after_view(cx, had_quorum, agreement.is_cold_start);
+        self.coordination.pause_after_view(cx, had_quorum, agreement.is_cold_start);
         self.update_lease(had_quorum, view.quorate);
 
         let (cib, env) = self.context.cib_mut();
         cib.begin_era(env, &view, agreement.is_adopted, &mut self.out);
         // A partition is stale if an absent node may have newer commits, which is known only after `begin_era`.
-        self.coordination.hold_if_stale(&self.context, had_quorum);
+        self.coordination.pause_if_stale(&self.context, had_quorum);
         // A partition that cannot commit abandons the resource restarts that are in progress.
         super::housekeeping::abandon_if_read_only(&mut self.context.status());
 

@@ -210,7 +210,7 @@ impl Member {
     }
 
     /// The nodes that cannot have anything newer until they meet this one.
-    pub fn excluded(&self) -> &BTreeSet<NodeId> {
+    pub fn ruled_out(&self) -> &BTreeSet<NodeId> {
         &self.excluded
     }
 
@@ -219,7 +219,7 @@ impl Member {
         self.votes
             .keys()
             .copied()
-            .filter(|node| !self.is_in_view(*node) && !self.is_given_up(*node))
+            .filter(|node| !self.is_in_view(*node) && !self.is_confirmed_off(*node))
             .collect()
     }
 
@@ -233,7 +233,7 @@ impl Member {
     }
 
     /// Whether an operator wants to continue without this node.
-    pub fn is_given_up(&self, node: NodeId) -> bool {
+    pub fn is_confirmed_off(&self, node: NodeId) -> bool {
         self.given_up.contains(&node)
     }
 
@@ -251,7 +251,7 @@ impl Member {
     ///
     /// A node that has left or was fenced is excluded only if it is bound. Otherwise its disk may still mark it as the
     /// last node, and it could open an era alone when it restarts.
-    pub fn exclude(&mut self, node: NodeId, evidence: DownEvidence, mark: &Mark) -> Option<Mark> {
+    pub fn rule_out(&mut self, node: NodeId, evidence: DownEvidence, mark: &Mark) -> Option<Mark> {
         let is_member = self.is_in_view(node);
         if !invariant!(node != self.local && !is_member, "{node} is a member, and has not ended") {
             return None;

@@ -27,7 +27,7 @@
 //! **Where half of the votes continue alone** (`two_node`, a quorum device, a tie-breaker), a view without a majority
 //! opens an era. It acknowledges an entry once all of its members have it on disk. That is safe because every later
 //! majority includes one of those members, provided that the other half cannot open an era of its own. Each absent node
-//! must therefore be *excluded* ([`Member::exclude`]), in one of two ways:
+//! must therefore be *excluded* ([`Member::rule_out`]), in one of two ways:
 //!
 //! - It was already absent when the last era opened.
 //! - Its disk has the last era, and it has since been fenced or has left. When it restarts, its disk shows that it was

@@ -190,13 +190,13 @@ impl Context {
     pub fn is_stale(&self) -> bool {
         !self.authority.is_current
             && matches!(self.closed_era(), Some(Closed::Unsure(_)))
-            && self.minds_absent_commits()
+            && self.must_allow_for_absent_commits()
     }
 
     /// Whether this partition has to allow for commits that only absent nodes have.
     ///
     /// `wait_for_all: 0` and `no-quorum-policy=ignore` are the administrator's decision to act without those commits.
-    pub fn minds_absent_commits(&self) -> bool {
+    pub fn must_allow_for_absent_commits(&self) -> bool {
         self.can_alternate() && !self.settings().conf.starts_alone && !self.ignores_quorum()
     }
 
@@ -205,7 +205,7 @@ impl Context {
     pub fn is_outdated(&self) -> bool {
         let may_fence_peer = self.authority.has_waited_for_peer && self.fences_unknown_nodes();
         let waits_for_peer = self.is_stale() && self.is_two_node() && !may_fence_peer;
-        waits_for_peer || (self.authority.is_forked && self.minds_absent_commits())
+        waits_for_peer || (self.authority.is_forked && self.must_allow_for_absent_commits())
     }
 
     /// Whether partitions without a common member can have quorum one after the other.

@@ -184,7 +184,7 @@ impl Cib {
         evidence: DownEvidence,
         out: &mut Outbox,
     ) {
-        if let Some(mark) = self.protocol.exclude(node, evidence, &self.replica.mark()) {
+        if let Some(mark) = self.protocol.rule_out(node, evidence, &self.replica.mark()) {
             self.store_mark(now, mark, out);
         }
     }

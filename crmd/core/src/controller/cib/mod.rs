@@ -129,12 +129,12 @@ impl Cib {
 
     /// Whether an operator has confirmed a node as off since the members last synchronized.
     pub fn is_confirmed_off(&self, node: NodeId) -> bool {
-        self.protocol.is_given_up(node)
+        self.protocol.is_confirmed_off(node)
     }
 
     /// The nodes that cannot have newer commits until they meet this one.
     pub fn ruled_out(&self) -> &BTreeSet<NodeId> {
-        self.protocol.excluded()
+        self.protocol.ruled_out()
     }
 
     /// Whether a node is in the node list by which commits are acknowledged.
@@ -258,7 +258,7 @@ impl Cib {
     /// replica when the nodes meet again.
     ///
     /// `parting_ring` is the partition's ring if it is parting, that is, if absent nodes could have newer commits.
-    pub fn note_service(&mut self, now: Now, parting_ring: Option<RingId>, out: &mut Outbox) {
+    pub fn record_serving(&mut self, now: Now, parting_ring: Option<RingId>, out: &mut Outbox) {
         let mut mark = self.replica.mark();
 
         // The first parting is kept until all nodes have met again.

@@ -272,7 +272,7 @@ impl Replica {
         // The revision that `append` records leads back to the document's version, which must be the base of the patch.
         base.write(&mut self.cib);
         self.append(&commit, origin, base.next_epoch(), new, &inverse);
-        self.revisions.note_merged(other.chain);
+        self.revisions.abandon_merged(other.chain);
 
         let is_in_era = false;
         self.mark = self.mark.with_provisional(before, self.head(), is_in_era);

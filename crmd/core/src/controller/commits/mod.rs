@@ -266,7 +266,7 @@ impl Commits {
 
     /// Called when this node's replica has been [merged](super::cib::reunion) into that of another partition. Reports
     /// an unknown outcome for all applied commits, because the merge may have reverted them.
-    pub fn note_merged(&mut self, cx: &Context, out: &mut Outbox) {
+    pub fn abandon_merged(&mut self, cx: &Context, out: &mut Outbox) {
         self.give_up(cx, |_| true, out);
     }
 
@@ -323,7 +323,7 @@ impl Commits {
 
     /// Called when the replica `before` has been replaced by another member's. Records the versions that have to be
     /// skipped, if any.
-    pub fn note_dropped(&mut self, cx: &Context, before: &Replica) {
+    pub fn detect_dropped_versions(&mut self, cx: &Context, before: &Replica) {
         if let Some(dropped) = dropped::DroppedVersions::detect(cx, before, self.dropped.as_ref()) {
             self.dropped = Some(dropped);
         }
@@ -350,8 +350,8 @@ impl Commits {
     }
 
     /// Counts an applied message of any kind, which is `bytes` long, towards the estimated size of the CIB.
-    pub fn note_delivered(&mut self, cx: &Context, from: NodeId, bytes: usize) {
-        self.size.note_delivered(cx, bytes, from == cx.local());
+    pub fn count_message(&mut self, cx: &Context, from: NodeId, bytes: usize) {
+        self.size.count_message(cx, bytes, from == cx.local());
     }
 
     /// Records the size of the CIB, after the replica has been replaced by one that is `bytes` long.

@@ -123,7 +123,7 @@ impl SizeLimit {
 
     /// Adds an applied message to the estimate, and measures the CIB if that is due. `is_own`: this node sent the
     /// message, so its bytes are no longer in flight.
-    pub(super) fn note_delivered(&mut self, cx: &Context, bytes: usize, is_own: bool) {
+    pub(super) fn count_message(&mut self, cx: &Context, bytes: usize, is_own: bool) {
         self.delivered += bytes;
         if is_own {
             self.in_flight = self.in_flight.saturating_sub(bytes);

@@ -21,11 +21,11 @@
 mod active;
 mod causes;
 mod describe;
-mod hold;
 mod input;
 mod load;
 mod orders;
 mod overdue;
+mod pause;
 pub(super) mod plan_rules;
 mod planner;
 mod remote;
@@ -83,7 +83,7 @@ pub struct Coordination {
     /// The transitions that this member was executing when it stepped down, until the next view is synchronized.
     interrupted: Transitions,
     continuity: Continuity,
-    hold: hold::Hold,
+    pause: pause::Pause,
     loads: load::Loads,
     /// The last ring in which this member has handed over.
     handed_over_in: Option<RingId>,
@@ -103,7 +103,7 @@ impl Coordination {
                 last_transition,
                 last_plan: 0,
             },
-            hold: hold::Hold::default(),
+            pause: pause::Pause::default(),
             loads: load::Loads::default(),
             handed_over_in: None,
             is_cold_start: false,
@@ -123,17 +123,17 @@ impl Coordination {
 
     /// What the coordinator is doing; none unless this member coordinates.
     pub fn activity(&self, cx: &Context) -> Option<Activity> {
-        self.active.as_ref().map(|coordinator| coordinator.activity(cx, &self.hold))
+        self.active.as_ref().map(|coordinator| coordinator.activity(cx, &self.pause))
     }
 
     pub fn wake_at(&self) -> Option<Duration> {
         let coordinator = self.active.as_ref()?;
-        [coordinator.wake_at(), self.hold.wake_at()].into_iter().flatten().min()
+        [coordinator.wake_at(), self.pause.wake_at()].into_iter().flatten().min()
     }
 
     /// The warning while planning waits for absent nodes.
-    pub fn hold_warning(&self, cx: &Context) -> Option<Trouble> {
-        if !self.is_active() || !self.hold.is_active(cx) {
+    pub fn pause_warning(&self, cx: &Context) -> Option<Trouble> {
+        if !self.is_active() || !self.pause.is_active(cx) {
             return None;
         }
 
@@ -152,37 +152,37 @@ impl Coordination {
     // The following methods run on every member.
 
     /// Decides how long planning waits in a view that has just been synchronized.
-    pub fn hold_after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
-        self.hold.after_view(cx, had_quorum, is_cold_start);
+    pub fn pause_after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
+        self.pause.after_view(cx, had_quorum, is_cold_start);
     }
 
     /// Holds planning in a partition that has just gained quorum and is stale, which means that an absent node may have
     /// newer commits. That gives the absent nodes time to return, or to reclaim the vote.
-    pub fn hold_if_stale(&mut self, cx: &Context, had_quorum: bool) {
+    pub fn pause_if_stale(&mut self, cx: &Context, had_quorum: bool) {
         if !had_quorum && cx.is_stale() {
-            self.hold.await_current_nodes(cx);
+            self.pause.await_current_nodes(cx);
         }
     }
 
     /// Whether planning waits for absent nodes.
-    pub fn is_on_hold(&self, cx: &Context) -> bool {
-        self.hold.is_active(cx)
+    pub fn is_paused(&self, cx: &Context) -> bool {
+        self.pause.is_active(cx)
     }
 
     /// Decides whether planning has to wait for silent members: those that are in the ring, but were excluded because
     /// they did not synchronize in time. `exchange` has what the other members reported when they synchronized.
-    pub fn hold_for_silent_members(&mut self, cx: &Context, exchange: &Exchange) {
-        self.hold.after_exchange(cx, exchange);
+    pub fn pause_for_silent_members(&mut self, cx: &Context, exchange: &Exchange) {
+        self.pause.after_exchange(cx, exchange);
     }
 
     /// Holds planning for a node whose daemon has restarted, for at most the `remaining` part of its failure timeout.
     /// The next view drops the node because its new daemon has been heard, and it would otherwise be fenced early.
-    pub fn hold_for_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
-        self.hold.await_new_daemon(cx, node, remaining);
+    pub fn pause_for_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
+        self.pause.await_new_daemon(cx, node, remaining);
     }
 
-    pub fn release_hold(&mut self) {
-        self.hold.release();
+    pub fn end_pause(&mut self) {
+        self.pause.release();
     }
 
     /// Ends this member's coordinator, if it has one, and keeps its transitions for [`Self::take_over_after_view`].
@@ -283,7 +283,7 @@ impl Coordination {
         let Some(coordinator) = &mut self.active else { return };
 
         let requests_before = coordinator.plan_requests();
-        coordinator.on_change(cx, change, &mut self.hold, out);
+        coordinator.on_change(cx, change, &mut self.pause, out);
         if coordinator.plan_requests() != requests_before {
             self.continuity.causes.add(out.recorder.current());
         }
@@ -325,7 +325,7 @@ impl Coordination {
     /// Ends an expired hold, triggers time-based plans, and fails actions that have timed out.
     pub fn check_timers(&mut self, cx: &Context, out: &mut Outbox) {
         if let Some(coordinator) = &mut self.active {
-            self.hold.expire(cx);
+            self.pause.expire(cx);
             coordinator.check_timers(cx, out);
         }
     }
@@ -338,7 +338,7 @@ impl Coordination {
         out: &mut Outbox,
     ) {
         if let Some(coordinator) = &mut self.active
-            && !self.hold.is_active(cx)
+            && !self.pause.is_active(cx)
         {
             coordinator.fence_ahead_of_plan(cx, self.large_cluster, ordered, out);
         }
@@ -365,7 +365,7 @@ impl Coordination {
     /// Aborts the current transition if a due plan cannot wait any longer, and ends the transitions that have finished.
     pub fn end_transitions(&mut self, cx: &Context, out: &mut Outbox) {
         if let Some(coordinator) = &mut self.active {
-            coordinator.end_transitions(cx, &mut self.hold, &mut self.continuity, out);
+            coordinator.end_transitions(cx, &mut self.pause, &mut self.continuity, out);
         }
     }
 
@@ -384,7 +384,7 @@ impl Coordination {
         if let Some(coordinator) = &mut self.active {
             coordinator.start_planning(
                 cx,
-                &self.hold,
+                &self.pause,
                 must_stop,
                 to_evacuate,
                 &mut self.continuity,

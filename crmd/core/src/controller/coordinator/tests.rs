@@ -46,7 +46,7 @@ fn outdated_plans_are_discarded_for_at_most_a_second() {
 fn a_cold_start_waits_for_absent_nodes() {
     let mut cx = context_after_loss(2, &[("dc-deadtime", "5s")]);
     let mut coordination = coordinating(&cx);
-    coordination.hold_after_view(&cx, false, true);
+    coordination.pause_after_view(&cx, false, true);
     assert_eq!(
         (plan(&mut coordination, &cx), coordination.activity(&cx)),
         (None, Some(Activity::WaitingForNodes))

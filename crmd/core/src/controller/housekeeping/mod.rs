@@ -16,7 +16,7 @@ use crm_core::model::ownership::conflict::{self, Ban};
 use crm_messaging::proto::peer::{Commit, Revision};
 
 use super::Observations;
-use super::cib::reunion::lifted_ban;
+use super::cib::reunion::ban_to_lift;
 use super::commits::by_cluster;
 use super::context::Context;
 use super::events::Event;
@@ -143,7 +143,7 @@ impl Housekeeping {
         if overdue.is_none() && !has_expired && stopped.is_empty() {
             if self.has_ban
                 && cx.check_writable().is_ok()
-                && let Some(ban) = lifted_ban(cx, observations)
+                && let Some(ban) = ban_to_lift(cx, observations)
             {
                 self.not_before = now + RETRY_INTERVAL;
                 lift_ban(cx, &ban, out);

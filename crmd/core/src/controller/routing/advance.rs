@@ -64,7 +64,7 @@ impl Controller {
     }
 
     fn update_serving(&mut self) {
-        let awaits_nodes = self.coordination.is_on_hold(&self.context);
+        let awaits_nodes = self.coordination.is_paused(&self.context);
         self.serving.update(&mut self.context, &self.execution, awaits_nodes, &mut self.out);
     }
 
@@ -137,7 +137,7 @@ impl Controller {
         self.remotes.advance(cx, is_being_fenced, &mut self.out);
         if cx.is_in_sync() {
             // Send the fencing requests that were held back from a new coordinator while their target was being fenced.
-            self.requests.repeat_rest(is_being_fenced, &mut self.out);
+            self.requests.repeat_held_back(is_being_fenced, &mut self.out);
         }
     }
 

@@ -203,7 +203,7 @@ impl Model for Cluster {
                     // The record is an ordered message.
                     while self.deliver(member) {}
                     let running = self.running.get_mut(&member).unwrap();
-                    let mark = running.member.exclude(
+                    let mark = running.member.rule_out(
                         target,
                         DownEvidence::LeftOrFenced,
                         &running.copy.mark,
@@ -272,7 +272,7 @@ impl Cluster {
         }
         self.last_ring += 1;
         let id = RingId { seq: self.last_ring, representative: *members.first().unwrap() };
-        let claim = |r: &Running| (r.copy.clone(), r.member.excluded().clone());
+        let claim = |r: &Running| (r.copy.clone(), r.member.ruled_out().clone());
         let claims = members.iter().map(|n| (*n, claim(&self.running[n]))).collect();
         let stored_provisional =
             self.provisional.iter().filter(|it| *it.1).map(|it| *it.0).collect();
@@ -637,7 +637,7 @@ fn alone(nodes: u32, evidence: DownEvidence) -> Option<Closed> {
     member.enter(&rest, &BTreeSet::new());
     assert_eq!(member.settle(view(2, &rest), &mark), None, "the others may live");
     for other in members.difference(&rest) {
-        member.exclude(*other, evidence, &mark);
+        member.rule_out(*other, evidence, &mark);
     }
     member.closed()
 }

@@ -45,7 +45,7 @@ use crate::controller::membership::Branch;
 use crate::controller::outbox::Outbox;
 use crate::revisions::{name, version_of};
 use inherited::Inherited;
-pub use primaries::lifted_ban;
+pub use primaries::ban_to_lift;
 
 const SCHEMA: &str = "validate-with";
 

@@ -6,7 +6,7 @@
 //!
 //! This is part of a [reunion](super): "ours" is the side whose replica has won, whose nodes are the *holders*, and
 //! "theirs" is the returning side. The primary may stay on either. [`decide`] makes a [`Ruling`] for each clone during
-//! the merge, and [`lifted_ban`] finds a ban that can be removed later.
+//! the merge, and [`ban_to_lift`] finds a ban that can be removed later.
 //!
 //! For example, A and B have each promoted their DRBD copy while they were apart, and both are still primary. If
 //! nothing else distinguishes them, ours (A) stays. B is banned, and therefore demoted, until A reports that B is up to
@@ -212,7 +212,7 @@ fn mysql_primitive(clone: &Element) -> Option<&str> {
 }
 
 /// The first ban that is no longer needed, because the agent can determine by itself whether the copies are current.
-pub fn lifted_ban<'a>(cx: &'a Context, observations: &Observations) -> Option<Ban<'a>> {
+pub fn ban_to_lift<'a>(cx: &'a Context, observations: &Observations) -> Option<Ban<'a>> {
     conflict::bans(cx.document()).find(|ban| can_lift(cx, ban, observations))
 }
 

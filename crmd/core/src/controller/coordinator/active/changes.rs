@@ -17,14 +17,14 @@ use crm_messaging::proto::peer::Result as OpResult;
 use super::Coordinator;
 use crate::controller::cib::calls::{self, Host};
 use crate::controller::context::Context;
-use crate::controller::coordinator::hold::Hold;
 use crate::controller::coordinator::input;
+use crate::controller::coordinator::pause::Pause;
 use crate::controller::coordinator::planner::Urgency;
 use crate::controller::events::Change;
 use crate::controller::outbox::Outbox;
 
 impl Coordinator {
-    pub fn on_change(&mut self, cx: &Context, change: Change, hold: &mut Hold, out: &mut Outbox) {
+    pub fn on_change(&mut self, cx: &Context, change: Change, pause: &mut Pause, out: &mut Outbox) {
         match change {
             Change::Urgent { reason } => self.replan(cx, &reason),
             Change::Configuration => {
@@ -55,7 +55,7 @@ impl Coordinator {
                 self.transitions.finish(cx, &key, Ending::Failed);
                 self.replan(cx, reason);
                 // A refusal takes no time, so the next plan would follow at once and could repeat the order.
-                self.check_for_loop(cx, hold, out);
+                self.check_for_loop(cx, pause, out);
             }
             // An action that erases fail counts or an operation history has taken effect.
             Change::StatusActionDone { key } => {

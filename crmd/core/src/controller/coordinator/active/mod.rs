@@ -10,7 +10,7 @@
 //! - The [`Planner`] decides when the scheduler runs.
 //! - [`Transitions`] has the *current* transition, and the *tails*: aborted transitions whose last operations still
 //!   run.
-//! - A [`Hold`] is a period in which nothing is planned. It outlives the coordinator, and is therefore passed in. So is
+//! - A [`Pause`] is a period in which nothing is planned. It outlives the coordinator, and is therefore passed in. So is
 //!   [`Continuity`], which numbers plans and transitions, and tracks the events that caused them.
 //! - The *cluster facts* are the `node` entries and the properties that the cluster writes itself, such as
 //!   `have-watchdog`.
@@ -28,9 +28,9 @@ use crm_messaging::group::ListId;
 use crm_messaging::proto::peer::Step;
 use crm_messaging::proto::peer::envelope::Body;
 
-use super::hold::Hold;
 use super::input::{self, has_pending_operations, is_member_entry_missing};
 use super::overdue::{self, Overdue};
+use super::pause::Pause;
 use super::planner::{Interruption, Planner, Urgency};
 use super::rule_clock::RuleClock;
 use super::transitions::{Ended, Transitions};
@@ -161,10 +161,10 @@ impl Coordinator {
         self.planner.error().map(|error| format!("no plan could be made: {error}"))
     }
 
-    pub(super) fn activity(&self, cx: &Context, hold: &Hold) -> Activity {
+    pub(super) fn activity(&self, cx: &Context, pause: &Pause) -> Activity {
         if !self.transitions.is_empty() {
             Activity::Executing
-        } else if hold.is_active(cx) {
+        } else if pause.is_active(cx) {
             Activity::WaitingForNodes
         } else if self.planner.is_busy() || has_pending_operations(cx) {
             Activity::Planning
@@ -218,10 +218,10 @@ impl Coordinator {
     }
 
     /// Counts a transition that has done something, and pauses planning if such transitions keep repeating.
-    fn check_for_loop(&mut self, cx: &Context, hold: &mut Hold, out: &mut Outbox) {
+    fn check_for_loop(&mut self, cx: &Context, pause: &mut Pause, out: &mut Outbox) {
         let is_looping = self.transitions.count_productive(cx.now.mono);
         if is_looping {
-            hold.pause_until(cx.now.mono + LOOP_PAUSE);
+            pause.pause_until(cx.now.mono + LOOP_PAUSE);
             out.warn("transitions keep repeating without the cluster becoming idle: pausing");
         }
     }
@@ -300,7 +300,7 @@ impl Coordinator {
     pub(super) fn end_transitions(
         &mut self,
         cx: &Context,
-        hold: &mut Hold,
+        pause: &mut Pause,
         continuity: &mut Continuity,
         out: &mut Outbox,
     ) {
@@ -325,7 +325,7 @@ impl Coordinator {
             self.planner.request(cx, reason, Urgency::Now);
         }
         if ended.completed_actions > 0 {
-            self.check_for_loop(cx, hold, out);
+            self.check_for_loop(cx, pause, out);
         }
         self.announce_end(cx, &ended, continuity, out);
     }

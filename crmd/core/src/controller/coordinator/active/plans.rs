@@ -8,7 +8,7 @@
 //! - The [plan rules](crm_rules::plan) rewrite the input and the graph; [`Live`] gives them this coordinator's state. A
 //!   transition from which they omit actions is *reduced*, and a later plan has those actions again.
 //! - A *tail* is an aborted [transition](crate::controller::coordinator::transitions) whose last operations still run.
-//! - A [`Hold`] is a period in which nothing is planned, usually because absent nodes may be about to join.
+//! - A [`Pause`] is a period in which nothing is planned, usually because absent nodes may be about to join.
 //! - [`Continuity`] has both counters, and the *causes*: the events that the event history shows as having led to a
 //!   transition.
 
@@ -23,10 +23,10 @@ use super::Coordinator;
 use crate::controller::context::Context;
 use crate::controller::coordinator::Continuity;
 use crate::controller::coordinator::describe::{MultiplyActive, describe, multiply_active};
-use crate::controller::coordinator::hold::Hold;
 use crate::controller::coordinator::input::{
     has_pending_operations, is_member_entry_missing, pending,
 };
+use crate::controller::coordinator::pause::Pause;
 use crate::controller::coordinator::plan_rules::Live;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
@@ -54,7 +54,7 @@ impl Coordinator {
     pub fn start_planning(
         &mut self,
         cx: &Context,
-        hold: &Hold,
+        pause: &Pause,
         must_stop: bool,
         to_evacuate: &[&str],
         continuity: &mut Continuity,
@@ -65,7 +65,7 @@ impl Coordinator {
         let is_blocked = || {
             !invariant!(coordinates, "D1: a member plans that is not the synchronized coordinator")
                 || self.transitions.has_current()
-                || hold.is_active(cx)
+                || pause.is_active(cx)
                 || is_member_entry_missing(cx)
         };
 

@@ -33,7 +33,7 @@ const DEADTIME: Duration = Duration::from_secs(20);
 
 /// The reasons for which planning currently waits.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Hold {
+pub(super) struct Pause {
     /// Nothing is planned before this time.
     until: Option<Duration>,
     /// When the first view of a cold start was synchronized.
@@ -45,7 +45,7 @@ pub(super) struct Hold {
     restarting: BTreeMap<NodeId, Duration>,
 }
 
-impl Hold {
+impl Pause {
     /// When the next wait ends.
     pub(super) fn wake_at(&self) -> Option<Duration> {
         self.until.into_iter().chain(self.restarting.values().copied()).min()

@@ -92,7 +92,7 @@ impl Mark {
         Mark { branch: self.branch.or(new_branch), provisional: Some(added), ..self }
     }
 
-    /// The mark after all entries up to `index` have been acknowledged.
+    /// The mark in which no entry up to `index` is provisional any more. The caller updates `acknowledged`.
     #[must_use]
     pub fn confirmed_up_to(self, index: Index) -> Mark {
         Mark { provisional: self.provisional.filter(|newest| newest.index > index), ..self }
@@ -129,7 +129,7 @@ pub struct Claim {
     /// Breaks the tie between equal copies; the higher value wins. The controller prefers the member that had quorum
     /// last.
     pub preference: u64,
-    /// Absent nodes that cannot have anything newer than this copy.
+    /// The absent nodes that this member has ruled out: they cannot have anything newer than this copy.
     pub excluded: BTreeSet<NodeId>,
     /// What the member's partition is doing for clients.
     pub activity: Activity,
@@ -151,9 +151,9 @@ impl Claim {
         self.mark.era == NO_ERA && self.head().index == Index::default()
     }
 
-    /// Whether this copy is *evidence*: if its node has ever reported an entry as stored, the copy still has that
-    /// entry. A damaged copy may have lost it, and a blank one may be on a replaced disk.
-    pub(super) fn is_evidence(&self) -> bool {
+    /// Whether this copy still has every entry that its node has ever reported as stored. A damaged copy may have lost
+    /// some, and a blank one may be on a replaced disk.
+    pub(super) fn is_intact(&self) -> bool {
         self.mark.whole && !self.is_blank()
     }
 
@@ -169,8 +169,9 @@ impl Claim {
         // log.
         match self.log.iter().find(|entry| entry.index <= acknowledged.index) {
             Some(entry) => *entry != acknowledged,
+            None if self.log.is_empty() => true,
             // An entry that is older than all remembered ones is assumed to be here.
-            None => self.log.is_empty(),
+            None => false,
         }
     }
 }

@@ -7,12 +7,12 @@
 //!
 //! A view without a majority may open an era only if every absent node is accounted for, in one of two ways:
 //!
-//! - An *excluded* node cannot have newer entries. It was absent when the last era opened, or it was *bound* (its disk
-//!   makes it wait for its peers after a restart) and has since left or been fenced.
-//! - A node is *given up* when an operator has decided to continue without it, whatever entries it has.
+//! - The node is *ruled out*: it cannot have newer entries. It was absent when the last era opened, or it has since
+//!   left or been fenced, and its disk makes it wait for its peers after a restart.
+//! - The node is *confirmed off*: an operator has decided to continue without it, whatever entries it has.
 //!
-//! A majority has another obstacle: it needs enough copies that are *evidence* of what was acknowledged, that is,
-//! neither damaged nor on a new disk.
+//! A majority has another obstacle: it needs enough *intact* copies, which are neither damaged nor on a new disk. Only
+//! those show what was acknowledged.
 //!
 //! Further terms:
 //!
@@ -70,7 +70,7 @@ pub enum Closed {
     NoView,
     /// The members are no majority, and do not know whether these nodes have continued without them.
     Unsure(BTreeSet<NodeId>),
-    /// Too few copies in the view are evidence of what was acknowledged. These nodes are absent.
+    /// Too few copies in the view are intact to show what was acknowledged. These nodes are absent.
     Unknown(BTreeSet<NodeId>),
 }
 
@@ -83,21 +83,21 @@ pub struct Member {
     /// The votes in a node list that is about to take effect. Until it does, an entry is acknowledged only if
     /// majorities of both lists have it, so that a later era contains the entry whichever list opens it.
     next_votes: Option<BTreeMap<NodeId, u32>>,
-    /// Members whose copy is evidence of what has been acknowledged.
-    evidence: BTreeSet<NodeId>,
+    /// Members whose copy is intact.
+    intact: BTreeSet<NodeId>,
     /// No member of the view has ever had an entry, and none has a damaged disk: the cluster is new.
-    blank: bool,
-    /// Nodes whose disk records an era together with this node, so that they wait if they start alone.
-    bound: BTreeSet<NodeId>,
+    is_new_cluster: bool,
+    /// Nodes whose disk records an era together with this node. If they start alone, they wait for their peers.
+    waiting_peers: BTreeSet<NodeId>,
     /// Nodes that cannot have newer entries until they meet this node.
-    excluded: BTreeSet<NodeId>,
+    ruled_out: BTreeSet<NodeId>,
     /// Nodes without which an operator has decided to continue.
-    given_up: BTreeSet<NodeId>,
+    confirmed_off: BTreeSet<NodeId>,
     /// The current view, once its members are synchronized.
     view: Option<Electorate>,
     open: Option<Open>,
     /// Why the last attempt to open an era failed.
-    refusal: Option<Closed>,
+    last_obstacle: Option<Closed>,
     /// The local disk is known not to mark this node as the last member (see [`Mark::is_last`]). Only then may this
     /// member confirm from memory.
     waits_after_restart: bool,
@@ -114,14 +114,14 @@ struct Open {
     /// The newest entry that a member of a pair has confirmed from memory, because its disk has failed.
     in_memory: BTreeMap<NodeId, Index>,
     /// The ring's order has a gap, so further messages may differ between the members.
-    ended: bool,
+    has_gap: bool,
 }
 
 impl Member {
     /// The state of a node that has just started, and whose copy has this mark.
     pub fn start(local: NodeId, votes: BTreeMap<NodeId, u32>, mark: &Mark) -> Member {
         let is_listed = invariant!(votes.contains_key(&local), "{local} is not in its node list");
-        let excluded = if is_listed && mark.is_last() {
+        let ruled_out = if is_listed && mark.is_last() {
             votes.keys().copied().filter(|node| *node != local).collect()
         } else {
             BTreeSet::new()
@@ -129,16 +129,16 @@ impl Member {
 
         Member {
             local,
-            evidence: BTreeSet::new(),
-            blank: false,
-            bound: BTreeSet::new(),
-            excluded,
-            given_up: BTreeSet::new(),
+            intact: BTreeSet::new(),
+            is_new_cluster: false,
+            waiting_peers: BTreeSet::new(),
+            ruled_out,
+            confirmed_off: BTreeSet::new(),
             votes,
             next_votes: None,
             view: None,
             open: None,
-            refusal: None,
+            last_obstacle: None,
             waits_after_restart: false,
             has_failed_disk: false,
         }
@@ -147,11 +147,11 @@ impl Member {
     /// Registers a node list that is about to take effect.
     pub fn add_votes(&mut self, votes: BTreeMap<NodeId, u32>) {
         // A new node has no copy until it meets the cluster.
-        self.excluded.extend(votes.keys().filter(|node| !self.votes.contains_key(node)));
+        self.ruled_out.extend(votes.keys().filter(|node| !self.votes.contains_key(node)));
         self.next_votes = Some(votes);
     }
 
-    /// Like [`Member::add_votes`], for a list that other members had before this view. It excludes none of the new
+    /// Like [`Member::add_votes`], for a list that other members had before this view. It rules out none of the new
     /// nodes, because [`Member::compare`] has already adopted what those members know about them.
     pub fn catch_up_on_votes(&mut self, votes: BTreeMap<NodeId, u32>) {
         self.next_votes = Some(votes);
@@ -173,7 +173,7 @@ impl Member {
     pub fn adopt_votes(&mut self, votes: BTreeMap<NodeId, u32>) {
         self.next_votes = Some(votes);
         self.settle_votes();
-        self.excluded.clear();
+        self.ruled_out.clear();
     }
 
     /// Ends the era, because a new view begins. `joined` are the members that were not with this node in the previous
@@ -181,26 +181,27 @@ impl Member {
     pub fn enter(&mut self, members: &BTreeSet<NodeId>, joined: &BTreeSet<NodeId>) {
         self.view = None;
         self.open = None;
-        self.refusal = None;
+        self.last_obstacle = None;
 
-        self.excluded.retain(|node| !members.contains(node));
-        self.given_up.retain(|node| !members.contains(node));
-        self.bound.retain(|node| !joined.contains(node));
+        self.ruled_out.retain(|node| !members.contains(node));
+        self.confirmed_off.retain(|node| !members.contains(node));
+        self.waiting_peers.retain(|node| !joined.contains(node));
     }
 
     /// Evaluates the members' claims, which describe their copies before these are made equal.
     pub fn compare(&mut self, claims: &BTreeMap<NodeId, Claim>) {
-        let with_evidence = claims.iter().filter(|(_, claim)| claim.is_evidence());
-        self.evidence = with_evidence.map(|(&node, _)| node).collect();
-        self.blank = claims.values().all(|claim| claim.is_blank() && claim.mark.whole);
+        let intact = claims.iter().filter(|(_, claim)| claim.is_intact());
+        self.intact = intact.map(|(&node, _)| node).collect();
+        self.is_new_cluster = claims.values().all(|claim| claim.is_blank() && claim.mark.whole);
 
         // A member that has just joined has missed the operator's decision, and all members must decide alike.
-        self.given_up.clear();
-        self.bound.clear();
+        self.confirmed_off.clear();
+        // It has also missed the reports of the disks.
+        self.waiting_peers.clear();
 
-        // Exclusions from an earlier era are obsolete, because those nodes may have continued since.
+        // Nodes that were ruled out only in an earlier era may have continued since.
         let latest_era = claims.values().map(|claim| claim.mark.era).max();
-        self.excluded = claims
+        self.ruled_out = claims
             .values()
             .filter(|claim| Some(claim.mark.era) == latest_era)
             .flat_map(|claim| &claim.excluded)
@@ -211,10 +212,10 @@ impl Member {
 
     /// The nodes that cannot have anything newer until they meet this one.
     pub fn ruled_out(&self) -> &BTreeSet<NodeId> {
-        &self.excluded
+        &self.ruled_out
     }
 
-    /// The nodes that are not in the view, except those that an operator wants to continue without.
+    /// The nodes that are not in the view, except those that are confirmed off.
     pub fn absent(&self) -> BTreeSet<NodeId> {
         self.votes
             .keys()
@@ -227,14 +228,14 @@ impl Member {
         self.view.as_ref().is_some_and(|view| view.members.contains(&node))
     }
 
-    /// The listed nodes that are not in the view, including those that were given up.
+    /// The listed nodes that are not in the view, including those that are confirmed off.
     fn nodes_outside(&self, view: &Electorate) -> BTreeSet<NodeId> {
         self.votes.keys().copied().filter(|node| !view.members.contains(node)).collect()
     }
 
     /// Whether an operator wants to continue without this node.
     pub fn is_confirmed_off(&self, node: NodeId) -> bool {
-        self.given_up.contains(&node)
+        self.confirmed_off.contains(&node)
     }
 
     /// Records that all members of `view` have the same copy. Returns the new mark if an era begins.
@@ -249,8 +250,8 @@ impl Member {
 
     /// Records that a node outside the view is down. Returns the new mark if an era begins.
     ///
-    /// A node that has left or was fenced is excluded only if it is bound. Otherwise its disk may still mark it as the
-    /// last node, and it could open an era alone when it restarts.
+    /// A node that has left or was fenced is ruled out only if it is known to wait for its peers. Otherwise its disk
+    /// may still mark it as the last node, and it could open an era alone when it restarts.
     pub fn rule_out(&mut self, node: NodeId, evidence: DownEvidence, mark: &Mark) -> Option<Mark> {
         let is_member = self.is_in_view(node);
         if !invariant!(node != self.local && !is_member, "{node} is a member, and has not ended") {
@@ -258,9 +259,9 @@ impl Member {
         }
 
         if evidence == DownEvidence::Operator {
-            self.given_up.insert(node);
-        } else if self.bound.contains(&node) {
-            self.excluded.insert(node);
+            self.confirmed_off.insert(node);
+        } else if self.waiting_peers.contains(&node) {
+            self.ruled_out.insert(node);
         }
         self.begin(mark)
     }
@@ -270,33 +271,46 @@ impl Member {
     pub fn begin(&mut self, mark: &Mark) -> Option<Mark> {
         let view = self.view.clone()?;
 
-        self.refusal = if self.open.is_some() { None } else { self.obstacle(&view) };
-        if self.open.is_some() || self.refusal.is_some() {
-            // No new mark is made, so the caller stores `mark` as it is. If it was adopted from a member that was alone
-            // in its era, the local disk then marks this node as the last one, and it would not wait after a restart.
-            if mark.alone {
-                self.waits_after_restart = false;
-            }
+        if self.open.is_some() {
+            self.last_obstacle = None;
+            self.keep_mark(mark);
+            return None;
+        }
+
+        self.last_obstacle = self.obstacle(&view);
+        if self.last_obstacle.is_some() {
+            self.keep_mark(mark);
             return None;
         }
 
         Some(self.open_era(&view, mark))
     }
 
+    /// Records that no new era begins, so that the caller stores `mark` as it is.
+    fn keep_mark(&mut self, mark: &Mark) {
+        // The mark may have been adopted from a member that was alone in its era. On the local disk, it then makes this
+        // node the last one, which does not wait after a restart.
+        if mark.alone {
+            self.waits_after_restart = false;
+        }
+    }
+
     /// Opens the era of `view`, and returns the mark that replaces `mark`.
     fn open_era(&mut self, view: &Electorate, mark: &Mark) -> Mark {
         self.open =
-            Some(Open { durable: BTreeMap::new(), in_memory: BTreeMap::new(), ended: false });
+            Some(Open { durable: BTreeMap::new(), in_memory: BTreeMap::new(), has_gap: false });
         // All members have adopted the best copy, and the absent nodes have missed this era.
-        self.evidence = view.members.clone();
-        self.excluded = self.nodes_outside(view);
+        self.intact = view.members.clone();
+        self.ruled_out = self.nodes_outside(view);
 
-        let has_all_nodes = self.excluded.is_empty();
+        let has_all_nodes = self.ruled_out.is_empty();
         if !has_all_nodes {
-            // The excluded nodes know only an earlier era, and so does each member until it has stored the new mark.
-            self.bound.clear();
+            // No disk has the new mark yet. A member counts as waiting again once it reports this era, and the absent
+            // nodes are ruled out anyway.
+            self.waiting_peers.clear();
         }
 
+        // A member whose disk has failed does not mark itself as the last node; see `has_failed_disk`.
         let alone = view.members.len() == 1 && !self.has_failed_disk;
         if alone {
             self.waits_after_restart = false;
@@ -322,15 +336,16 @@ impl Member {
 
     /// A view without a majority must be sure that no absent node has continued without it.
     fn obstacle_to_minority(&self, view: &Electorate) -> Option<Closed> {
-        // A member runs an older release, which lets only a single node open an era without a majority.
+        // Compatibility: release 0.1 lets only a single node open an era without a majority.
         if !view.minorities && view.members.len() > 1 {
             return Some(Closed::Unsure(self.nodes_outside(view)));
         }
 
-        // Exclusions count only if every majority that meets later includes one of these members.
+        // Ruling nodes out suffices only if this view has at least half of the votes. Otherwise the absent nodes could
+        // later form a majority that includes none of these members.
         let mut unsure = self.absent();
         if view.overlaps_every_majority(self.votes_of(&view.members)) {
-            unsure.retain(|node| !self.excluded.contains(node));
+            unsure.retain(|node| !self.ruled_out.contains(node));
         }
 
         if unsure.is_empty() { None } else { Some(Closed::Unsure(unsure)) }
@@ -338,18 +353,26 @@ impl Member {
 
     /// A majority must have enough intact copies, because a lost disk may have had entries that the others lack.
     fn obstacle_to_majority(&self, view: &Electorate) -> Option<Closed> {
-        if self.blank {
+        if self.is_new_cluster {
             return None;
         }
 
-        let with_evidence = self.evidence.intersection(&view.members).copied().collect();
-        let evidence_votes = self.votes_of(&with_evidence);
+        let intact = self.intact.intersection(&view.members).copied().collect();
+        let intact_votes = self.votes_of(&intact);
         let absent = self.absent();
 
-        // Every acknowledged entry was on a majority of disks. If the intact copies overlap every majority, one of them
-        // has it. If no node is absent, waiting cannot bring a better copy, so any intact one suffices.
-        let is_enough = view.overlaps_every_majority(evidence_votes) || absent.is_empty();
-        if evidence_votes > 0 && is_enough { None } else { Some(Closed::Unknown(absent)) }
+        if intact_votes == 0 {
+            return Some(Closed::Unknown(absent));
+        }
+        // Every acknowledged entry was on a majority of disks, so one of these copies has it.
+        if view.overlaps_every_majority(intact_votes) {
+            return None;
+        }
+        // Waiting cannot bring a better copy.
+        if absent.is_empty() {
+            return None;
+        }
+        Some(Closed::Unknown(absent))
     }
 
     /// Whether a node is in the node list that is in effect.
@@ -370,7 +393,7 @@ impl Member {
     /// missing messages.
     pub fn gap(&mut self) {
         if let Some(open) = &mut self.open {
-            open.ended = true;
+            open.has_gap = true;
         } else if let Some(view) = &mut self.view {
             // This keeps the view from opening an era later.
             view.quorate = false;
@@ -379,7 +402,7 @@ impl Member {
 
     /// Whether an entry that is delivered now belongs to the log.
     pub fn takes_entries(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| !open.ended)
+        self.open.as_ref().is_some_and(|open| !open.has_gap)
     }
 
     /// Whether a provisional entry that is delivered now is added to a branch: the members are in sync, without an era.
@@ -393,9 +416,9 @@ impl Member {
             return None;
         }
 
-        let is_explained = self.view.is_none() || self.refusal.is_some();
+        let is_explained = self.view.is_none() || self.last_obstacle.is_some();
         _ = invariant!(is_explained, "a view has neither an era nor an obstacle to one");
-        Some(self.refusal.clone().unwrap_or(Closed::NoView))
+        Some(self.last_obstacle.clone().unwrap_or(Closed::NoView))
     }
 
     /// Records the report of `node` that its disk has the log up to `index`, marked with `era`.
@@ -417,7 +440,7 @@ impl Member {
                 self.waits_after_restart = true;
             }
         } else {
-            self.bound.insert(node);
+            self.waiting_peers.insert(node);
         }
     }
 
@@ -460,7 +483,8 @@ impl Member {
         if node == self.local {
             self.has_failed_disk = true;
         } else {
-            self.bound.insert(node);
+            // The peer confirms from memory only if it waits after a restart.
+            self.waiting_peers.insert(node);
         }
     }
 
@@ -476,7 +500,7 @@ impl Member {
     }
 
     /// Whether entries can be acknowledged although the members in `failed_disks` cannot write.
-    pub fn can_do_without(&self, failed_disks: &BTreeSet<NodeId>) -> bool {
+    pub fn can_acknowledge_despite(&self, failed_disks: &BTreeSet<NodeId>) -> bool {
         if self.has_disk_majority(failed_disks) {
             return true;
         }
@@ -485,7 +509,7 @@ impl Member {
         failed_disks.len() == 1 && confirmations.keys().any(|node| failed_disks.contains(node))
     }
 
-    /// Like [`Member::can_do_without`], but without counting confirmations from memory.
+    /// Like [`Member::can_acknowledge_despite`], but without counting confirmations from memory.
     pub fn has_disk_majority(&self, failed_disks: &BTreeSet<NodeId>) -> bool {
         let Some(view) = &self.view else { return true };
 
@@ -498,13 +522,13 @@ impl Member {
         let open = self.open.as_ref()?;
         let view = self.view.as_ref()?;
 
-        // While the node list changes, both lists must acknowledge an entry (`min`). Otherwise either the disks or a
-        // confirmation from memory suffice (`max`). `None` is less than any index.
         let by_current_list = open.newest_on_disks(&self.votes, self.votes_needed(view));
         let Some(next_votes) = &self.next_votes else {
+            // Either the disks or a confirmation from memory suffice. `None` is less than any index.
             return by_current_list.max(self.acknowledged_from_memory(open));
         };
 
+        // While the node list changes, both lists must acknowledge an entry.
         let total: u32 = next_votes.values().sum();
         let in_view: u32 = view.members.iter().filter_map(|node| next_votes.get(node)).sum();
         let by_next_list = open.newest_on_disks(next_votes, majority_of(total).min(in_view));

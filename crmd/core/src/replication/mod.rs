@@ -26,16 +26,19 @@
 //!
 //! **Where half of the votes continue alone** (`two_node`, a quorum device, a tie-breaker), a view without a majority
 //! opens an era. It acknowledges an entry once all of its members have it on disk. That is safe because every later
-//! majority includes one of those members, provided that the other half cannot open an era of its own. Each absent node
-//! must therefore be *excluded* ([`Member::rule_out`]), in one of two ways:
-//!
-//! - It was already absent when the last era opened.
-//! - Its disk has the last era, and it has since been fenced or has left. When it restarts, its disk shows that it was
-//!   not the last node, so it waits for its peers before it opens an era.
+//! majority includes one of those members, provided that the other half cannot open an era of its own.
 //!
 //! For example, A and B are in one era, and both have stored its mark. B fails, and A fences it. A opens an era alone,
 //! and acknowledges entries from its own disk. If B boots while A is unreachable, its disk shows an era of two members.
-//! B cannot know whether A has continued, and opens no era until they meet.
+//! B cannot know whether A has continued, and opens no era until they meet. If A restarts, its disk shows an era of one
+//! member: A is the *last* node, and may continue alone.
+//!
+//! In general, each absent node must be *ruled out* ([`Member::rule_out`]), in one of two ways:
+//!
+//! - Like B, it has the latest era on disk, and has since been fenced or has left. It restarts knowing that it is not
+//!   the last node, so it waits for its peers.
+//! - It was already absent when the latest era opened. That era could open only because the node was unable to continue
+//!   without its members, and this stays so until it meets one of them.
 //!
 //! **A failed disk in a pair.** A majority of two nodes needs both disks, so the failure of one would stop all commits.
 //! Suppose that B's disk has failed. B then confirms an entry *from memory*, and the entry is acknowledged once it is
@@ -47,13 +50,20 @@
 //!   has met A and adopted A's copy.
 //!
 //! **Provisional entries** are accepted although they cannot be acknowledged, so that a partition that runs resources
-//! can still be operated. Outside an era they form a *branch*, which adds nothing to the length of a copy in rule 2. If
-//! another copy wins, they are merged into that copy ([`Claim::must_merge`]).
+//! can still be operated. Outside an era they form a *branch*, which does not count as length in rule 2. If another
+//! copy wins, they are merged into that copy ([`Claim::must_merge`]).
+//!
+//! For example, A and B are marked with the same era. A's log ends with the acknowledged entry 11. B has only 10
+//! entries, and then adds a branch of three. If those counted, B's copy would win, and entry 11 would be lost.
 //!
 //! **Serving without the guarantee that no acknowledged entry is missing.** An operator, a witness or a setting can let
 //! a partition *serve* (run resources) although absent nodes may have newer entries. The partition records that in its
-//! mark as a [`Parting`], and its eras can no longer be compared with those of the absent nodes. When the two sides
-//! meet, the one that has been serving wins ([`winner`]), and the entries of the other are merged.
+//! mark as a [`Parting`]. When the two sides meet, the one that has been serving wins ([`winner`]), and the entries of
+//! the other are merged.
+//!
+//! For example, B acknowledges entries alone in era 7, and is powered off. An operator confirms that, so A, which was
+//! last in era 4, opens an era and adds other entries. Neither copy contains the other, whichever era is later, so rule
+//! 2 cannot choose between them.
 //!
 //! The model checker in [`check`] runs this code to verify these rules.
 

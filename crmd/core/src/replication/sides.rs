@@ -28,9 +28,9 @@ use super::copy::{Activity, Claim, best};
 struct ServiceRank {
     /// A side that is serving outranks one that has only served earlier.
     activity: Activity,
-    /// The clocks decide only if no side is serving.
+    /// When the side last served without some node. This decides if no side is serving, as after a power failure.
     served_at_ms: u64,
-    /// If no side has served apart either, the one that had quorum last knows more about the cluster.
+    /// The last tie-breaker prefers the side that had quorum last, which knows more about the cluster.
     preference: u64,
 }
 
@@ -43,30 +43,33 @@ impl Claim {
         }
     }
 
-    /// Whether the eras cannot rank this copy against `other`, for one of these reasons:
-    ///
-    /// - They have different partings, or only one has parted.
-    /// - `other` lacks an entry that this copy knows to be acknowledged.
-    /// - They differ only in their branches.
-    ///
-    /// A blank copy has nothing to lose, and is never a rival.
+    /// Whether the eras cannot rank this copy against `other`.
     fn is_rival_of(&self, other: &Claim) -> bool {
-        let is_equal_up_to_branch = self.mark.era == other.mark.era && self.head() == other.head();
-        let has_other_branch = is_equal_up_to_branch && self.log.first() != other.log.first();
-        let has_diverged =
-            self.mark.parting != other.mark.parting || other.lacks_acknowledged_entry_of(self);
-
-        !self.is_blank() && (has_diverged || has_other_branch)
-    }
-
-    /// Whether this copy has parted together with `other`, or neither has parted and it has all entries of `other`.
-    fn is_on_side_of(&self, other: &Claim) -> bool {
-        if self.mark.parting != other.mark.parting {
+        // A blank copy has nothing to lose.
+        if self.is_blank() {
             return false;
         }
+        // One of them has served without knowing the entries of the other.
+        if self.mark.parting != other.mark.parting {
+            return true;
+        }
+        // The commit rule has been overruled without a parting, for example by copying disks.
+        if other.lacks_acknowledged_entry_of(self) {
+            return true;
+        }
 
-        let has_all_entries = other.log.first().is_some_and(|newest| self.log.contains(newest));
-        self.mark.parting.is_some() || has_all_entries
+        // Eras and lengths ignore branches, so they cannot rank copies that differ in nothing else.
+        let is_equal_up_to_branch = self.mark.era == other.mark.era && self.head() == other.head();
+        is_equal_up_to_branch && self.log.first() != other.log.first()
+    }
+
+    /// Whether this copy has continued together with `other`.
+    fn is_on_side_of(&self, other: &Claim) -> bool {
+        match (self.mark.parting, other.mark.parting) {
+            // Without a parting to identify the side, this copy must have all entries of `other`.
+            (None, None) => other.log.first().is_some_and(|newest| self.log.contains(newest)),
+            (own_parting, other_parting) => own_parting == other_parting,
+        }
     }
 }
 
@@ -96,7 +99,9 @@ pub fn has_to_merge(claims: &BTreeMap<NodeId, Claim>, winner: NodeId, node: Node
     let (Some(winning), Some(losing)) = (claims.get(&winner), claims.get(&node)) else {
         return false;
     };
-    // If the newest copy has lost, the eras no longer show that the winner has the entries of any other copy.
+
+    // Normally the winner is the newest copy, and the commit rule guarantees that it has all acknowledged entries. A
+    // rival that has won may lack those of any copy that has entries.
     let is_overruled = best(claims) != Some(winner) && !losing.is_blank();
 
     is_overruled || winning.must_merge(losing) || losing.is_rival_of(winning)

@@ -80,9 +80,6 @@ pub fn is_pending(cib: &Element, node: &Host, result: &OpResult) -> bool {
 }
 
 /// The result of an order as it has to be broadcast, or `None` if it need not be.
-///
-/// As in Pacemaker, `on-fail=ignore` keeps a failure from being counted unless the operation has run before. A lasting
-/// failure is not counted again while the history shows it, and is not even reported unless its reason has changed.
 pub fn to_report(
     cib: &Element,
     node: &Host,
@@ -91,17 +88,19 @@ pub fn to_report(
 ) -> Option<OpResult> {
     let on_fail = order.params.get("CRM_meta_on_fail");
     let ignores_failures = on_fail.is_some_and(|policy| policy.eq_ignore_ascii_case("ignore"));
+    // As in Pacemaker, `on-fail=ignore` does not exempt the later runs of a recurring operation from being counted.
     let is_ignored =
         ignores_failures && (result.interval_ms == 0 || is_first_run(cib, node, &result));
     if is_ignored || is_degraded(&result) {
         result.count.clear();
     }
 
-    if let Some(recorded_reason) = reason_of_same_failure(cib, node, &result) {
-        if recorded_reason == result.exit_reason {
-            return None;
-        }
-        result.count.clear();
+    match reason_of_same_failure(cib, node, &result) {
+        // The history already shows exactly this lasting failure.
+        Some(recorded_reason) if recorded_reason == result.exit_reason => return None,
+        // Only its reason has changed, which is reported without counting the failure again.
+        Some(_) => result.count.clear(),
+        None => {}
     }
     Some(result)
 }
@@ -121,8 +120,10 @@ fn reason_of_same_failure<'a>(cib: &'a Element, node: &Host, result: &OpResult) 
     Some(failure.exit_reason().unwrap_or_default())
 }
 
-/// Whether the agent has failed in an operation that would be counted, were it not for `on-fail=ignore`. [`to_report`]
-/// has cleared the `count` of such a result.
+/// Whether the agent has failed in an operation that would be counted, were it not for `on-fail=ignore`.
+///
+/// A result does not carry that setting. It shows in the empty `count`, which [`to_report`] has cleared. That function
+/// also clears the count of a degraded result, so those are left out here.
 pub fn is_ignored_failure(result: &OpResult, is_first_run: bool) -> bool {
     let is_countable = matches!(result.operation.as_str(), "start" | "stop" | "promote" | "demote");
     let has_run = [ExecutionStatus::Done, ExecutionStatus::Timeout, ExecutionStatus::Error]
@@ -173,6 +174,7 @@ pub fn record_order(
         time_s: order.time_ms / 1000,
     };
 
+    // Only the connection to a guest node has a container.
     let container = if agent.kind == "remote" { param("CRM_meta_container") } else { None };
     let details = history::Order {
         operation_key: &order.operation_key,
@@ -242,7 +244,8 @@ pub fn record_result(
         && is_failure(result)
     {
         let operation = (call.operation, call.interval_ms);
-        // `base` removes the instance number from the ID, as release 0.2 does.
+        // Each instance of a unique clone has its own count. While a member runs release 0.2 or older, they share one,
+        // under the ID without the instance number.
         let resource = if is_release_03 { call.resource } else { history::base(call.resource) };
         status.count_failure(node, resource, operation, count, call.time_s);
     }

@@ -15,7 +15,7 @@
 //! - A commit with the `merge` flag is applied even if its base is no longer current.
 
 use crm_api::event::Code;
-use crm_api::proto::Event as Entry;
+use crm_api::proto::Event as HistoryEvent;
 use crm_core::cib::Version;
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::{Commit, Stored};
@@ -40,8 +40,7 @@ impl Cib {
         out: &mut Outbox,
     ) -> Result<Version, Rejection> {
         // The commit may have been sent in an earlier view, whose members supported more than the current ones. A flag
-        // that some member would ignore is cleared, so that all decide alike. Provisional commits came with release
-        // 0.4.
+        // that a member of an older release would ignore is cleared, so that all decide alike.
         commit.merge &= env.all_support(Capability::MergedCommits);
         commit.provisional &= env.all_support(Capability::Release04);
         self.check_acceptable(env, commit)?;
@@ -66,23 +65,39 @@ impl Cib {
 
     /// Checks that the view may commit, and that the commit continues this replica's history.
     fn check_acceptable(&self, env: Env<'_>, commit: &Commit) -> Result<(), Rejection> {
+        // While a member's release has no eras, quorum is the only condition.
         if !env.all_support(Capability::Eras) {
             return if env.membership.has_quorum() { Ok(()) } else { Err(Rejection::ReadOnly) };
         }
 
-        let may_append = self.protocol.takes_entries()
-            || (commit.provisional && self.protocol.takes_branch_entries());
-        if !may_append {
-            // The view is ending in two cases, and the sender then tries again in the next one:
-            // - An era is open (`closed` is `None`), yet accepts no entries. This member has missed messages, which
-            //   happens only at the end of a ring.
-            // - The members are not in sync.
-            let is_view_ending = self.protocol.closed().is_none() || !env.membership.is_in_sync();
-            return Err(if is_view_ending { Rejection::TooLate } else { Rejection::ReadOnly });
+        self.check_view(env, commit)?;
+        self.check_base(commit)
+    }
+
+    /// Checks that the commit can be added to the open era, or to a branch.
+    fn check_view(&self, env: Env<'_>, commit: &Commit) -> Result<(), Rejection> {
+        if self.protocol.takes_entries() {
+            return Ok(());
+        }
+        if commit.provisional && self.protocol.takes_branch_entries() {
+            return Ok(());
         }
 
-        // Comparing versions is not enough: the base may be a commit that was not kept, whose version another one has
-        // taken.
+        match self.protocol.closed() {
+            // An era is open, yet accepts no entries: this member has missed messages, which happens only at the end of
+            // a ring.
+            None => Err(Rejection::TooLate),
+            // The view is changing, and the next one may open an era.
+            Some(_) if !env.membership.is_in_sync() => Err(Rejection::TooLate),
+            Some(_) => Err(Rejection::ReadOnly),
+        }
+    }
+
+    /// Checks that the commit was made from this replica's newest one, if it names a chain and has no `merge` flag.
+    ///
+    /// The replica itself compares only versions. That is not enough: the base may be a commit that was not kept, whose
+    /// version another one has taken.
+    fn check_base(&self, commit: &Commit) -> Result<(), Rejection> {
         let has_other_base = !commit.chain.is_empty() && commit.chain[..] != self.replica.chain().0;
         if has_other_base && !commit.merge {
             let base =
@@ -118,9 +133,10 @@ impl Cib {
         }
 
         let durable = self.acknowledged()?;
-        let mut mark =
-            self.replica.mark().confirmed_up_to(Index(durable.admin_epoch, durable.epoch));
-        // `confirmed_up_to` has only cleared the record of provisional commits that are now acknowledged.
+        let durable_index = Index(durable.admin_epoch, durable.epoch);
+
+        // Commits up to here are no longer provisional.
+        let mut mark = self.replica.mark().confirmed_up_to(durable_index);
         if let Some(link) = self.newest_significant_commit(durable) {
             mark.acknowledged = head(link);
         }
@@ -134,8 +150,8 @@ impl Cib {
 
     /// The newest commit up to `durable`, apart from the cluster's empty ones.
     ///
-    /// If a replica lacks the commit that another's mark names as acknowledged, the two count as forked, and have to be
-    /// merged. Nothing is lost with an empty commit, for example that of a cold start, so the mark must not name one.
+    /// This is the commit that the mark names as acknowledged. A replica that lacks it counts as forked from this one,
+    /// and the two have to be merged. An empty commit, such as that of a cold start, is not worth a merge.
     fn newest_significant_commit(&self, durable: Version) -> Option<Link> {
         let mut links = self.replica.links().iter().copied();
         links.find(|&(version, _)| version <= durable && !self.is_empty_cluster_commit(version))
@@ -177,8 +193,8 @@ impl Cib {
     }
 }
 
-/// The entry of the event history for an applied commit.
-fn history_event(entry: &LogEntry, commit: &Commit, origin: &str) -> Entry {
+/// The event that the cluster's history shows for an applied commit.
+fn history_event(entry: &LogEntry, commit: &Commit, origin: &str) -> HistoryEvent {
     let revision = revisions::name(entry.version);
     let command = &entry.note.command;
 
@@ -187,11 +203,11 @@ fn history_event(entry: &LogEntry, commit: &Commit, origin: &str) -> Entry {
         text.push_str(&format!(" ({})", commit.reason));
     }
 
-    Entry {
+    HistoryEvent {
         author: commit.author.clone(),
         reason: commit.reason.clone(),
         detail: command.clone(),
         revision,
-        ..Entry::new(Code::Commit, origin, text)
+        ..HistoryEvent::new(Code::Commit, origin, text)
     }
 }

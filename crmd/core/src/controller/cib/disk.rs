@@ -4,9 +4,6 @@
 //! counts as failed after an error or a timeout. Further writes are then skipped until it completes a write: the
 //! outstanding one, or the snapshot that is tried periodically after an error.
 //!
-//! Each log record carries the era mark of its time, which cannot yet cover its own commit. The mark is therefore
-//! written once more when commits pause, so that the newest commit also counts as acknowledged after a restart.
-//!
 //! Terms, which belong to the [commit rule](crate::replication):
 //!
 //! - An *era* is a period in which one view may commit. The *mark* is stored with the replica (this member's copy of
@@ -14,6 +11,10 @@
 //! - A commit is *acknowledged* when enough members have reported it as `Stored` in the current era.
 //! - In a pair, a member whose disk has failed may *confirm from memory*: it reports what it has in memory, and its
 //!   peer's disk then suffices.
+//!
+//! Each commit is written together with the mark. It is acknowledged only after that write, so the stored mark is
+//! always behind. The mark is therefore written once more when commits pause, so that the newest commit also counts as
+//! acknowledged after a restart.
 //!
 //! A *snapshot* writes the whole replica. Some parts of the status are stored too: ticket changes, the terms of leases,
 //! and the nodes that are *away* in an announced restart. [`Durable`] describes what a completed write has left on the
@@ -50,14 +51,14 @@ pub(super) struct Disk {
     /// The last report of the failure that was sent to the members.
     reported: Option<Stored>,
     /// The newest era and version that this member has confirmed from memory, until the disk has them.
-    unstored: Option<(Era, Version)>,
+    only_in_memory: Option<(Era, Version)>,
     /// When the failed disk is tried again.
     retry_at: Option<Duration>,
     /// Since when a write has been outstanding.
     busy_since: Option<Duration>,
     /// When the mark is written because it names a newer acknowledged commit than the disk has.
-    mark_at: Option<Duration>,
-    /// The stamp of the newest ticket change on the disk.
+    write_mark_at: Option<Duration>,
+    /// The timestamp of the newest ticket change on the disk.
     ticket_stamp: u64,
     /// The terms of the leases on the disk.
     leases: Vec<Lease>,
@@ -68,8 +69,8 @@ pub(super) fn mark_of(replica: &Replica) -> Effect {
     Effect::Mark(replica.mark(), replica.version().configuration())
 }
 
-/// The era and the version of the configuration, which compare in that order.
-fn position_of(replica: &Replica) -> (Era, Version) {
+/// How far a replica has advanced. The era is compared first, and then the version of the configuration.
+fn era_and_version(replica: &Replica) -> (Era, Version) {
     (replica.mark().era, replica.version().configuration())
 }
 
@@ -90,7 +91,7 @@ impl Disk {
 
     /// Whether the disk may lack acknowledged commits.
     pub(super) fn is_behind(&self) -> bool {
-        self.error.is_some() || self.unstored.is_some()
+        self.error.is_some() || self.only_in_memory.is_some()
     }
 
     pub(super) fn is_writing(&self) -> bool {
@@ -114,7 +115,7 @@ impl Disk {
     }
 
     pub(super) fn wake_at(&self) -> Option<Duration> {
-        [self.timeout_at(), self.retry_at, self.mark_at].into_iter().flatten().min()
+        [self.timeout_at(), self.retry_at, self.write_mark_at].into_iter().flatten().min()
     }
 
     /// Starts a write. A failed disk gets none; it gets a whole snapshot when it works again.
@@ -128,7 +129,7 @@ impl Disk {
     /// Called when a newer commit has been acknowledged. Schedules a write of the mark after [`MARK_DELAY`], which each
     /// further acknowledgement postpones.
     pub(super) fn note_acknowledged(&mut self, now: Duration) {
-        self.mark_at = Some(now + MARK_DELAY);
+        self.write_mark_at = Some(now + MARK_DELAY);
     }
 
     /// Handles the result of a write.
@@ -152,16 +153,17 @@ impl Disk {
     /// Records what the disk has, and reports it to the members.
     fn on_success(&mut self, env: Env<'_>, replica: &Replica, durable: Durable, out: &mut Outbox) {
         let on_disk = (durable.era, durable.version);
-        let lags_replica = on_disk != position_of(replica);
+        let lags_replica = on_disk != era_and_version(replica);
 
         // If the disk lags, a later write is due, and the timeout starts again for it.
         self.busy_since = lags_replica.then_some(env.now);
         self.retry_at = None;
         self.ticket_stamp = durable.ticket_stamp;
         self.leases = durable.leases;
-        self.unstored.take_if(|confirmed| *confirmed <= on_disk);
+        self.only_in_memory.take_if(|confirmed| *confirmed <= on_disk);
 
-        if self.error.is_some() {
+        let had_failed = self.error.is_some();
+        if had_failed {
             self.recover(env, out);
             if lags_replica {
                 // The writes since the failure were skipped.
@@ -204,8 +206,8 @@ impl Disk {
 
         let report = match confirmed {
             Some(replica) => {
-                let (era, version) = position_of(replica);
-                self.unstored = Some((era, version));
+                let (era, version) = era_and_version(replica);
+                self.only_in_memory = Some((era, version));
                 Stored { trouble, in_memory: true, ..report_of(era, version) }
             }
             None => Stored { trouble, ..Stored::default() },
@@ -250,8 +252,8 @@ impl Disk {
     ) {
         let now = env.now;
 
-        let is_mark_due = self.mark_at.take_if(|at| is_exiting || *at <= now).is_some();
-        // Members that are synchronizing write the mark when they have finished.
+        let is_mark_due = self.write_mark_at.take_if(|at| is_exiting || *at <= now).is_some();
+        // Members that are synchronizing write the mark when they have finished. A failed disk gets no writes.
         if is_mark_due && env.membership.is_in_sync() && self.error.is_none() {
             // No client waits for this write, so it does not start the timeout.
             out.push(mark_of(replica));

@@ -67,7 +67,7 @@ impl Cib {
 
     /// Completes the state transfer, after which all members have the same replica.
     pub fn finish_exchange(&mut self, exchange: &Exchange, membership: &Membership, local: NodeId) {
-        // A member of release 0.1 would not do this, and all members must have the same count.
+        // All members must have the same count of status updates, and one of release 0.1 would not raise its own.
         if membership.capabilities().all_support(Capability::UniformStatus) {
             self.adopt_highest_update_count(&exchange.hellos);
         }
@@ -109,9 +109,11 @@ impl Cib {
         local: NodeId,
     ) {
         for (&node, hello) in &exchange.hellos {
+            let is_hello_outdated = exchange.resolution.receivers.contains(&node)
+                || membership.has_failed_transfer(node);
+
             if let Some(version) = newest_version(hello)
-                && !exchange.resolution.receivers.contains(&node)
-                && !membership.has_failed_transfer(node)
+                && !is_hello_outdated
             {
                 self.stored.insert(node, version);
             } else {
@@ -119,7 +121,8 @@ impl Cib {
             }
         }
 
-        // A hello has the version in memory. The end of the write will report the one on disk.
+        // A `Hello` has the version in memory, which is not on disk while a write is outstanding. The end of that
+        // write reports the version again.
         if self.disk.is_writing() {
             self.stored.remove(&local);
         }
@@ -132,42 +135,59 @@ impl Cib {
         }
 
         let before = self.replica.mark();
-        let mut has_begun = false;
-        if env.all_support(Capability::Eras) {
-            let electorate = self.electorate(env, view);
-            if let Some(mark) = self.protocol.settle(electorate, &before) {
-                self.replica.set_mark(mark);
-                has_begun = true;
-            }
-        } else if view.quorate && before.era != NO_ERA {
-            // A member's release has no eras, so this copy continues under the older rule. Its mark still advances to
-            // this ring, so that it outranks the copies of absent nodes when eras are compared again.
-            self.replica.set_mark(Mark { era: view.ring, alone: false, branch: None, ..before });
-        }
+        let has_begun = if env.all_support(Capability::Eras) {
+            self.open_era_if_allowed(env, view)
+        } else {
+            self.advance_mark_without_eras(view);
+            false
+        };
 
-        // An adopted replica does not continue the log on disk, so it is written whole.
         if is_adopted {
+            // An adopted replica does not continue the log on disk, so it is written whole.
             self.disk.write(env.now, Effect::Snapshot, out);
         } else if has_begun || self.replica.mark() != before {
-            // Even an unchanged mark is written, so that the disk's content is reported in this era.
+            // A new era needs a write even if the mark is unchanged: only a write makes this member report its disk.
             self.write_mark(env.now, out);
+        }
+    }
+
+    /// Asks the commit rule for an era, and returns whether one has begun. The new mark is set, but not yet written.
+    fn open_era_if_allowed(&mut self, env: Env<'_>, view: &View) -> bool {
+        let electorate = self.electorate(env, view);
+        let Some(mark) = self.protocol.settle(electorate, &self.replica.mark()) else {
+            return false;
+        };
+
+        self.replica.set_mark(mark);
+        true
+    }
+
+    /// For a view with a member whose release has no eras. Such a view commits whenever it has quorum. A replica that
+    /// has been in an era then takes this ring as its era, so that it outranks those of absent nodes when eras are
+    /// compared again.
+    fn advance_mark_without_eras(&mut self, view: &View) {
+        let mark = self.replica.mark();
+        if view.quorate && mark.era != NO_ERA {
+            self.replica.set_mark(Mark { era: view.ring, alone: false, branch: None, ..mark });
         }
     }
 
     /// Describes a synchronized view for the commit rule.
     fn electorate(&self, env: Env<'_>, view: &View) -> Electorate {
-        // Since release 0.2, several nodes without a majority may open an era. Before, only a single node could.
-        let minorities = env.all_support(Capability::Release02);
+        let is_release_02 = env.all_support(Capability::Release02);
 
-        // A quorum device has votes, but no copy of the configuration. Older releases count it as a missing disk.
         let device_votes = match env.roster.settings().conf.quorum_options.device {
-            Some(device) if minorities => device.votes,
-            _ => 0,
+            // A quorum device has votes, but no copy of the configuration, so they are subtracted.
+            Some(device) if is_release_02 => device.votes,
+            // Release 0.1 counts the device as a missing disk, and all members must decide alike.
+            Some(_) => 0,
+            None => 0,
         };
         let node_votes = view.expected_votes.saturating_sub(device_votes);
 
         Electorate {
-            minorities,
+            // In release 0.1, a view without a majority opens an era only if it has a single member.
+            minorities: is_release_02,
             era: view.ring,
             members: env.membership.active_members().collect(),
             quorate: view.quorate,

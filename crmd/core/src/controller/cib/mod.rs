@@ -16,9 +16,7 @@
 //! - A commit is *acknowledged*, or durable, when enough members have it on disk. A *provisional* commit is applied
 //!   although it cannot be acknowledged.
 //! - The [`Mark`] is stored beside the replica, and names its latest era and its newest acknowledged commit.
-//! - An absent node is *ruled out* if it cannot have newer commits than this one. The commit rule calls that
-//!   *excluded*.
-//! - A partition *parts* when it begins to serve (run resources) although absent nodes could have newer commits.
+//! - An absent node is *ruled out* if it cannot have newer commits than this one.
 //! - In a pair, a member whose disk has failed may *confirm from memory*: it reports that it has a commit in memory,
 //!   and its peer's disk then suffices.
 
@@ -162,13 +160,19 @@ impl Cib {
         self.stored.get(&node).is_some_and(|stored| *stored >= version)
     }
 
-    /// The stamp of the newest ticket change on the local disk. All revocations of tickets up to that stamp are stored.
+    /// The stamp (an increasing timestamp) of the newest [ticket change](super::tickets) on the local disk. All
+    /// revocations up to that stamp are stored.
+    ///
+    /// The reply to a revocation waits until this has reached the revocation's own stamp, so that a restart cannot undo
+    /// it after another site has been granted the ticket.
     pub fn stored_ticket_stamp(&self) -> u64 {
         self.disk.ticket_stamp()
     }
 
-    /// Whether the local disk has the same terms for a member's [lease](super::leases) as the replica. Without fencing,
-    /// the lease is how long the others wait before they recover the resources of that member.
+    /// Whether the local disk has a member's [lease](super::leases) as the replica shows it. The lease states how soon
+    /// that member stops its resources when it loses quorum, and which ones it leaves running.
+    ///
+    /// The member relies on the others to know this even after they restart, so they confirm it only once it is stored.
     pub fn has_stored_lease(&self, node: NodeId) -> bool {
         let stored = self.disk.leases().iter().find(|lease| lease.member() == Some(node.0));
         stored == crm_core::model::status::holds::lease(self.replica.cib(), node).as_ref()
@@ -178,13 +182,14 @@ impl Cib {
         self.failed_disks.contains_key(&node)
     }
 
-    /// Whether the disks that work are enough to acknowledge a commit.
+    /// Whether commits can be acknowledged in either way: by a [majority of disks](Cib::has_disk_majority), or in a
+    /// pair by one disk and a confirmation from memory.
     pub fn has_enough_disks(&self) -> bool {
-        self.protocol.can_do_without(&self.members_with_failed_disks())
+        self.protocol.can_acknowledge_despite(&self.members_with_failed_disks())
     }
 
-    /// Like [`Cib::has_enough_disks`], but without confirmations from memory, which do not count while the node list
-    /// changes.
+    /// Whether the working disks alone can acknowledge a commit. A change of the node list needs this stricter test,
+    /// because confirmations from memory do not count while it lasts.
     pub fn has_disk_majority(&self) -> bool {
         self.protocol.has_disk_majority(&self.members_with_failed_disks())
     }
@@ -243,21 +248,22 @@ impl Cib {
         self.replica.update(change);
     }
 
-    /// Writes the era mark to disk, and with it the durable parts of the status.
+    /// Writes the mark to disk, and with it the durable parts of the status.
     pub fn write_mark(&mut self, now: Duration, out: &mut Outbox) {
         self.disk.write(now, disk::mark_of(&self.replica), out);
     }
 
-    /// Replaces the era mark, and writes it to disk.
+    /// Replaces the mark, and writes it to disk.
     fn store_mark(&mut self, now: Duration, mark: Mark, out: &mut Outbox) {
         self.replica.set_mark(mark);
         self.write_mark(now, out);
     }
 
-    /// Stores in the mark when this partition was last serving without some node. That helps to choose the winning
-    /// replica when the nodes meet again.
+    /// Stores in the mark that this partition is serving (running resources) without some node, and the time. That
+    /// helps to choose the winning replica when the nodes meet again.
     ///
-    /// `parting_ring` is the partition's ring if it is parting, that is, if absent nodes could have newer commits.
+    /// `parting_ring` is the partition's ring if absent nodes could have newer commits. The mark then also gets a
+    /// [`Parting`]: the last commit that this partition may still share with them.
     pub fn record_serving(&mut self, now: Now, parting_ring: Option<RingId>, out: &mut Outbox) {
         let mut mark = self.replica.mark();
 
@@ -265,8 +271,9 @@ impl Cib {
         if let Some(ring) = parting_ring
             && mark.parting.is_none()
         {
-            // `branch` is the last commit before any provisional ones that were made outside an era.
-            let head = mark.branch.unwrap_or(self.replica.head());
+            // Provisional commits outside an era are this partition's own, so the parting lies before them.
+            let before_own_commits = mark.branch;
+            let head = before_own_commits.unwrap_or(self.replica.head());
             mark.parting = Some(Parting { ring, head });
         }
         // The stored time increases even if the wall clock has gone back.
@@ -284,18 +291,17 @@ impl Cib {
 
     /// Notifies the members that the local disk has failed, and confirms commits from memory if that is safe.
     ///
-    /// `waits_for_peer`: after a restart, this node would not trust its disk until it has met its peer. Otherwise it
-    /// could continue alone without the commits that it had only in memory.
+    /// A restart loses such commits. Confirming them is therefore safe only if `waits_for_peer`: after a restart, this
+    /// node would not continue from its disk until it has met its peer.
     pub fn report_disk_failure(&mut self, env: Env<'_>, waits_for_peer: bool, out: &mut Outbox) {
         if !env.membership.is_in_sync() {
             return;
         }
 
+        let is_safe = waits_for_peer && self.protocol.may_confirm_from_memory();
         // Members older than release 0.4 do not count confirmations from memory.
-        let confirms_from_memory = waits_for_peer
-            && env.all_support(Capability::Release04)
-            && self.protocol.may_confirm_from_memory();
-        let confirmed = confirms_from_memory.then_some(&self.replica);
+        let is_understood = env.all_support(Capability::Release04);
+        let confirmed = (is_safe && is_understood).then_some(&self.replica);
         self.disk.report_failure(confirmed, out);
     }
 

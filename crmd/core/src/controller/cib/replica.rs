@@ -11,8 +11,9 @@
 //! - The [`Mark`] belongs to the [commit rule](crate::replication). It names the latest *era* (a period in which one
 //!   view may commit) and the newest acknowledged commit, and is only kept here.
 //! - A *provisional* commit is applied although it cannot be acknowledged.
-//! - "Merge" has two senses. A commit with the `merge` flag, which sets a node attribute, applies to whatever version
-//!   is current. `Replica::commit_merged` records the reunion of two partitions.
+//! - A commit with the `merge` flag, such as one that sets a node attribute, is *rebased*: it applies to whatever
+//!   version is current.
+//! - A *reunion* combines the replicas of two partitions that meet again.
 //!
 //! A commit reaches the replica in one of three ways: from the ring ([`Replica::commit`]), from the log on disk
 //! ([`Replica::replay`]), or from a reunion. All three end in `Replica::advance`.
@@ -240,7 +241,7 @@ impl Replica {
             Err(error) => return Err(error),
         };
 
-        // A patch chooses its version only by raising `admin_epoch`.
+        // A patch that raises `admin_epoch` gets the version that it asks for. Any other gets the next epoch.
         let requested = Version::of(&new);
         let version = if requested.admin_epoch > current.admin_epoch {
             Version { num_updates: 0, ..requested }
@@ -255,7 +256,7 @@ impl Replica {
     /// whole.
     ///
     /// The document is not validated: whatever one side has accepted must fit into the history, and must be revertible.
-    pub(super) fn commit_merged(
+    pub(super) fn commit_reunion(
         &mut self,
         new: Element,
         other: &Replica,
@@ -269,11 +270,14 @@ impl Replica {
         let commit =
             peer::Commit { admin_epoch: base.admin_epoch, epoch: base.epoch, patch, ..note };
 
-        // The revision that `append` records leads back to the document's version, which must be the base of the patch.
+        // `append` takes the document's version as the one before the commit. That must be `base`, which is higher if
+        // `other` is ahead.
         base.write(&mut self.cib);
         self.append(&commit, origin, base.next_epoch(), new, &inverse);
+        // This notes in the new revision which replica it has merged.
         self.revisions.abandon_merged(other.chain);
 
+        // A reunion takes place during a synchronization, before the view can open an era.
         let is_in_era = false;
         self.mark = self.mark.with_provisional(before, self.head(), is_in_era);
     }
@@ -288,7 +292,7 @@ impl Replica {
         inverse: &Patch,
     ) -> LogEntry {
         version.write(&mut new);
-        stamp(&mut new, commit, origin);
+        set_last_writer(&mut new, commit, origin);
 
         let entry = LogEntry {
             version,
@@ -327,7 +331,8 @@ impl Replica {
         self.chain = entry.chain;
         self.links.push_front((entry.version, entry.chain));
         self.links.truncate(KEPT_LINKS);
-        // While a `commit confirmed` is open, all revisions since are needed to revert it. This bounds their number.
+        // A commit that awaits confirmation must stay revertible, so the revisions after it cannot be discarded. If
+        // there are too many, the oldest of them are combined into one.
         self.revisions.merge_surplus(&self.cib, self.chain);
     }
 
@@ -356,6 +361,7 @@ impl Replica {
         let cib = parse(&state.cib).map_err(|error| error.to_string())?;
         let chain = Chain::from_bytes(&state.chain).ok_or("its digest is malformed")?;
         let links: VecDeque<Link> = links_from_wire(&state.links).take(KEPT_LINKS).collect();
+        // A sender whose release has no eras sends no mark.
         let mark = state.copy.as_ref().map_or(self.mark, mark_from_wire);
 
         let revisions = if state.revisions.is_empty() {
@@ -395,8 +401,10 @@ impl Replica {
             patch.apply_reversibly(&self.cib).map_err(|error| error.to_string())?;
 
         entry.version.write(&mut new);
-        // The same stamp as in the original commit, because the next patch may differ in nothing else.
-        stamp(&mut new, &entry.note.to_commit(String::new()), &entry.note.node);
+        // The patch does not have the attributes that name the writer, so they are set as the original commit set them.
+        // The next patch was made from a document that had those values.
+        let without_patch = entry.note.to_commit(String::new());
+        set_last_writer(&mut new, &without_patch, &entry.note.node);
 
         self.advance(entry, new, &inverse);
         self.mark = entry.mark;
@@ -494,8 +502,8 @@ fn check_document(before: &Element, new: &Element) -> Result<(), CommitError> {
 
 /// A document that is valid in its schema must stay valid; an invalid one may be repaired in steps.
 fn check_schema(before: &Element, new: &Element) -> Result<(), CommitError> {
-    // Members of an older release do not know the newest schemas, so no member validates against those while there are
-    // any.
+    // A member of an older release cannot validate against the schemas of Pacemaker 3, which follow `SECOND`. All
+    // members must decide alike, so none validates such a document until that member is upgraded.
     if schema_of(before) > Schema::SECOND && !Release::is_known_to_all(before) {
         return Ok(());
     }
@@ -537,7 +545,7 @@ fn check_unique_ids(configuration: &Element) -> Result<(), CommitError> {
 }
 
 /// Records in the root element when, where and by whom the last commit was made.
-fn stamp(cib: &mut Element, commit: &peer::Commit, origin: &str) {
+fn set_last_writer(cib: &mut Element, commit: &peer::Commit, origin: &str) {
     let program = commit.command.split_whitespace().next().unwrap_or("crm");
 
     cib.set_attr("cib-last-written", wall_clock(commit.time_ms));
@@ -612,8 +620,8 @@ mod tests {
         add_primitive("not an ID")(&mut theirs);
         assert!(!replica.would_accept(&theirs));
 
-        replica.commit_merged(theirs.clone(), &fresh(), peer::Commit::default(), "n2");
-        replica.commit_merged(ours.clone(), &fresh(), peer::Commit::default(), "n2");
+        replica.commit_reunion(theirs.clone(), &fresh(), peer::Commit::default(), "n2");
+        replica.commit_reunion(ours.clone(), &fresh(), peer::Commit::default(), "n2");
 
         let newest = replica.version().configuration();
         let (kept, current) =

@@ -1,31 +1,22 @@
 //! Merges what returning nodes have committed into the replica that has won a synchronization.
 //!
-//! - The *holders* are the members that have the winning replica ("ours"). Only the first of them merges, and all
-//!   members adopt its result before anything is scheduled.
-//! - A *returning side* consists of the nodes that share another replica ("theirs").
-//! - A *chain* is the digest that identifies a history of commits.
+//! The *winners* are the members that have that replica ("ours"). A *returning side* consists of the nodes that share
+//! another one ("theirs"). The first winner merges, and all members adopt its result before anything is scheduled.
 //!
 //! The changes of a side are applied together, if they [disturb](disturbance) nothing. Otherwise they are *set aside*:
-//! one commit applies them and the next reverts them, so that the history keeps them, and they are listed as a
-//! *conflict*. The records about a replicated clone follow its [primary](primaries). Changes that the returning side
-//! has itself set aside earlier are [inherited].
+//! one commit applies them and the next reverts them, so that the history keeps them, and the configuration lists them
+//! as a *conflict*.
 //!
 //! For example, A and B were apart, and A's replica wins. B has changed the IP address of a resource that runs on A.
 //! That change would restart the resource, so it is set aside. The configuration stays as A had it, and lists a
-//! conflict, which names the revision whose undo would apply B's change.
+//! conflict, which names the commit whose undo would apply B's change.
 //!
-//! Further terms:
+//! Two parts of the configuration have rules of their own:
 //!
-//! - A *revision* is the history's record of one commit. Its field `made` identifies the commit, `before` is the chain
-//!   before it, and `merged` is the chain of the replica that it has merged, if any.
-//! - The [mark](crate::replication::Mark) of a replica shows where it began to differ from others. `parting` is the
-//!   commit at which its partition began to serve although absent nodes could have newer commits. `branch` is the last
-//!   commit before those that were made while the partition could not open an era. `provisional` is the newest commit
-//!   that was accepted without being acknowledged.
-//! - *Records* are what agents have written into the configuration about a resource's data. *Facts* are properties that
-//!   describe the cluster itself, such as `dc-version`.
-//! - A [`Branch`] is what one returning node has sent: its replica and its status.
+//! - *Records* are what agents have written about the data of a replicated clone. They follow its [primary](primaries).
+//! - Conflicts that the returning side lists from earlier reunions are [inherited].
 
+mod ancestry;
 mod disturbance;
 mod inherited;
 mod primaries;
@@ -38,57 +29,56 @@ use crm_core::model::status::{NodeState, Standing, StatusMut};
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::Commit;
 
-use super::replica::{Chain, Replica};
+use super::replica::Replica;
 use crate::controller::commits::by_cluster;
 use crate::controller::context::Context;
-use crate::controller::membership::Branch;
+use crate::controller::membership::Branch as Submission;
 use crate::controller::outbox::Outbox;
 use crate::revisions::{name, version_of};
+pub use ancestry::includes;
 use inherited::Inherited;
+use primaries::Ruling;
 pub use primaries::ban_to_lift;
 
 const SCHEMA: &str = "validate-with";
 
-/// This member's replica, after all `branches` have been merged. `holders` are the members that share it.
+/// This member's replica, after the `submissions` have been merged into it. Each has the replica and the status that
+/// one returning node has sent.
 pub fn merge(
     cx: &Context,
-    holders: &BTreeSet<NodeId>,
-    branches: &BTreeMap<NodeId, Branch>,
+    winners: &BTreeSet<NodeId>,
+    submissions: &BTreeMap<NodeId, Submission>,
     out: &mut Outbox,
 ) -> Replica {
-    let mut sides: BTreeMap<&[u8], Vec<(NodeId, &Branch)>> = BTreeMap::new();
-    // Nodes with the same chain have the same replica, and form one side.
-    for (node, branch) in branches {
-        sides.entry(&branch.replica.chain).or_default().push((*node, branch));
+    let mut sides: BTreeMap<&[u8], Vec<(NodeId, &Submission)>> = BTreeMap::new();
+    // Nodes with the same chain (the digest of all commits) have the same replica, and form one side.
+    for (node, submission) in submissions {
+        sides.entry(&submission.replica.chain).or_default().push((*node, submission));
     }
 
     let mut merged = cx.replica().clone();
     for returning in sides.into_values() {
         let names = cx.roster.names_of(returning.iter().map(|(node, _)| node));
-        let (first_node, branch) = returning[0];
+        let (first_node, submission) = returning[0];
 
         // `adopt` parses the replica that was sent, and replaces this copy by it.
         let mut other = cx.replica().clone();
-        if let Err(why) = other.adopt(&branch.replica) {
+        if let Err(why) = other.adopt(&submission.replica) {
             // A member has serialized this replica, so it was damaged in a way that the ring did not detect.
             let text = format!("the configuration of {names} cannot be read: {why}");
             out.log_failure("commit", &cx.name_of(first_node), "", text);
             continue;
         }
 
-        let reunion = Reunion { cx, holders, returning: &returning, names: &names, other: &other };
+        let reunion = Reunion { cx, winners, returning: &returning, names: &names, other: &other };
         merged = reunion.merge_into(merged, out);
     }
     merged
 }
 
-/// Whether a replica has all commits of another, or has merged them.
-pub fn includes(replica: &Replica, other: &Replica) -> bool {
-    ancestors(replica).any(|chain| chain == other.chain())
-}
-
 /// Logs the commits that the merge has added to this member's replica, which was `before`.
 pub fn log(cx: &Context, before: &Replica, out: &mut Outbox) {
+    // A revision is the history's entry for one commit. `made` identifies that commit, and `merged` is set in a merge.
     let newest_first = cx.replica().revisions().iter().take_while(|revision| {
         let is_merge = !revision.merged.is_empty();
         is_merge && version_of(revision.made.as_ref()) > before.version().configuration()
@@ -106,41 +96,6 @@ pub fn log(cx: &Context, before: &Replica, out: &mut Outbox) {
     }
 }
 
-/// The chains whose changes a replica is known to contain, newest first.
-fn ancestors(replica: &Replica) -> impl Iterator<Item = Chain> {
-    let from_history = replica
-        .revisions()
-        .iter()
-        .flat_map(|revision| [&revision.merged, &revision.before])
-        .filter_map(|digest| Chain::from_bytes(digest));
-
-    let mark = replica.mark();
-    let marked_heads = [mark.branch, mark.parting.map(|parting| parting.head)];
-    let from_mark = marked_heads.into_iter().flatten().map(|head| Chain(head.digest));
-
-    std::iter::once(replica.chain()).chain(from_history).chain(from_mark)
-}
-
-/// The document that a replica had at `chain`, if its history can still reconstruct it.
-fn document_at(replica: &Replica, chain: Chain) -> Option<Element> {
-    if replica.chain() == chain {
-        return Some(replica.cib().clone());
-    }
-
-    let revisions = replica.revisions();
-    let next = revisions.iter().find(|revision| revision.before[..] == chain.0)?;
-    let next_version = version_of(next.made.as_ref());
-    let (before, _after) = revisions.around(replica.cib(), replica.chain(), next_version).ok()?;
-    Some(before)
-}
-
-/// The newest document from which both descend, unless neither can reconstruct it any more.
-fn common_ancestor(ours: &Replica, theirs: &Replica) -> Option<Element> {
-    let known: BTreeSet<Chain> = ancestors(ours).collect();
-    let common = ancestors(theirs).find(|chain| known.contains(chain))?;
-    document_at(theirs, common).or_else(|| document_at(ours, common))
-}
-
 /// A copy of the configuration section, which is empty if the document has none.
 fn configuration(cib: &Element) -> Element {
     cib.child("configuration").cloned().unwrap_or_else(|| Element::new("configuration"))
@@ -156,34 +111,6 @@ fn with_configuration_of(cib: &Element, source: &Element) -> Element {
     new
 }
 
-/// Whether `theirs` is only an old state of `ours`, for replicas without a known common ancestor. All of these hold:
-///
-/// - It has no provisional commits.
-/// - It ends before the point at which `ours` has parted, if there is one.
-/// - Its newest commit is in `ours`, or is older than all that `ours` remembers.
-fn is_far_behind(theirs: &Replica, ours: &Replica) -> bool {
-    let head = theirs.head();
-    let precedes_parting =
-        ours.mark().parting.is_none_or(|parting| head.index < parting.head.index);
-
-    theirs.mark().provisional.is_none()
-        && precedes_parting
-        && ours.has((theirs.version().configuration(), theirs.chain()))
-}
-
-/// The base of the three-way merge, if it is known. If `theirs` has nothing new, that is its own document.
-fn merge_base(ours: &Replica, theirs: &Replica) -> Option<Element> {
-    if includes(ours, theirs) {
-        return Some(theirs.cib().clone());
-    }
-
-    let ancestor = common_ancestor(ours, theirs);
-    if ancestor.is_none() && is_far_behind(theirs, ours) {
-        return Some(theirs.cib().clone());
-    }
-    ancestor
-}
-
 /// The three documents of a three-way merge. Only their schemas and configurations matter.
 struct ThreeWayMerge {
     /// Their common ancestor, if it is known.
@@ -193,25 +120,26 @@ struct ThreeWayMerge {
 }
 
 impl ThreeWayMerge {
-    /// Prepares the documents, so that restart requests, facts and the list of conflicts do not count as changes of the
-    /// returning side.
+    /// Prepares the documents, so that only an operator's or an agent's changes count as those of the returning side.
     fn new(base: Option<Element>, ours: Element, theirs: Element) -> ThreeWayMerge {
         let mut documents = ThreeWayMerge { base, ours, theirs };
 
-        // The other side's restarts have ended with that partition, and the cluster maintains its facts by itself.
         let current = configuration(&documents.ours);
         for document in documents.base.iter_mut().chain([&mut documents.theirs]) {
+            // Restarts that were requested on the other side have ended with that partition.
             restart::finish_all(document);
+            // Properties that the cluster maintains by itself, such as `dc-version`, keep our values.
             keep_facts(&current, document.child_or_insert("configuration"));
-            // The conflicts of these documents name revisions of another history.
+            // The conflicts of these documents name commits of another history. `inherited` handles them.
             conflict::replace(document.child_or_insert("configuration"), &[]);
         }
         documents
     }
 
-    /// Copies one side's records about a clone into all three documents, so that the records cannot conflict.
-    fn settle_records(&mut self, clone: &Element, takes_theirs: bool) {
-        let source = configuration(if takes_theirs { &self.theirs } else { &self.ours });
+    /// Copies the records that a ruling keeps into all three documents, so that the records cannot conflict.
+    fn settle_records(&mut self, ruling: &Ruling) {
+        let clone = &ruling.clone;
+        let source = configuration(if ruling.keeps_theirs { &self.theirs } else { &self.ours });
         for document in self.base.iter_mut().chain([&mut self.ours, &mut self.theirs]) {
             replicated::copy_records(&source, document.child_or_insert("configuration"), clone);
         }
@@ -256,11 +184,21 @@ impl ThreeWayMerge {
     }
 }
 
+/// What becomes of the changes of a returning side.
+enum Verdict {
+    /// All of them take effect.
+    Apply,
+    /// They take effect, except for records about a clone whose primary stays on our side. No conflict is listed.
+    SetAsideRecords,
+    /// They are set aside, and listed as a conflict with this description.
+    Conflict(String),
+}
+
 /// The merge of the replica that some returning nodes share.
 struct Reunion<'a> {
     cx: &'a Context,
-    holders: &'a BTreeSet<NodeId>,
-    returning: &'a [(NodeId, &'a Branch)],
+    winners: &'a BTreeSet<NodeId>,
+    returning: &'a [(NodeId, &'a Submission)],
     /// The names of the returning nodes, for messages.
     names: &'a str,
     /// The replica of the returning nodes.
@@ -268,14 +206,17 @@ struct Reunion<'a> {
 }
 
 impl Reunion<'_> {
+    /// Merges the configuration of the returning side into `replica`, and then its list of conflicts.
     fn merge_into(&self, mut replica: Replica, out: &mut Outbox) -> Replica {
-        let base = merge_base(&replica, self.other);
-        let conflicts = inherited::added(base.as_ref(), &replica, self.other);
+        let base = ancestry::merge_base(&replica, self.other);
+        // The returning side may have listed new conflicts. Each is set aside again below, in commits of its own.
+        let new_conflicts = inherited::added(base.as_ref(), &replica, self.other);
+        // An operator there may also have dismissed a conflict, by removing it from the list. It then leaves ours too.
         let ours = inherited::without_dismissed(base.as_ref(), &replica, self.other);
 
         let documents = ThreeWayMerge::new(base, ours, self.other.cib().clone());
         self.merge_changes(&mut replica, documents);
-        for conflict in &conflicts {
+        for conflict in &new_conflicts {
             self.inherit(&mut replica, conflict, out);
         }
         replica
@@ -283,45 +224,63 @@ impl Reunion<'_> {
 
     /// Applies the changes that are in force on the returning side, or sets them aside.
     fn merge_changes(&self, replica: &mut Replica, mut documents: ThreeWayMerge) {
-        let joint = self.joint_status(replica.cib());
-        // This comes before `settle_records`, so that the history keeps even the records that are dropped.
+        // This comes before `judge` overwrites records, so that the history keeps even those that are dropped.
         let for_history = documents.document_for_history(replica);
 
-        let rulings = primaries::decide(self, &documents, &joint, replica);
-        for ruling in &rulings {
-            documents.settle_records(&ruling.clone, ruling.keeps_theirs);
-        }
-
-        // The result has the changes of both sides if that is harmless, and otherwise only ours. The bans on promotion
-        // apply in both cases.
-        let outcome = self.harmless_merge(&documents, &joint, replica);
-        let mut result = outcome.clone().unwrap_or_else(|_| documents.ours.clone());
-        for ruling in &rulings {
-            ruling.write_ban(self.cx, &mut result);
-        }
-
-        let names = self.names;
-        let drops_their_records = rulings.iter().any(|ruling| ruling.drops_their_records);
-        if outcome.is_ok() && !drops_their_records {
-            // Even without a change, one commit is made unless the history already includes their replica. It records
-            // their chain as merged.
-            let is_unchanged =
-                result.child("configuration") == replica.cib().child("configuration");
-            let is_already_merged = is_unchanged && includes(replica, self.other);
-            if !is_already_merged {
-                self.commit(replica, &result, format!("crmd: merge the changes of {names}"));
+        let (verdict, in_force) = self.judge(&mut documents, replica);
+        match verdict {
+            Verdict::Apply => self.apply(replica, &in_force),
+            Verdict::SetAsideRecords => self.set_aside(replica, for_history, in_force, None),
+            Verdict::Conflict(description) => {
+                self.set_aside(replica, for_history, in_force, Some(&description));
             }
+        }
+    }
+
+    /// Decides about their changes. Also returns the document that is to be in force afterwards.
+    fn judge(&self, documents: &mut ThreeWayMerge, replica: &Replica) -> (Verdict, Element) {
+        let joint_status = self.joint_status(replica.cib());
+
+        let rulings = primaries::decide(self, documents, &joint_status, replica);
+        for ruling in &rulings {
+            documents.settle_records(ruling);
+        }
+        let drops_their_records = rulings.iter().any(|ruling| ruling.drops_their_records);
+
+        let (verdict, mut in_force) = match self.harmless_merge(documents, &joint_status, replica) {
+            Ok(merged) if drops_their_records => (Verdict::SetAsideRecords, merged),
+            Ok(merged) => (Verdict::Apply, merged),
+            Err(reason) => {
+                let description = self.describe_conflict(documents, &reason);
+                (Verdict::Conflict(description), documents.ours.clone())
+            }
+        };
+
+        // Copies of the data that may have diverged are banned from promotion, whatever the verdict.
+        for ruling in &rulings {
+            ruling.write_ban(self.cx, &mut in_force);
+        }
+        (verdict, in_force)
+    }
+
+    fn describe_conflict(&self, documents: &ThreeWayMerge, reason: &str) -> String {
+        let names = self.names;
+        format!(
+            "the changes that {names} has made meanwhile ({}) are not applied, because {reason}",
+            changes_of_theirs(documents)
+        )
+    }
+
+    /// Commits the merged document. Even one without a change is committed once, so that the history shows their
+    /// replica as merged.
+    fn apply(&self, replica: &mut Replica, merged: &Element) {
+        let is_unchanged = merged.child("configuration") == replica.cib().child("configuration");
+        if is_unchanged && includes(replica, self.other) {
             return;
         }
 
-        // Something of theirs is not applied, and is set aside. If that is only their records, no conflict is listed.
-        let description = outcome.err().map(|reason| {
-            format!(
-                "the changes that {names} has made meanwhile ({}) are not applied, because {reason}",
-                changes_of_theirs(&documents)
-            )
-        });
-        self.set_aside(replica, for_history, result, description.as_deref());
+        let names = self.names;
+        self.commit(replica, merged, format!("crmd: merge the changes of {names}"));
     }
 
     /// Sets aside again the changes that the returning side has set aside, unless all of them are in force here.
@@ -341,25 +300,28 @@ impl Reunion<'_> {
         }
     }
 
-    /// Makes two commits: `for_history`, which has the changes that are set aside, and then `result`, which stays in
-    /// force. An operator can apply those changes by undoing the second commit. With a description, that commit is
+    /// Makes two commits: `for_history`, which has the changes that are set aside, and then `in_force`, which
+    /// stays. An operator can apply those changes by undoing the second commit. With a description, that commit is
     /// listed as a conflict.
     fn set_aside(
         &self,
         replica: &mut Replica,
         mut for_history: Element,
-        mut result: Element,
+        mut in_force: Element,
         description: Option<&str>,
     ) {
         if let Some(description) = description {
-            // The conflict names the second of the two commits below.
+            // The conflict names the second of the two commits below. Each takes the epoch after the newer replica's.
             let newest = replica.version().max(self.other.version());
             let revision = name(newest.next_epoch().next_epoch());
-            conflict::record(result.child_or_insert("configuration"), &revision, description);
+            conflict::record(in_force.child_or_insert("configuration"), &revision, description);
         }
         // Both commits get the same list of conflicts, so that the second does not touch the list. If it did, its undo
         // would fail as soon as a later conflict has changed the list again.
-        conflict::replace(for_history.child_or_insert("configuration"), &conflict::listed(&result));
+        conflict::replace(
+            for_history.child_or_insert("configuration"),
+            &conflict::listed(&in_force),
+        );
 
         let names = self.names;
         let command = match description {
@@ -371,14 +333,14 @@ impl Reunion<'_> {
             &for_history,
             format!("crmd: keep the changes of {names} in the history"),
         );
-        self.commit(replica, &result, command);
+        self.commit(replica, &in_force, command);
     }
 
     /// The document with the changes of both sides, or why theirs are not applied.
     fn harmless_merge(
         &self,
         documents: &ThreeWayMerge,
-        joint: &Element,
+        joint_status: &Element,
         replica: &Replica,
     ) -> Result<Element, String> {
         let merged = documents.merged()?;
@@ -386,8 +348,8 @@ impl Reunion<'_> {
             return Err("they do not fit the present configuration".into());
         }
 
-        let before = with_configuration_of(joint, &documents.ours);
-        let after = with_configuration_of(joint, &merged);
+        let before = with_configuration_of(joint_status, &documents.ours);
+        let after = with_configuration_of(joint_status, &merged);
         match disturbance::find(before, after, self.cx.moment()) {
             Some(disturbance) => Err(format!("they would {disturbance}")),
             None => Ok(merged),
@@ -404,9 +366,9 @@ impl Reunion<'_> {
             status.set_standing(node, &self.cx.name_of(node), Standing::Member);
         }
 
-        for (node, branch) in self.returning {
+        for (node, submission) in self.returning {
             let mut state = status.node(node, &self.cx.name_of(*node));
-            match &branch.node_state {
+            match &submission.node_state {
                 Some(sent) => state.adopt_contents(NodeState::from_xml(sent)),
                 None => state.erase_contents(),
             }
@@ -418,7 +380,7 @@ impl Reunion<'_> {
     fn commit(&self, replica: &mut Replica, source: &Element, command: String) {
         let note = Commit { time_ms: self.cx.now.wall_ms, ..by_cluster(command) };
         let new = with_configuration_of(replica.cib(), source);
-        replica.commit_merged(new, self.other, note, &self.origin());
+        replica.commit_reunion(new, self.other, note, &self.origin());
     }
 
     /// The name of the first returning node, to which commits and log entries are attributed.
@@ -428,7 +390,7 @@ impl Reunion<'_> {
     }
 }
 
-/// The names of the objects that the returning side has changed.
+/// The names of the objects that the returning side has changed. Without a base, those in which it differs from ours.
 fn changes_of_theirs(documents: &ThreeWayMerge) -> String {
     let base = configuration(documents.base.as_ref().unwrap_or(&documents.ours));
     let objects = changed_objects(&base, &configuration(&documents.theirs));

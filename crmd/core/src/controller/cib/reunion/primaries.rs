@@ -4,7 +4,7 @@
 //! The *records* of a clone are what its agents have written into the configuration. They follow the primary. If both
 //! sides may have taken writes, a constraint (the *ban*) keeps the other side's copies from being promoted.
 //!
-//! This is part of a [reunion](super): "ours" is the side whose replica has won, whose nodes are the *holders*, and
+//! This is part of a [reunion](super): "ours" is the side whose replica has won, whose nodes are the *winners*, and
 //! "theirs" is the returning side. The primary may stay on either. [`decide`] makes a [`Ruling`] for each clone during
 //! the merge, and [`ban_to_lift`] finds a ban that can be removed later.
 //!
@@ -17,8 +17,7 @@
 //! - A *replicated clone* is a promotable clone that may have data.
 //! - A *durable [fact](Fact)* is a note in the status that outlasts the operation history, here that a node has been
 //!   promoted. A returning node sends its facts in its [`Memory`].
-//! - A side has *parted* if it began to serve although absent nodes could have newer commits. Its replica's mark
-//!   records where.
+//! - `joint` is a document with the status of both sides.
 
 use std::collections::BTreeSet;
 
@@ -70,12 +69,44 @@ struct Side {
     nodes: Vec<NodeId>,
     /// The nodes that currently have a promoted instance.
     primaries: Vec<NodeId>,
-    /// The daemon of a primary is restarting. Its instance cannot be demoted meanwhile, so the other primary would be.
+    /// The daemon on the node of a primary is restarting, so that primary cannot be demoted for now.
     is_primary_restarting: bool,
     /// The side has a primary, or a durable fact shows that it had one.
     has_promoted: bool,
     /// The side has changed the records, and they differ from those of the other side.
     has_recorded: bool,
+}
+
+/// The criteria for keeping the primary, most important first. The greater value wins.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Precedence {
+    has_primary: bool,
+    /// If such a side lost, no primary would remain: the scheduler would demote the other one, which is the only one
+    /// that it can demote, and the ban would demote this one after the restart.
+    is_primary_restarting: bool,
+    has_promoted: bool,
+    has_recorded: bool,
+}
+
+/// How the two sides have spent the time apart.
+#[derive(Clone, Copy)]
+enum Separation {
+    /// A side has run resources without knowing what the other was doing.
+    Independent,
+    /// A side has taken over only as in any failover, after a fencing.
+    Failover,
+}
+
+impl Separation {
+    /// A side that begins to run resources although absent nodes could have newer commits notes that in its replica, as
+    /// a [`Parting`](crate::replication::Parting). A parting that both replicas have is from before they separated.
+    fn between(ours: &Replica, theirs: &Replica) -> Separation {
+        if ours.mark().parting == theirs.mark().parting {
+            Separation::Failover
+        } else {
+            Separation::Independent
+        }
+    }
 }
 
 impl Side {
@@ -99,14 +130,13 @@ impl Side {
         Side { nodes, primaries, is_primary_restarting, has_promoted, has_recorded }
     }
 
-    /// The criteria for keeping the primary, most important first, so that the arrays of two sides can be compared.
-    fn precedence(&self) -> [bool; 4] {
-        [
-            !self.primaries.is_empty(),
-            self.is_primary_restarting,
-            self.has_promoted,
-            self.has_recorded,
-        ]
+    fn precedence(&self) -> Precedence {
+        Precedence {
+            has_primary: !self.primaries.is_empty(),
+            is_primary_restarting: self.is_primary_restarting,
+            has_promoted: self.has_promoted,
+            has_recorded: self.has_recorded,
+        }
     }
 
     /// Whether the primary of this side is known to have all transactions of the other primary, and more.
@@ -124,7 +154,7 @@ impl Side {
     }
 }
 
-/// Decides about every replicated clone. `joint` has the status of both sides.
+/// Decides about every replicated clone.
 pub(super) fn decide(
     reunion: &Reunion<'_>,
     documents: &ThreeWayMerge,
@@ -132,13 +162,11 @@ pub(super) fn decide(
     replica: &Replica,
 ) -> Vec<Ruling> {
     let our_facts: Vec<Fact> = facts::all(replica.cib()).collect();
-    let memories = reunion.returning.iter().filter_map(|(_, branch)| Memory::parse(&branch.memory));
+    let memories = reunion.returning.iter().filter_map(|(_, sent)| Memory::parse(&sent.memory));
     let their_facts: Vec<Fact> =
         memories.flat_map(|memory| Vec::from_iter(memory.facts())).collect();
     let restarting = restarting_nodes(reunion, replica);
-    // Equal partings mean that neither side has served without the other's knowledge. If both have promoted all the
-    // same, the second promotion has followed a fencing, as in any failover, and needs no ban.
-    let have_parted = replica.mark().parting != reunion.other.mark().parting;
+    let separation = Separation::between(replica, reunion.other);
 
     let base = documents.base.as_ref().map(configuration);
     let ours = configuration(&documents.ours);
@@ -154,37 +182,52 @@ pub(super) fn decide(
         };
 
         let returning = reunion.returning.iter().map(|(node, _)| *node).collect();
-        let holders = reunion.holders.iter().copied().collect();
+        let winners = reunion.winners.iter().copied().collect();
         let our_side =
-            Side::new(holders, clone, joint, &our_facts, &restarting, has_recorded(&ours));
+            Side::new(winners, clone, joint, &our_facts, &restarting, has_recorded(&ours));
         let their_side =
             Side::new(returning, clone, joint, &their_facts, &restarting, has_recorded(&theirs));
 
-        rulings.push(rule(clone, our_side, their_side, joint, have_parted));
+        rulings.push(rule(clone, our_side, their_side, joint, separation));
     }
     rulings
 }
 
-/// Decides about one clone. Their primary stays if it has strictly more transactions, or if their side has the higher
-/// [precedence](Side::precedence). Ours wins a tie.
-fn rule(clone: &Element, ours: Side, theirs: Side, joint: &Element, have_parted: bool) -> Ruling {
+/// Decides about one clone. Our primary stays by default, and theirs replaces it on either of two grounds:
+///
+/// - It has strictly more transactions than ours.
+/// - Their side has the higher [`Precedence`].
+///
+/// The first test is not made in reverse, so more transactions do not protect our primary from the second. With two
+/// primaries, theirs has precedence if only its daemon is restarting, or else if only its side has changed the records.
+fn rule(
+    clone: &Element,
+    ours: Side,
+    theirs: Side,
+    joint: &Element,
+    separation: Separation,
+) -> Ruling {
     let keeps_theirs =
         theirs.is_ahead_of(&ours, clone, joint) || theirs.precedence() > ours.precedence();
     let drops_their_records = theirs.has_recorded && !keeps_theirs;
 
-    let both_have_promoted = have_parted && ours.has_promoted && theirs.has_promoted;
+    let have_promoted_independently = match separation {
+        Separation::Independent => ours.has_promoted && theirs.has_promoted,
+        // Even if both have promoted, the second primary has succeeded the first.
+        Separation::Failover => false,
+    };
     let both_have_recorded = ours.has_recorded && theirs.has_recorded;
-    let both_may_have_written = both_have_promoted || both_have_recorded;
+    let both_may_have_written = have_promoted_independently || both_have_recorded;
 
-    let loser = if keeps_theirs { ours } else { theirs };
+    let losing_side = if keeps_theirs { ours } else { theirs };
     let banned = if !both_may_have_written {
         Vec::new()
     } else if mysql_primitive(clone).is_some() {
         // The `mysql` agent itself refuses to promote a copy that is not current, so the other copies need no ban. The
         // ban only chooses the instance to demote.
-        loser.primaries
+        losing_side.primaries
     } else {
-        loser.nodes
+        losing_side.nodes
     };
 
     Ruling { clone: clone.clone(), keeps_theirs, drops_their_records, banned }
@@ -193,9 +236,9 @@ fn rule(clone: &Element, ours: Side, theirs: Side, joint: &Element, have_parted:
 /// The members of both sides that have announced a restart of their daemons ([`Standing::Away`]), and have not left
 /// yet.
 fn restarting_nodes(reunion: &Reunion<'_>, replica: &Replica) -> BTreeSet<NodeId> {
-    let ours = reunion.holders.iter().map(|node| (*node, status::standing(replica.cib(), *node)));
-    let theirs = reunion.returning.iter().map(|(node, branch)| {
-        let state = branch.node_state.as_ref().map(NodeState::from_xml);
+    let ours = reunion.winners.iter().map(|node| (*node, status::standing(replica.cib(), *node)));
+    let theirs = reunion.returning.iter().map(|(node, sent)| {
+        let state = sent.node_state.as_ref().map(NodeState::from_xml);
         (*node, state.and_then(NodeState::standing))
     });
 

@@ -21,48 +21,75 @@ use crate::controller::coordinator::input::pending;
 use crate::controller::coordinator::remote::ANNOUNCE;
 use crate::controller::facts::{self, Migration};
 
-/// The rule `unlocated-migration`. Until a migrating resource is located, it omits:
-///
-/// - the shutdown of the target, where the resource would keep running unnoticed;
-/// - if the resource is the virtual machine of a guest node and is being probed, all starts and promotions, and the
-///   announcement that records the guest as fenced. The scheduler assumes that the guest is stopped, but it may still
-///   run its resources.
+/// The rule `unlocated-migration`: omits the actions that are unsafe until a migrating resource is located.
 pub(super) fn omit_until_located(cx: &Context, selection: &mut Selection) -> Verdict {
     let mut verdict = Verdict::Complete;
     for migration in facts::migrations::all(cx.document()) {
-        let operations = locating_operations(cx, &selection.graph, &migration);
-        let is_probed = operations.iter().any(|name| name == "monitor");
-        let is_guest_unknown = is_probed && runs_guest(cx, &migration.resource);
-
-        let target = cx.name_of_host(&migration.target);
-        // While the source is absent, the target stays even if no probe is planned there. The scheduler compares the
-        // clocks of both nodes, and may mistake an old probe of the target for one made after the migration.
-        let awaits_source = cx.has_quorum() && may_continue_unseen(cx, &migration);
-        let target_must_stay = awaits_source || !operations.is_empty();
-
-        let migration_verdict = selection.omit(|action| match action.operation.as_str() {
-            "do_shutdown" => {
-                target_must_stay && action.node.as_ref().is_some_and(|node| node.name == target)
-            }
-            "start" | "promote" => {
-                is_guest_unknown && action.kind == ActionKind::RscOp && !is_on_connection(action)
-            }
-            // An announcement that changes no node's maintenance is that of a guest's fencing.
-            ANNOUNCE => is_guest_unknown && action.maintenance.is_empty(),
-            _ => false,
-        });
-        verdict = verdict.max(migration_verdict);
+        let doubts = Doubts::about(cx, &selection.graph, &migration);
+        verdict = verdict.max(selection.omit(|action| doubts.forbid(action)));
     }
     verdict.until_probed()
 }
 
+/// What is not known yet about one migration.
+struct Doubts {
+    /// The name of the target.
+    target: String,
+    /// The resource may be running on the target.
+    may_be_on_target: bool,
+    /// The resource is the virtual machine of a guest node, and is being probed. The scheduler assumes that the guest
+    /// is stopped, but it may still run its resources.
+    may_guest_be_running: bool,
+}
+
+impl Doubts {
+    fn about(cx: &Context, graph: &Graph, migration: &Migration) -> Doubts {
+        let operations = locating_operations(cx, graph, migration);
+        let is_being_located = !operations.is_empty();
+        let is_being_probed = operations.iter().any(|name| name == "monitor");
+
+        // While the source is absent, a plan without a probe of the target proves nothing. The scheduler compares the
+        // clocks of both nodes, and may mistake an old probe of the target for one made after the migration.
+        let awaits_source = cx.has_quorum() && is_source_unaccounted_for(cx, migration);
+
+        Doubts {
+            target: cx.name_of_host(&migration.target),
+            may_be_on_target: awaits_source || is_being_located,
+            may_guest_be_running: is_being_probed && runs_guest(cx, &migration.resource),
+        }
+    }
+
+    /// Whether an action has to wait until the resource is located.
+    fn forbid(&self, action: &Action) -> bool {
+        match action.operation.as_str() {
+            // After the shutdown of the target's daemon, the resource would keep running there unnoticed.
+            "do_shutdown" => {
+                self.may_be_on_target
+                    && action.node.as_ref().is_some_and(|node| node.name == self.target)
+            }
+            // Any resource may be active in the guest already. The connections to remote and guest nodes are exempt.
+            "start" | "promote" => {
+                self.may_guest_be_running
+                    && action.kind == ActionKind::RscOp
+                    && !is_on_connection(action)
+            }
+            // An announcement records in the status that a guest was fenced, or else a change of maintenance.
+            ANNOUNCE => {
+                let records_fencing = action.maintenance.is_empty();
+                self.may_guest_be_running && records_fencing
+            }
+            _ => false,
+        }
+    }
+}
+
 /// Whether the source is absent, and may still be sending the resource or have sent it.
-fn may_continue_unseen(cx: &Context, migration: &Migration) -> bool {
+fn is_source_unaccounted_for(cx: &Context, migration: &Migration) -> bool {
     let Host::Member(source) = migration.source else { return false };
     match cx.standing(source) {
         // Only the source's daemon is restarting, and its resources keep running.
         Some(Standing::Away) => true,
-        // The source is unreachable, and has been neither fenced nor given up.
+        // The source is unreachable and not confirmed as off. That matters until the resource is known to have left it.
         Some(Standing::Leased | Standing::Lost) => !migration.has_left_source,
         _ => false,
     }

@@ -43,10 +43,11 @@ impl<'a> Live<'a> {
     /// The coordinator's own partition, to which all rules apply.
     pub fn situation(&self) -> Situation<'_> {
         let cx = self.cx;
-        // A frozen partition keeps its resources running, but starts nothing. In both cases the absent node of a pair
-        // may be serving with a quorum of its own: this node may have missed its commits (outdated), or there is no
-        // fencing and no operator has confirmed that the node is off.
-        let is_frozen = cx.is_outdated() || cx.awaits_confirmation();
+        // The absent node of a pair may be serving with a quorum of its own. This partition is then frozen: it keeps
+        // its resources running, but starts nothing.
+        let may_have_missed_commits = cx.is_outdated();
+        // Without fencing, only an operator can confirm that the absent node is off.
+        let is_frozen = may_have_missed_commits || cx.awaits_confirmation();
         let situation =
             Situation::new(cx.document(), cx.nodes(), cx.moment(), cx.has_quorum(), is_frozen);
 
@@ -98,14 +99,15 @@ impl DaemonRules for Live<'_> {
         quorum::withhold_promotions(self.cx, input);
     }
 
-    /// The Corosync engine does not end a quorum promptly enough for leases, so nothing is managed without fencing.
+    /// Manages nothing on the Corosync engine if fencing is disabled. Recovery would then rely on a lost node stopping
+    /// its resources in time, but that engine may be too slow to report to the node that it has lost quorum.
     fn require_fencing(&self, input: &mut Element) {
         if self.cx.lacks_required_fencing() {
             override_value(input, name::MAINTENANCE, "true");
         }
     }
 
-    /// These nodes are about to be reset, so nothing should run on them.
+    /// Shows the nodes in `to_evacuate` as in standby, because their fencing is about to reset them.
     fn evacuate_rejoined_targets(&self, input: &mut Element) {
         for node in self.to_evacuate {
             StatusMut::new(input).set_transient(node, "standby", Some("true"));

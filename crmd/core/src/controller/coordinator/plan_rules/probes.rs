@@ -29,20 +29,23 @@ pub(super) fn omit_stops(
 
     let has_planned_probe =
         selection.graph.included().any(|(_, action)| is_probe_on(cx, action, unprobed));
+    // `pending` leaves out recurring operations, so a monitor among them is a probe.
     let has_running_probe = pending(cx)
         .any(|(host, _, operation)| unprobed.contains(&host) && operation.name() == "monitor");
     if !has_planned_probe && !has_running_probe {
         return Verdict::Complete;
     }
 
-    let verdict = selection.omit(|action| {
-        matches!(action.operation.as_str(), "stop" | "demote" | "migrate_to")
-            && action.kind == ActionKind::RscOp
-            // The probes may be waiting for a connection to move.
-            && !is_on_connection(action)
-    });
+    // The connection to a remote node may still be stopped or moved, because the probes may be waiting for that.
+    let verdict = selection.omit(|action| is_deactivation(action) && !is_on_connection(action));
     // A probe with the expected result triggers no plan, so this verdict asks the coordinator for another one.
     verdict.until_probed()
+}
+
+/// Whether an action stops or demotes a resource, or migrates it away.
+fn is_deactivation(action: &Action) -> bool {
+    matches!(action.operation.as_str(), "stop" | "demote" | "migrate_to")
+        && action.kind == ActionKind::RscOp
 }
 
 /// Whether an action probes a resource on one of the `hosts`.

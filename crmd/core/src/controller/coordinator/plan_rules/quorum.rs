@@ -33,10 +33,14 @@ pub(super) fn withhold_promotions(cx: &Context, input: &mut Element) {
 
 /// The rule `fence-together`: a partition that ignores quorum and has never had it fences all absent nodes at once.
 ///
-/// Suppose that A starts alone, while B and C are running and believe that A is down. If A rebooted them in turn, B
-/// would come back, rejoin C and adopt that belief. B would then run the resources beside A (against invariant R1: a
-/// resource is active at most once). If B and C reboot together, both forget A's state, and fence it as a node that
-/// they have not seen.
+/// Suppose that A starts alone, while B and C are running and believe that A is down. If A rebooted them in turn:
+///
+/// 1. B reboots, rejoins C, and learns from C that A is down, so B sees no need to fence A.
+/// 2. B then runs the resources beside A, against invariant R1: a resource is active at most once.
+///
+/// If B and C reboot together, both forget A's state, and fence A as a node that they have not seen.
+///
+/// The rule only removes the order among the fencing actions. It omits nothing, so its verdict is always `Complete`.
 pub(super) fn fence_together(cx: &Context, graph: &mut Graph) -> Verdict {
     let has_had_quorum = cx.membership.last_quorate() > 0;
     if has_had_quorum || !cx.ignores_quorum() {
@@ -44,15 +48,15 @@ pub(super) fn fence_together(cx: &Context, graph: &mut Graph) -> Verdict {
     }
 
     // A member that is to be fenced may first have to run the devices for the others, so the order matters then.
-    let fencings = || graph.included().filter(|(_, action)| is_fencing(action));
-    let fences_member = fencings()
+    let fencing_actions = || graph.included().filter(|(_, action)| is_fencing(action));
+    let fences_member = fencing_actions()
         .filter_map(|(_, fencing)| fencing.node.as_ref())
         .any(|target| cx.is_member_named(&target.name));
     if fences_member {
         return Verdict::Complete;
     }
 
-    let fencings: Vec<_> = fencings().map(|(ix, _)| ix).collect();
+    let fencings: Vec<_> = fencing_actions().map(|(ix, _)| ix).collect();
     for &fencing in &fencings {
         for dependent in graph.dependents(fencing) {
             if fencings.contains(&dependent) {
@@ -75,7 +79,7 @@ fn frozen_newcomers(cx: &Context) -> Vec<NodeId> {
 }
 
 /// The rule `idle-newcomers`: shows the newcomers of a frozen minority as in standby, unless that would stop a resource
-/// that a probe has found there.
+/// that a probe has found there. [`omit_on_newcomers`] covers the newcomers that are not in standby for that reason.
 pub(super) fn keep_newcomers_idle(cx: &Context, input: &mut Element) {
     for node in frozen_newcomers(cx) {
         if !history::resources(cx.document(), node).any(ResourceHistory::is_started) {

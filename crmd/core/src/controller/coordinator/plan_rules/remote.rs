@@ -3,13 +3,18 @@
 //! The cluster reaches such a node through a *connection* resource. The member that runs the connection is the node's
 //! *holder*. A guest node runs inside a resource, its *container*, which is usually a virtual machine.
 //!
-//! The status records the [`Phase`] of each node's connection. Three phases matter here:
+//! The status records the [`Phase`] of each node's connection. Where orders cannot reach a node, the rules change what
+//! the scheduler sees of it:
 //!
-//! - `Unseen`: the node has never been connected, so it may run anything.
-//! - `Released`: the holder has given up the connection, and the node's resources keep running.
-//! - `Lost`: the connection has failed.
+//! | Node | Situation | What the scheduler sees |
+//! | --- | --- | --- |
+//! | remote | `Unseen`: never connected | no state, which it reads as "may run anything" |
+//! | guest | `Unseen` | the phase `Released`, because it reads a guest without a state as stopped |
+//! | either | *cut off*: no current member is its holder | no monitors, and pending stops as not done |
+//! | either | its holder is a member that cannot take orders | no monitors |
 //!
-//! Whatever its phase, a node is *cut off* if no current member is its holder, so that no order can reach it.
+//! `Released` means that the connection was given up, and that the node's resources keep running. `Lost` means that the
+//! connection has failed.
 //!
 //! The rules read the cluster's CIB (`cx.document()`), and change only `input`, the copy that the scheduler gets. They
 //! run in the order of [`crm_rules::plan::RULES`]. docs/design/remote.md describes the whole protocol.
@@ -28,7 +33,8 @@ use crate::controller::context::Context;
 use crate::controller::coordinator::remote::{ANNOUNCE, node_of};
 use crate::controller::remotes;
 
-/// Whether the plan has to do without remote nodes: a member is too old for them, and none has been used yet.
+/// Whether the plan has to do without remote nodes. This applies only in a cluster with a member that is too old for
+/// them, and only if none has been connected yet. Otherwise [`omit_unsupported`] protects that member.
 pub(super) fn are_hidden(cx: &Context) -> bool {
     !cx.supports_remote_nodes()
         && remote_state::all(cx.document()).all(|state| state.phase() == Phase::Unseen)
@@ -53,11 +59,13 @@ pub(super) fn hide(cx: &Context, input: &mut Element) {
 }
 
 /// The rule `unconnected-remote-nodes`: adjusts the states of the nodes that no order can reach.
+///
+/// Unseen guests lose their state here too. [`add_unseen_guests`] runs later, and gives them a new one.
 pub(super) fn show_unconnected(cx: &Context, input: &mut Element) {
     for state in visible_states(cx) {
         let name = state.name();
         if state.phase() == Phase::Unseen {
-            // The scheduler would assume that a node with a state is clean, but this one may run anything.
+            // An unseen node has a state only to record a fencing error. The scheduler would take it for clean.
             StatusMut::new(input).forget_node(name);
         } else if cx.holder_of(state).is_none() {
             show_cut_off(cx.document(), state, input);
@@ -85,24 +93,31 @@ fn hide_monitors(input: &mut Element, node: &str) {
     StatusMut::new(input).forget_all_recurring(node);
 }
 
-/// Whether the scheduler must not see that a cut-off node has asked to shut down.
+/// Whether to hide that a cut-off node has asked to shut down.
 ///
-/// The request would prevent a reconnection, so it is normally hidden. If the node's daemon still runs, it repeats the
-/// request once it is connected.
-///
-/// A `Lost` node keeps its request, because a connection to a dead host would only time out. The members test such a
-/// node with TLS handshakes instead, and connect when it answers. They do not test guests, so a lost guest would stay
-/// offline forever. Its request is therefore hidden as soon as it is fully disconnected.
+/// While the scheduler sees the request, it does not reconnect the node. Hiding the request loses nothing: if the
+/// node's daemon still runs, it repeats the request once it is connected.
 fn should_hide_shutdown_request(cib: &Element, state: RemoteState<'_>) -> bool {
-    state.phase() != Phase::Lost || is_disconnected_guest(cib, state)
+    let is_guest = state.container().is_some();
+    match state.phase() {
+        // The members do not test whether a lost guest is back, so its request would keep it offline forever.
+        Phase::Lost if is_guest => is_fully_disconnected(cib, state.name()),
+        // A connection to a dead host would only time out. The members test a lost remote node with TLS handshakes
+        // instead, and connect when it answers.
+        Phase::Lost => false,
+        // The connection has not failed, so the node should be reconnected.
+        _ => true,
+    }
 }
 
-/// Whether a node is a guest that runs nothing, and whose connection resource is not started on any member.
-fn is_disconnected_guest(cib: &Element, state: RemoteState<'_>) -> bool {
-    let name = state.name();
-    state.container().is_some()
-        && !remote_state::has_active_resources(cib, name)
-        && !remote_state::histories(cib, name).any(|(.., history)| history.is_started())
+/// Whether a node runs nothing, and its connection resource is not started on any member.
+fn is_fully_disconnected(cib: &Element, node: &str) -> bool {
+    if remote_state::has_active_resources(cib, node) {
+        return false;
+    }
+    // The connection resource has the name of its node.
+    let mut connection_histories = remote_state::histories(cib, node);
+    !connection_histories.any(|(.., history)| history.is_started())
 }
 
 /// The rule `held-remote-resources`: shows the resources that were left running on remote nodes as running.
@@ -110,11 +125,8 @@ pub(super) fn show_holds(cx: &Context, input: &mut Element) {
     remotes::holds::show(cx, input, |member| is_left_alone(cx, member));
 }
 
-/// The rule `unseen-guests`: a guest that this partition has never reached may run anything, like one whose connection
-/// was given up. The scheduler decides whether its virtual machine is running, stopped or still to be probed.
-///
-/// This has to run after [`show_unconnected`], which removes the state of every unseen node from the input. A remote
-/// node stays without one, but a guest would then count as stopped, so it gets a new state with the phase `Released`.
+/// The rule `unseen-guests`: shows a guest that this partition has never reached as `Released`, so that it may run
+/// anything. The scheduler decides whether its virtual machine is running, stopped or still to be probed.
 pub(super) fn add_unseen_guests(cx: &Context, input: &mut Element) {
     let cib = cx.document();
     let Some(configuration) = cib.child("configuration") else { return };
@@ -206,6 +218,7 @@ pub(super) fn add_announcements(cx: &Context, graph: &mut Graph) {
             ..pseudo
         });
 
+        // The announcement comes between the pseudo action and everything that waits for it.
         graph.order(pseudo_ix, announcement, Presence::Trigger);
         for dependent in dependents {
             graph.order(announcement, dependent, Presence::Trigger);
@@ -221,11 +234,12 @@ fn needs_announcement(cx: &Context, action: &Action) -> bool {
 
     let changes_maintenance = !action.maintenance.is_empty();
     let fences = action.operation == "stonith" && action.meta("stonith_action") != Some("on");
+    // Of the nodes that `node_of` returns, only guests are fenced by a pseudo action.
     changes_maintenance || (fences && node_of(cx, action).is_some())
 }
 
-/// The rule `unsupported-remote-nodes`: if remote nodes are in use and a member does not support them, omits the
-/// actions that this member would misread.
+/// The rule `unsupported-remote-nodes`: if remote nodes are in use and a member is too old for them, omits the
+/// actions that this member would misread. If they are hidden, the plan has no such actions.
 pub(super) fn omit_unsupported(cx: &Context, selection: &mut Selection) -> Verdict {
     if cx.supports_remote_nodes() || are_hidden(cx) {
         return Verdict::Complete;

@@ -33,8 +33,15 @@ pub(super) fn spare_remote_nodes(cx: &Context, input: &mut Element) {
     unseen.retain(|node| {
         node.kind == remote::Kind::Remote && remote_state::phase(input, &node.name) == Phase::Unseen
     });
-    // No node is at risk if remote nodes are hidden (a member is too old for them), or without `startup-fencing`.
-    if unseen.is_empty() || are_hidden(cx) || !cx.fences_unknown_nodes() {
+    if unseen.is_empty() {
+        return;
+    }
+    // The scheduler does not see remote nodes at all while a member is too old for them.
+    if are_hidden(cx) {
+        return;
+    }
+    // Without `startup-fencing`, an unseen node is not fenced anyway.
+    if !cx.fences_unknown_nodes() {
         return;
     }
 
@@ -45,10 +52,11 @@ pub(super) fn spare_remote_nodes(cx: &Context, input: &mut Element) {
     }
 
     let takes_resources = |node: &Node| node.kind == NodeKind::Member && node.available();
-    let can_start = !cluster.options.stop_all && cluster.nodes.iter().any(takes_resources);
+    let can_start_resources =
+        !cluster.options.stop_all && cluster.nodes.iter().any(takes_resources);
     for node in unseen {
         let connection = cluster.resource(&node.name).map(|resource| &cluster[resource]);
-        if !can_start {
+        if !can_start_resources {
             StatusMut::new(input).remote(&node.name).set_phase(Phase::Stopped);
         } else if connection.is_some_and(is_disabled_or_unmanaged) {
             connect_for_probes(input, &node.name);

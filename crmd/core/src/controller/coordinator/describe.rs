@@ -95,10 +95,12 @@ fn in_execution_order(graph: &Graph) -> Vec<ActionIx> {
 pub(super) fn multiply_active(cib: &Element, graph: &Graph) -> Vec<MultiplyActive> {
     let mut resources = Vec::new();
     for (resource, mut nodes) in stops_by_resource(graph) {
-        // The stop that concludes a migration does not mean that the resource is active on its source.
-        if nodes.len() > 1 {
-            nodes.retain(|node| !has_migrated(cib, node, resource));
+        // Most resources are stopped on one node, and need no lookup in the status.
+        if nodes.len() <= 1 {
+            continue;
         }
+        // The stop that concludes a migration does not mean that the resource is active on its source.
+        nodes.retain(|node| !has_migrated(cib, node, resource));
         if nodes.len() <= 1 {
             continue;
         }

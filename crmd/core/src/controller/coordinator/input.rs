@@ -20,7 +20,7 @@ use crate::controller::cib::configuration;
 use crate::controller::context::Context;
 
 /// The non-recurring operations whose result has yet to be reported, on the members and on the remote nodes whose
-/// connection a member holds. Each item is the node, the resource's ID, and the entry in the operation history.
+/// connection runs on a member. Each item is the node, the resource's ID, and the entry in the operation history.
 pub(super) fn pending(cx: &Context) -> impl Iterator<Item = (Host, &str, Operation<'_>)> {
     let cib = cx.document();
     let members = cx
@@ -101,11 +101,11 @@ pub(super) fn add_cluster_facts(
 
 /// The document without any resources but the fence devices. Returns none if one of those uses an `id-ref`, whose
 /// target may have been removed.
-///
-/// Everything that decides whether the devices are managed is kept, because no node is fenced if nothing is managed.
-pub(super) fn without_services(mut cib: Element) -> Option<Element> {
+pub(super) fn with_only_fence_devices(mut cib: Element) -> Option<Element> {
     let configuration = cib.child_mut("configuration")?;
     if let Some(constraints) = configuration.child_mut("constraints") {
+        // The scheduler fences no node if no resource is managed, so everything that decides whether the devices are
+        // managed has to stay. Among the constraints, those are the ones for tickets.
         constraints.retain(|constraint| constraint.name() == "rsc_ticket");
     }
 

@@ -29,10 +29,14 @@ impl Loads {
             None => UNLIMITED,
         };
         let published = self.by_node.get(&cx.local()).copied().unwrap_or(UNLIMITED);
+        if operations == published {
+            return;
+        }
 
-        // The `Load` message came with `Capability::Eras`, and an older member does not know it. `published` changes
-        // only when the message is delivered, so one that is not sent here is sent by a later call.
-        if cx.all_support(Capability::Eras) && cx.is_in_sync() && operations != published {
+        // Compatibility: a member from before `Capability::Eras` does not know the message.
+        let is_understood = cx.all_support(Capability::Eras);
+        // `published` changes only when the message is delivered, so a later call sends one that cannot be sent now.
+        if is_understood && cx.is_in_sync() {
             out.send(Body::Load(Load { operations }));
         }
     }

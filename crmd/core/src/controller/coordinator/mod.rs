@@ -1,13 +1,13 @@
 //! The coordinator (DC): it plans when something has changed, and executes the resulting transitions.
 //!
-//! A *plan* is one run of the scheduler, and a *transition* is the execution of its graph. A *hold* ([`hold`]) is a
-//! period in which nothing is planned. A *view* is the list of members of one ring; they *synchronize* their CIBs
-//! before one of them coordinates. The *causes* of a plan ([`causes`]) are the events that led to it, for the event
-//! history.
+//! A *plan* is one run of the scheduler, and a *transition* is the execution of its graph. A *pause* ([`pause`]) is a
+//! period in which nothing is planned. The *causes* of a plan ([`causes`]) are the events that led to it, for the event
+//! history. A *view* is one list of members, identified by its *ring*. Whenever it changes, the members *synchronize*
+//! their CIBs before one of them coordinates.
 //!
 //! [`Coordinator`] exists only on the member that coordinates, and starts from scratch after every view change. That is
-//! safe because pending operations are in the status, so they are not ordered again (invariant D4). Only their clone
-//! notifications do not follow from the status, and are carried over.
+//! safe because pending operations are in the status, so they are not ordered again (invariant D4). The status does not
+//! show which clone notifications have to follow those operations, so transitions that still owe some are carried over.
 //!
 //! [`Coordination`] is the interface on every member, with the little that has to outlive a coordinator. The controller
 //! drives it in a cycle:
@@ -59,7 +59,7 @@ const LARGE_CLUSTER: usize = 1000;
 pub enum Activity {
     /// A transition is running.
     Executing,
-    /// Planning is on hold.
+    /// Planning is paused.
     WaitingForNodes,
     /// A plan is due or being made, or results are outstanding that will lead to one.
     Planning,
@@ -85,7 +85,7 @@ pub struct Coordination {
     continuity: Continuity,
     pause: pause::Pause,
     loads: load::Loads,
-    /// The last ring in which this member has handed over.
+    /// The last ring in which this member has sent a handover, so that it sends only one.
     handed_over_in: Option<RingId>,
     /// No member had had quorum before the current view.
     is_cold_start: bool,
@@ -156,11 +156,11 @@ impl Coordination {
         self.pause.after_view(cx, had_quorum, is_cold_start);
     }
 
-    /// Holds planning in a partition that has just gained quorum and is stale, which means that an absent node may have
-    /// newer commits. That gives the absent nodes time to return, or to reclaim the vote.
+    /// Pauses planning in a partition that has just gained quorum and is stale, which means that an absent node may
+    /// have newer commits. That gives the absent nodes time to return, or to reclaim the deciding vote.
     pub fn pause_if_stale(&mut self, cx: &Context, had_quorum: bool) {
         if !had_quorum && cx.is_stale() {
-            self.pause.await_current_nodes(cx);
+            self.pause.await_newer_configuration(cx);
         }
     }
 
@@ -175,14 +175,15 @@ impl Coordination {
         self.pause.after_exchange(cx, exchange);
     }
 
-    /// Holds planning for a node whose daemon has restarted, for at most the `remaining` part of its failure timeout.
-    /// The next view drops the node because its new daemon has been heard, and it would otherwise be fenced early.
+    /// Pauses planning for a node whose daemon has restarted, for at most the `remaining` part of its failure timeout.
+    /// The next view drops the old daemon as soon as the new one is heard. Without the pause, the node would be fenced
+    /// sooner than one that had crashed.
     pub fn pause_for_new_daemon(&mut self, cx: &Context, node: NodeId, remaining: Duration) {
         self.pause.await_new_daemon(cx, node, remaining);
     }
 
     pub fn end_pause(&mut self) {
-        self.pause.release();
+        self.pause.end();
     }
 
     /// Ends this member's coordinator, if it has one, and keeps its transitions for [`Self::take_over_after_view`].
@@ -204,8 +205,9 @@ impl Coordination {
             return;
         }
 
-        let mut coordinator = Coordinator::new("the membership has changed").with_newcomers(cx);
-        // A partition without quorum may have to stop its resources, which must not wait for notifications.
+        let mut coordinator = Coordinator::new("the membership has changed").awaiting_probes(cx);
+        // The interrupted transitions continue only for their clone notifications. A partition without quorum drops
+        // them, because it may have to stop its resources, which must not wait.
         if cx.has_quorum() {
             *coordinator.transitions_mut() = interrupted.after_view(cx);
         }
@@ -228,7 +230,8 @@ impl Coordination {
         }
     }
 
-    /// The IDs of the events that have led to an action which starts now.
+    /// The IDs of the events that have led to an action which starts now. Outside a transition, as when fencing starts
+    /// ahead of the plan, those are the events for which a plan is still to come.
     pub fn causes(&self) -> Vec<u64> {
         let is_in_transition =
             self.active.as_ref().is_some_and(|coordinator| coordinator.transitions().has_current());
@@ -247,6 +250,7 @@ impl Coordination {
 
         // A successor continues the count.
         self.continuity.last_transition = self.continuity.last_transition.max(step.number);
+        // The coordinator has updated its own causes when it sent the step.
         if from != cx.local() {
             self.continuity.causes.follow(&step);
         }
@@ -296,17 +300,22 @@ impl Coordination {
         }
     }
 
-    /// Hands over to a healthy member if this one's disk has failed. The handover waits for a running fence device,
-    /// because the successor would run it again.
+    /// Hands over to a healthy member if this one's disk has failed.
     pub fn hand_over(&mut self, cx: &Context, is_device_running: bool, out: &mut Outbox) {
-        if !self.is_active() || !cx.cib.has_failed_disk(cx.local()) {
+        let needs_successor = self.is_active() && cx.cib.has_failed_disk(cx.local());
+        if !needs_successor {
             return;
         }
-
-        // The `HandOver` message came with `Capability::Eras`. An older member would ignore it.
-        let is_supported = cx.all_support(Capability::Eras);
-        let has_handed_over = self.handed_over_in == Some(cx.ring());
-        if !is_supported || is_device_running || has_handed_over {
+        // The handover waits for a running fence device, because the successor would run it again.
+        if is_device_running {
+            return;
+        }
+        // The handover has been sent, and takes effect when it is delivered.
+        if self.handed_over_in == Some(cx.ring()) {
+            return;
+        }
+        // Compatibility: a member from before `Capability::Eras` would ignore the message.
+        if !cx.all_support(Capability::Eras) {
             return;
         }
 
@@ -322,7 +331,7 @@ impl Coordination {
         }
     }
 
-    /// Ends an expired hold, triggers time-based plans, and fails actions that have timed out.
+    /// Ends an expired pause, triggers time-based plans, and fails actions that have timed out.
     pub fn check_timers(&mut self, cx: &Context, out: &mut Outbox) {
         if let Some(coordinator) = &mut self.active {
             self.pause.expire(cx);

@@ -21,6 +21,8 @@ use crate::controller::outbox::Outbox;
 
 /// The value of [`Order::count`] with which a failure adds one to the fail count.
 const INCREMENT: &str = "++";
+/// The value of [`Order::count`] with which a failure leaves the fail count as it is.
+const NOT_COUNTED: &str = "";
 
 /// What a [`Forget`] message erases.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,6 +67,7 @@ pub(super) fn send(
             };
 
             let is_repetition = is_postponed(action) && awaits_first_run(cx, &order);
+            // Every plan repeats a delayed action until its first run, and a new order would restart the delay.
             if !is_repetition {
                 out.send(Body::Order(order));
             }
@@ -78,8 +81,7 @@ pub(super) fn is_postponed(action: &Action) -> bool {
     action.is_recurring() && action.start_delay_ms() > 0
 }
 
-/// Whether the same operation is already waiting for its first run. Every plan repeats it until then, and a new order
-/// would restart the delay.
+/// Whether the same operation is already waiting for its first run.
 fn awaits_first_run(cx: &Context, order: &Order) -> bool {
     let host = Host::of(NodeId(order.node), &order.remote);
     history::pending(cx.document(), &host).any(|(_, operation)| {
@@ -104,7 +106,7 @@ fn send_cleanup(action: &Action, key: &TransitionKey, erase: Erase, out: &mut Ou
     true
 }
 
-/// What a failure of an action does to the fail count: [`INCREMENT`], a fixed value, or nothing if empty.
+/// What a failure of an action does to the fail count: [`INCREMENT`], [`NOT_COUNTED`], or a fixed value.
 fn fail_count_update(action: &Action, current_graph: Option<&Graph>) -> String {
     // Without a current transition, the default settings apply.
     let settings = || current_graph.map(|graph| graph.settings.clone()).unwrap_or_default();
@@ -113,8 +115,9 @@ fn fail_count_update(action: &Action, current_graph: Option<&Graph>) -> String {
         "start" => settings().failed_start_offset,
         "stop" => settings().failed_stop_offset,
         "promote" | "demote" => INCREMENT.into(),
-        "notify" | "cancel" | "delete" => String::new(),
-        _ if action.interval_ms() == 0 => String::new(),
+        "notify" | "cancel" | "delete" => NOT_COUNTED.into(),
+        // Of the other operations, only recurring ones count. A probe, for example, does not.
+        _ if action.interval_ms() == 0 => NOT_COUNTED.into(),
         _ => INCREMENT.into(),
     };
     // In the settings of a graph, an offset of 1 means an increment, not a fail count of 1.
@@ -151,6 +154,7 @@ fn build_order(
         agent,
         operation: action.operation.clone(),
         operation_key: operation_key(action, resource_name),
+        // A `cancel` has the interval of the monitor that it cancels, but does not recur itself.
         interval_ms: if action.operation == "cancel" { 0 } else { action.interval_ms() },
         timeout_ms: action.timeout_ms().unwrap_or(DEFAULT_TIMEOUT_MS),
         start_delay_ms: action.start_delay_ms(),

@@ -100,14 +100,14 @@ fn inherited_operations(cx: &Context, is_awaited: impl Fn(&str) -> bool) -> Vec<
     inherited
 }
 
-/// Abandons the pending operation of a resource, whose result has not arrived.
+/// Abandons the pending operation of a resource, whose result has not arrived. Of several, a stop takes precedence.
 pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbox) {
-    // Of several pending operations, a stop takes precedence.
-    let pending = history::pending(cx.document(), node).filter(|(id, _)| *id == resource);
-    let Some((_, operation)) = pending.min_by_key(|(_, operation)| operation.name() != "stop")
-    else {
-        return;
+    let pending = || {
+        let on_node = history::pending(cx.document(), node);
+        on_node.filter(|(id, _)| *id == resource).map(|(_, operation)| operation)
     };
+    let pending_stop = pending().find(|operation| operation.name() == "stop");
+    let Some(operation) = pending_stop.or_else(|| pending().next()) else { return };
 
     let node_name = cx.name_of_host(node);
     let operation_name = operation.name();
@@ -115,11 +115,16 @@ pub(super) fn give_up(cx: &Context, node: &Host, resource: &str, out: &mut Outbo
         "{node_name} did not report the result of the {operation_name} of {resource} in time"
     );
 
-    // Only members of release 0.4 or later understand `stop_key`, which records the pending stop as timed out.
-    let is_failed_stop = operation_name == "stop"
-        && matches!(node, Host::Member(_))
-        && cx.all_support(Capability::Release04);
-    if is_failed_stop && let Some(key) = operation.transition_key() {
+    let is_stop_on_member = operation_name == "stop" && matches!(node, Host::Member(_));
+    // Compatibility: members before release 0.4 do not understand `stop_key`. With one of them in the cluster, a stop
+    // is abandoned like any other operation.
+    let can_record_failed_stop = cx.all_support(Capability::Release04);
+
+    if is_stop_on_member
+        && can_record_failed_stop
+        && let Some(key) = operation.transition_key()
+    {
+        // `stop_key` records the pending stop as timed out.
         out.send(Body::Failure(Failure {
             resource: resource.into(),
             node: node_name,

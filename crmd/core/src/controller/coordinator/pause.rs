@@ -1,16 +1,13 @@
-//! Holds: periods in which nothing is planned, because absent nodes may be about to join or may still run resources.
+//! Pauses: periods in which nothing is planned, because absent nodes may be about to join or may still run resources.
 //!
+//! - A *view* is one list of members. Whenever it changes, the members *synchronize* their replicas of the CIB.
 //! - A *cold start* is a view in which no member has had quorum since its daemon started.
 //! - An *absent* node is not a member, and has not been confirmed as off. Its [`Standing`] is what the status records
 //!   of it, such as `Lost` or `Left` (cleanly). It has none if nothing is known of it.
-//! - A *silent* member is in the ring, but was excluded because it did not synchronize in time. Its daemon probably
+//! - A *silent* member is reachable, but was excluded because it did not synchronize in time. Its daemon probably
 //!   hangs.
 //! - A node's [*lease*](crate::controller::leases) is the time that it has to stop its resources after it has lost
 //!   contact. Without fencing, the others wait for that time instead.
-//! - In the [`Exchange`] after a view change, the members compare their replicas of the CIB. All adopt the *winning*
-//!   one.
-//!
-//! These holds are unrelated to those of resources, which record what was left running on an offline node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,9 +35,10 @@ pub(super) struct Pause {
     until: Option<Duration>,
     /// When the first view of a cold start was synchronized.
     first_view: Option<Duration>,
-    /// Until when a silent member may be running resources that no replica knows of.
+    /// Until when a silent member may be running resources that no replica knows of. [`Self::after_view`] extends
+    /// `until` to this time, in every view that has a silent member.
     silent_until: Option<Duration>,
-    /// The nodes that the ring has dropped although their new daemon has been heard, and when their failure timeout
+    /// The nodes whose daemon has restarted without notice and has not rejoined yet, and when their failure timeout
     /// expires.
     restarting: BTreeMap<NodeId, Duration>,
 }
@@ -78,24 +76,25 @@ impl Pause {
     }
 
     /// Waits for absent nodes that may have a newer configuration. A cluster without resources does not wait.
-    pub(super) fn await_current_nodes(&mut self, cx: &Context) {
+    pub(super) fn await_newer_configuration(&mut self, cx: &Context) {
         if configuration::has_resources(cx.document()) {
             let wait = cx.properties().cold_start_wait().unwrap_or(DEADTIME);
             self.extend_until(cx.now.mono + wait);
         }
     }
 
-    /// Replaces the end of the hold, even by an earlier time.
+    /// Replaces the end of the pause, even by an earlier time.
     pub(super) fn pause_until(&mut self, until: Duration) {
         self.until = Some(until);
     }
 
-    /// Makes the hold last at least until this time.
+    /// Makes the pause last at least until this time.
     fn extend_until(&mut self, until: Duration) {
         self.until = self.until.max(Some(until));
     }
 
-    pub(super) fn release(&mut self) {
+    /// Lets planning continue at once.
+    pub(super) fn end(&mut self) {
         self.until = None;
         self.restarting.clear();
     }
@@ -112,13 +111,14 @@ impl Pause {
         } else if gains_quorum {
             self.after_gaining_quorum(cx);
         } else if loses_quorum && keeps_resources_without_quorum(cx) && cx.nodes().len() > 2 {
-            // The ring reports a loss of quorum with a view of this node alone, and finds the other survivors later.
+            // A loss of quorum is first reported as a view of this node alone, and the other survivors join it later. A
+            // pair has no other survivors. A partition that has to stop its resources cannot afford to wait.
             self.extend_until(now + STRAGGLER_WAIT);
         }
 
         if gains_quorum && cx.relies_on_leases() {
             // An absent node may have been in a quorum with some of these members, and may not have noticed yet that
-            // this quorum has ended.
+            // that quorum has ended. It gets the time to notice, and to stop its resources.
             self.extend_until(now + stopped_within(cx, absent_nodes(cx)));
         }
 
@@ -138,20 +138,16 @@ impl Pause {
     fn after_cold_start(&mut self, cx: &Context) {
         let now = cx.now.mono;
         let first_view = *self.first_view.get_or_insert(now);
-        let until = now + cold_start_wait(cx, now - first_view);
+        let wait = cold_start_wait(cx, now - first_view);
 
-        // Nodes that were down before this daemon restarted are not about to start.
-        let may_start = absent_nodes(cx).any(|node| cx.standing(*node) != Some(Standing::Left));
-        self.until = may_start.then_some(until);
+        // Nodes that had left cleanly before this daemon restarted are not about to start.
+        let have_all_left = absent_nodes(cx).all(|node| cx.standing(*node) == Some(Standing::Left));
+        self.until = if have_all_left { None } else { Some(now + wait) };
     }
 
+    /// Replaces the current pause by a short one, unless the wait of a cold start has to continue.
     fn after_gaining_quorum(&mut self, cx: &Context) {
-        // Gaining quorum normally ends the wait of a cold start. The exception is a node that was the last one running
-        // (`is_last`), which may gain quorum soon after its start. A node of which nothing is known still gets the
-        // whole wait then, before it is fenced.
-        let continues_cold_start = cx.replica().mark().is_last()
-            && absent_nodes(cx).any(|node| cx.standing(*node).is_none());
-        if !continues_cold_start {
+        if !must_complete_cold_start(cx) {
             self.until = None;
         }
 
@@ -161,17 +157,34 @@ impl Pause {
 
     /// Decides how long planning waits if the members have synchronized without a silent one.
     ///
-    /// Suppose that A and B have synchronized, and C is silent. If the winning replica comes from the newest ring that
-    /// had quorum, its status shows what C runs. Otherwise C may have been in another quorum, of which neither A nor B
-    /// has a trace. Nothing is then planned until C's supervisor must have stopped its resources or replaced its
-    /// daemon. No wait is needed if unknown nodes are fenced.
+    /// `exchange` has what each of them reported when they synchronized.
     pub(super) fn after_exchange(&mut self, cx: &Context, exchange: &Exchange) {
-        let silent = cx.membership.silent_members();
-        if !is_winning_status_current(exchange) && !silent.is_empty() && !cx.fences_unknown_nodes()
-        {
-            self.silent_until = Some(cx.now.mono + longest_lease(cx, silent) + HUNG_MARGIN);
+        // A current status shows what a silent member runs.
+        if is_adopted_status_current(exchange) {
+            return;
         }
+        let silent = cx.membership.silent_members();
+        if silent.is_empty() {
+            return;
+        }
+        // Fencing stops whatever a silent member runs.
+        if cx.fences_unknown_nodes() {
+            return;
+        }
+
+        // The silent member may have started resources in another quorum, of which no replica here has a trace. By this
+        // time, its supervisor must have stopped those resources or replaced its daemon.
+        self.silent_until = Some(cx.now.mono + longest_lease(cx, silent) + HUNG_MARGIN);
     }
+}
+
+/// Whether the wait of a cold start continues although the partition has gained quorum.
+///
+/// A node that was the last one running may gain quorum soon after its start. An absent node of which nothing is known
+/// still gets the whole wait then, before it is fenced.
+fn must_complete_cold_start(cx: &Context) -> bool {
+    let was_last_running = cx.replica().mark().is_last();
+    was_last_running && absent_nodes(cx).any(|node| cx.standing(*node).is_none())
 }
 
 /// The nodes that are not members, and have not been confirmed as off.
@@ -187,6 +200,7 @@ fn cold_start_wait(cx: &Context, elapsed: Duration) -> Duration {
     if !configuration::has_resources(cx.document()) {
         return SHORT_COLD_START_WAIT;
     }
+    // The absent nodes are fenced after the wait, so they get enough time to boot.
     if cx.fences_unknown_nodes() {
         return DEADTIME;
     }
@@ -205,13 +219,16 @@ fn keeps_resources_without_quorum(cx: &Context) -> bool {
     cx.ignores_quorum() || cx.freezes_without_quorum()
 }
 
-/// Whether the members that have the winning replica (its holders) come straight from the newest ring in which any
-/// member had quorum. Rings are compared by their sequence numbers.
-fn is_winning_status_current(exchange: &Exchange) -> bool {
-    let Some(holder) = exchange.holders().next() else { return false };
-    let Some(position) = &holder.position else { return false };
+/// Whether the replica that all members adopt comes straight from the newest view in which any of them had quorum.
+///
+/// Views are compared by the sequence numbers of their rings.
+fn is_adopted_status_current(exchange: &Exchange) -> bool {
+    // `source` is a member that had the adopted replica before the exchange.
+    let Some(source) = exchange.holders().next() else { return false };
+    let Some(position) = &source.position else { return false };
+    let previous_view = ring_from_wire(position.ring.as_ref()).seq;
 
-    let previous_ring = ring_from_wire(position.ring.as_ref()).seq;
-    let newest_quorate_ring = exchange.hellos.values().map(|hello| hello.last_quorate).max();
-    previous_ring == holder.last_quorate && Some(previous_ring) == newest_quorate_ring
+    let had_quorum_there = previous_view == source.last_quorate;
+    let newest_with_quorum = exchange.hellos.values().map(|hello| hello.last_quorate).max();
+    had_quorum_there && Some(previous_view) == newest_with_quorum
 }

@@ -8,7 +8,7 @@
 //!
 //! 1. [`Planner::request`] makes a plan due. Further requests merge into it.
 //! 2. [`Planner::try_start`] starts it under a *generation*, the serial number that its result will carry.
-//! 3. While it runs, the `mark_*` methods collect what it cannot know ([`Stale`]).
+//! 3. While it runs, the `mark_*` methods collect the changes that its input lacks ([`Missed`]).
 //! 4. [`Planner::finish`] accepts or discards the result.
 
 use std::collections::BTreeSet;
@@ -27,10 +27,14 @@ const BURST_SPACING: Duration = Duration::from_millis(250);
 /// The minimum interval between plans for commits, if nothing else has changed.
 const COMMIT_SPACING: Duration = Duration::from_millis(50);
 /// For this long, a plan that is outdated when it is ready is discarded and made again. After that, the next one is
-/// used except for what is known to be [`Stale`], because something always changes in a busy cluster.
+/// used without the actions that depend on [`Missed`] changes, because a busy cluster would otherwise never get a plan.
 const RERUN_LIMIT: Duration = Duration::from_secs(1);
 /// How soon stops that wait for probes are planned again.
-const PROBE_RECHECK: Duration = Duration::from_millis(100);
+const RETRY_STOPS_AFTER: Duration = Duration::from_millis(100);
+/// The value of [`Due::since`] for the first plan of a coordinator.
+const SINCE_TAKEOVER: Duration = Duration::ZERO;
+/// A time that has always passed.
+const AT_ONCE: Duration = Duration::ZERO;
 
 /// How soon a change has to be planned for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,7 +59,7 @@ enum Trigger {
 struct Due {
     /// The reason of the first request.
     reason: String,
-    /// The time of the first request; zero for the first plan of a coordinator.
+    /// The time of the first request, or [`SINCE_TAKEOVER`].
     since: Duration,
     /// The highest urgency of all requests.
     urgency: Urgency,
@@ -66,6 +70,16 @@ struct Due {
 pub(super) struct Interruption<'a> {
     pub(super) at: Duration,
     pub(super) reason: &'a str,
+}
+
+/// What becomes of the scheduler's result.
+pub(super) enum PlanOutcome {
+    Usable(Box<Graph>),
+    Failed(String),
+    /// An urgent change has arrived meanwhile, and has already made the next plan due.
+    Superseded,
+    /// The result belongs to a run that this planner did not start, or no longer waits for.
+    NotAwaited,
 }
 
 /// Both clocks, read at the same moment.
@@ -85,7 +99,7 @@ impl Clocks {
 /// What has changed since the input of the newest plan was taken. The plan rule `related-operation` omits the actions
 /// that may depend on it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Stale {
+pub(super) struct Missed {
     /// Resources with results, failures, or an erased history.
     pub(super) resources: BTreeSet<String>,
     /// Nodes that were fenced.
@@ -105,22 +119,23 @@ pub(super) struct Planner {
     last_commit_plan: Option<Duration>,
 
     /// The generation of the plan that the scheduler is working on.
-    running: Option<u64>,
-    /// When the first scheduler run since the last usable plan began. [`RERUN_LIMIT`] counts from here.
-    trying_since: Option<Duration>,
-    /// Why that run began.
+    running_generation: Option<u64>,
+    /// When the scheduler first ran for the plan that is needed now. It stays set while results are discarded, so that
+    /// [`RERUN_LIMIT`] counts from here.
+    first_attempt_at: Option<Duration>,
+    /// Why that first attempt began.
     reason: String,
-    stale: Stale,
+    missed: Missed,
     /// Why the last scheduler run has failed.
     error: Option<String>,
 
-    /// When the plan changes by time alone, in seconds since the Unix epoch.
-    recheck_by_s: Option<u64>,
+    /// When time alone outdates the last plan, as by a date rule or `failure-timeout`, in seconds since the Unix epoch.
+    expires_at_wall_s: Option<u64>,
     /// When `cluster-recheck-interval` expires.
-    recheck_at: Option<Duration>,
+    periodic_recheck_at: Option<Duration>,
     /// Stops were omitted to wait for probes, and are planned again at this time.
-    probes_recheck_at: Option<Duration>,
-    /// When the timers were last checked.
+    retry_stops_at: Option<Duration>,
+    /// When the timers were last checked. This converts `expires_at_wall_s` to monotonic time.
     clocks: Clocks,
 }
 
@@ -129,7 +144,7 @@ impl Planner {
     pub(super) fn new(reason: &str) -> Planner {
         let due = Due {
             reason: reason.to_string(),
-            since: Duration::ZERO,
+            since: SINCE_TAKEOVER,
             urgency: Urgency::Now,
             is_for_commits_only: false,
         };
@@ -138,7 +153,7 @@ impl Planner {
 
     /// Whether a plan is being made, is due, or will be due when stops have waited for probes.
     pub(super) fn is_busy(&self) -> bool {
-        self.running.is_some() || self.due.is_some() || self.probes_recheck_at.is_some()
+        self.running_generation.is_some() || self.due.is_some() || self.retry_stops_at.is_some()
     }
 
     pub(super) fn error(&self) -> Option<&str> {
@@ -153,15 +168,15 @@ impl Planner {
         &self.reason
     }
 
-    pub(super) fn stale(&self) -> &Stale {
-        &self.stale
+    pub(super) fn missed(&self) -> &Missed {
+        &self.missed
     }
 
     pub(super) fn wake_at(&self) -> Option<Duration> {
         let timers = [
-            self.recheck_by_s.map(|wall_s| self.clocks.mono_after(wall_s)),
-            self.recheck_at,
-            self.probes_recheck_at,
+            self.expires_at_wall_s.map(|wall_s| self.clocks.mono_after(wall_s)),
+            self.periodic_recheck_at,
+            self.retry_stops_at,
             self.not_before,
         ];
         timers.into_iter().flatten().min()
@@ -172,8 +187,8 @@ impl Planner {
         let due = self.due.as_ref()?;
         let at = match due.urgency {
             Urgency::Later => return None,
-            Urgency::Soon => self.last_burst_plan.map_or(Duration::ZERO, |at| at + BURST_SPACING),
-            Urgency::Now => Duration::ZERO,
+            Urgency::Soon => self.last_burst_plan.map_or(AT_ONCE, |at| at + BURST_SPACING),
+            Urgency::Now => AT_ONCE,
         };
         Some(Interruption { at, reason: &due.reason })
     }
@@ -205,32 +220,32 @@ impl Planner {
         }
     }
 
-    /// Marks a resource as stale in the plan that is being made, which does not know what has just happened to it.
-    pub(super) fn mark_stale(&mut self, resource: &str) {
-        if self.running.is_some() {
-            self.stale.resources.insert(history::base(resource).to_string());
+    /// Records that something has just happened to a resource, which a plan that is being made does not know.
+    pub(super) fn mark_changed(&mut self, resource: &str) {
+        if self.running_generation.is_some() {
+            self.missed.resources.insert(history::base(resource).to_string());
         }
     }
 
     /// Handles the first result of a resource's monitor. A plan that is being made has seen that monitor as pending,
     /// and would order it again, so the resource is left to the following plan.
     pub(super) fn mark_first_run(&mut self, cx: &Context, resource: &str) {
-        if self.running.is_some() {
-            self.mark_stale(resource);
+        if self.running_generation.is_some() {
+            self.mark_changed(resource);
             self.request(cx, "a monitor of an earlier transition has started", Urgency::Soon);
         }
     }
 
     /// Records that a node has just been fenced, because a plan that is being made may fence it again.
     pub(super) fn mark_fenced(&mut self, node: &str) {
-        if self.running.is_some() {
-            self.stale.fenced.insert(node.to_string());
+        if self.running_generation.is_some() {
+            self.missed.fenced.insert(node.to_string());
         }
     }
 
     /// Arranges another plan for stops that were omitted to wait for probes.
     pub(super) fn await_probes(&mut self, cx: &Context) {
-        self.probes_recheck_at = Some(cx.now.mono + PROBE_RECHECK);
+        self.retry_stops_at = Some(cx.now.mono + RETRY_STOPS_AFTER);
     }
 
     /// Runs the timers. Returns whether time alone has made the last plan outdated.
@@ -239,13 +254,13 @@ impl Planner {
         let wall_s = cx.now.wall_ms / 1000;
         self.clocks = Clocks { mono: now, wall_s };
 
-        let has_waited_for_probes = self.probes_recheck_at.take_if(|at| now >= *at).is_some();
-        let is_outdated = self.recheck_by_s.is_some_and(|at| wall_s >= at)
-            || self.recheck_at.is_some_and(|at| now >= at);
+        let has_waited_for_probes = self.retry_stops_at.take_if(|at| now >= *at).is_some();
+        let is_outdated = self.expires_at_wall_s.is_some_and(|at| wall_s >= at)
+            || self.periodic_recheck_at.is_some_and(|at| now >= at);
 
         if is_outdated {
-            self.recheck_by_s = None;
-            self.recheck_at = None;
+            self.expires_at_wall_s = None;
+            self.periodic_recheck_at = None;
         } else if has_waited_for_probes {
             self.request(cx, "stops have waited for probes", Urgency::Later);
         }
@@ -253,7 +268,7 @@ impl Planner {
     }
 
     /// Starts the due plan under this `generation`, unless it has to wait. Returns whether the caller has to run the
-    /// scheduler.
+    /// scheduler. `must_stop`: this partition has lost quorum, and has little time to stop its resources.
     pub(super) fn try_start(
         &mut self,
         cx: &Context,
@@ -265,7 +280,7 @@ impl Planner {
         self.not_before = None;
 
         let Some(due) = &self.due else { return false };
-        if self.running.is_some() || is_blocked() {
+        if self.running_generation.is_some() || is_blocked() {
             return false;
         }
 
@@ -281,28 +296,28 @@ impl Planner {
         if due.is_for_commits_only {
             self.last_commit_plan = Some(now);
         }
-        if self.trying_since.is_none() {
-            self.trying_since = Some(now);
+        if self.first_attempt_at.is_none() {
+            self.first_attempt_at = Some(now);
             self.reason.clone_from(&due.reason);
         }
 
         self.due = None;
-        self.running = Some(generation);
-        self.stale = Stale::default();
+        self.running_generation = Some(generation);
+        self.missed = Missed::default();
         true
     }
 
     /// When the due plan may start. It waits briefly for outstanding results and for further changes, unless it is the
     /// coordinator's first, a node has to be fenced, or the partition has to stop its resources.
     fn earliest_start(&self, cx: &Context, due: &Due, must_stop: bool) -> Duration {
-        let is_first_plan = due.since.is_zero();
+        let is_first_plan = due.since == SINCE_TAKEOVER;
         if is_first_plan || must_stop || has_lost_node(cx) {
-            return Duration::ZERO;
+            return AT_ONCE;
         }
 
         let mut earliest = due.since;
         // A plan that is being made again has already waited for `transition-delay`.
-        if self.trying_since.is_none() {
+        if self.first_attempt_at.is_none() {
             earliest += cx.properties().transition_delay();
         }
         // Most running operations finish within this time, and one plan then covers their results too.
@@ -323,31 +338,30 @@ impl Planner {
         earliest
     }
 
-    /// Takes the scheduler's result. Returns none if it was not awaited, or is outdated and will be made again.
-    pub(super) fn finish(
-        &mut self,
-        cx: &Context,
-        planned: Planned,
-    ) -> Option<Result<Graph, String>> {
-        if self.running != Some(planned.generation) {
-            return None;
+    /// Takes the scheduler's result.
+    pub(super) fn finish(&mut self, cx: &Context, planned: Planned) -> PlanOutcome {
+        if self.running_generation != Some(planned.generation) {
+            return PlanOutcome::NotAwaited;
         }
-        self.running = None;
+        self.running_generation = None;
 
         self.error = planned.graph.as_ref().err().cloned();
-        let Ok(graph) = &planned.graph else { return Some(planned.graph) };
+        let graph = match planned.graph {
+            Ok(graph) => graph,
+            Err(error) => return PlanOutcome::Failed(error),
+        };
 
         let now = cx.now.mono;
-        let is_outdated = self.due.as_ref().is_some_and(|due| due.urgency == Urgency::Now);
-        let may_rerun = self.trying_since.is_none_or(|since| now < since + RERUN_LIMIT);
-        // The urgent change has already made the next plan due.
-        if is_outdated && may_rerun {
-            return None;
+        let has_urgent_change = self.due.as_ref().is_some_and(|due| due.urgency == Urgency::Now);
+        let may_rerun = self.first_attempt_at.is_none_or(|at| now < at + RERUN_LIMIT);
+        if has_urgent_change && may_rerun {
+            return PlanOutcome::Superseded;
         }
 
-        self.trying_since = None;
-        self.recheck_at = cx.properties().recheck_interval().map(|interval| now + interval);
-        self.recheck_by_s = graph.settings.recheck_by.and_then(|at| u64::try_from(at).ok());
-        Some(planned.graph)
+        self.first_attempt_at = None;
+        self.periodic_recheck_at =
+            cx.properties().recheck_interval().map(|interval| now + interval);
+        self.expires_at_wall_s = graph.settings.recheck_by.and_then(|at| u64::try_from(at).ok());
+        PlanOutcome::Usable(Box::new(graph))
     }
 }

@@ -1,7 +1,8 @@
 //! Executes transitions: starts the actions that are ready, and applies their results to the graph.
 //!
 //! - At most one transition is *current*. The next plan is made only after it has ended.
-//! - An aborted transition *drains*: its actions in flight get a short time to finish.
+//! - An aborted transition starts only actions of the highest priority, such as the notifications of a clone. It
+//!   *drains*: its actions in flight get a short time to finish.
 //! - If some are still running after that, it ends and continues as a *tail*, beside the next transition.
 //! - A transition is *reduced* if the [plan rules](crm_rules::plan) have left some of its actions to a later one.
 //!
@@ -30,10 +31,6 @@ pub(super) const DRAIN_TIME: Duration = Duration::from_millis(200);
 const PROBING_TIME: Duration = Duration::from_secs(5);
 /// The timeout of an action on a node that is not a member.
 const ABSENT_TIMEOUT: Duration = Duration::from_secs(1);
-/// More productive transitions than this within [`LOOP_WINDOW`] count as a loop. That would violate invariant D7:
-/// without new input, scheduling converges.
-const LOOP_COUNT: usize = 100;
-const LOOP_WINDOW: Duration = Duration::from_secs(5);
 
 /// A graph that is being executed.
 #[derive(Clone, Debug)]
@@ -44,7 +41,7 @@ struct Transition {
     is_reduced: bool,
     /// When each action that awaits a result times out.
     deadlines: BTreeMap<ActionIx, Duration>,
-    /// Until when it may start probes although it is aborted. See [`Transitions::on_discovery`].
+    /// Until when it may start its remaining probes, if it was aborted because a probe has found a resource active.
     probes_until: Option<Duration>,
     /// When it began to drain. Only the current transition drains.
     draining_since: Option<Duration>,
@@ -89,17 +86,25 @@ impl Transition {
         self.deadlines.retain(|index, _| in_flight.contains(index));
     }
 
-    /// Runs the timers of an aborted transition. Returns whether its actions have had their time to finish.
-    fn drain(&mut self, now: Duration) -> bool {
-        let has_probing_expired = self.probes_until.take_if(|until| now >= *until).is_some();
-        if has_probing_expired {
+    /// Starts no more probes once [`PROBING_TIME`] has passed.
+    fn expire_probing(&mut self, now: Duration) {
+        let has_expired = self.probes_until.take_if(|until| now >= *until).is_some();
+        if has_expired {
+            // The transition is aborted already, except for its probes. This aborts those too.
             self.executor.abort(ABORT_ALL, "the probes take long");
         }
+    }
 
-        // Draining begins only after an abort, and after the probes that the abort has let continue.
-        if self.executor.aborted().is_none() || self.executor.has_spared_probes() {
+    /// Lets an aborted transition drain. Returns whether its actions have had their time to finish.
+    fn drain(&mut self, now: Duration) -> bool {
+        if self.executor.aborted().is_none() {
             return false;
         }
+        // Draining begins only when the probes that were exempt from the abort have started.
+        if self.executor.has_spared_probes() {
+            return false;
+        }
+
         let draining_since = *self.draining_since.get_or_insert(now);
         now >= draining_since + DRAIN_TIME
     }
@@ -110,11 +115,12 @@ impl Transition {
         self.draining_since = None;
     }
 
-    /// Aborts the transition after a view change, and fails its actions in flight.
+    /// Aborts the transition after a change of the membership, and fails its actions in flight, because their orders
+    /// may have been lost in that change.
     ///
-    /// The exception is an operation that is still `running` (by transition number and action) in a clone with
-    /// `notify=true`. The next plan would not send the notifications that follow it, so this transition keeps waiting
-    /// for its result.
+    /// `running` has the operations that the status shows as pending, by transition number and action. If one of those
+    /// belongs to a clone with `notify=true`, this transition keeps waiting for its result, because the next plan would
+    /// not send the notifications that follow it.
     fn abort_after_view(&mut self, cx: &Context, running: &BTreeSet<(u64, ActionId)>) {
         let number = self.number;
         let needs_notification = |action: &Action| {
@@ -125,6 +131,7 @@ impl Transition {
 
         self.executor.abort(ABORT_ALL, "the membership has changed");
         self.finish_matching(|action| !needs_notification(action), Ending::Failed);
+        // Notifications start despite the abort, but must not be sent to a member that has gone.
         self.executor.withhold(|action| is_operation_on_absent_member(cx, action));
     }
 }
@@ -184,7 +191,7 @@ enum Started {
 pub struct Round {
     load_limits: BTreeMap<String, usize>,
     ready: VecDeque<ReadyAction>,
-    /// An action has completed at once, so others may have become ready.
+    /// The executors have to be asked for ready actions: at first, and whenever an action has completed at once.
     may_have_more: bool,
 }
 
@@ -201,8 +208,6 @@ pub(super) struct Transitions {
     current: Option<Transition>,
     /// Aborted transitions whose last operations are still running.
     tails: Vec<Transition>,
-    /// When the latest productive transitions ended, oldest first. Those are the ones that completed some action.
-    productive: VecDeque<Duration>,
 }
 
 impl Transitions {
@@ -270,15 +275,15 @@ impl Transitions {
         });
     }
 
-    /// Starts no further action of the current transition.
+    /// Aborts the current transition, if there is one.
     pub(super) fn abort(&mut self, reason: &str) {
         let Some(current) = &mut self.current else { return };
         current.executor.abort(ABORT_ALL, reason);
         current.abandon_fencing();
     }
 
-    /// What is left after a change of the view: the transitions with a pending operation that the instances of a clone
-    /// have to be notified of. They continue as tails. Any other action in flight may have been dropped with its ring.
+    /// Aborts all transitions after a change of the membership. Those that still have clone notifications to send after
+    /// a running operation continue as tails, and the others are dropped.
     pub(super) fn after_view(self, cx: &Context) -> Transitions {
         // This daemon's pending operations, by transition number and action.
         let running: BTreeSet<(u64, ActionId)> = pending(cx)
@@ -296,7 +301,7 @@ impl Transitions {
                 tails.push(transition);
             }
         }
-        Transitions { tails, ..Transitions::default() }
+        Transitions { current: None, tails }
     }
 
     /// Handles a probe that has found its resource active. The plan has assumed the opposite, so the current transition
@@ -311,6 +316,7 @@ impl Transitions {
             }
         }
 
+        // The probe itself may belong to a tail.
         self.finish(cx, key, Ending::Discovery);
     }
 
@@ -378,7 +384,8 @@ impl Transitions {
     fn dispatch(&self, cx: &Context, ready: &ReadyAction, out: &mut Outbox) -> Started {
         let action = &ready.action;
         if is_operation_on_absent_member(cx, action) {
-            // The status is behind the membership. The timeout leads to a new plan.
+            // The plan was made from a status that did not show yet that the node has left. No order is sent, and the
+            // timeout leads to a new plan.
             return Started::AwaitsResult { timeout: ABSENT_TIMEOUT };
         }
 
@@ -386,6 +393,7 @@ impl Transitions {
         if !orders::send(cx, ready.transition, action, current_graph, out) {
             return Started::Finished(Ending::Failed);
         }
+        // No result is awaited if the graph does not ask for one, or if the first run of a monitor is delayed.
         if action.is_confirmed_at_once() || orders::is_postponed(action) {
             return Started::Finished(Ending::Done);
         }
@@ -432,7 +440,7 @@ impl Transitions {
     }
 
     /// Fails the recurring actions of a resource on a node, whose results will not come. Returns whether there were
-    /// any.
+    /// any. A `cancel` has the interval of the monitor that it cancels, but does not recur itself.
     pub(super) fn fail_recurring(&mut self, node: &str, resource_id: &str) -> bool {
         self.fail_matching(|action| {
             is_operation_on(action, node)
@@ -457,9 +465,14 @@ impl Transitions {
     }
 
     /// Ends the fencing actions of the current transition for a target. Returns whether there were any.
-    pub(super) fn finish_fencing(&mut self, target: &str, purpose: &str, ending: Ending) -> bool {
+    pub(super) fn finish_fencing(
+        &mut self,
+        target: &str,
+        fence_action: &str,
+        ending: Ending,
+    ) -> bool {
         let Some(current) = &mut self.current else { return false };
-        current.finish_matching(|action| is_fencing(action, target, purpose), ending)
+        current.finish_matching(|action| is_fencing(action, target, fence_action), ending)
     }
 
     /// Fails and returns the actions whose results have not arrived in time.
@@ -494,8 +507,10 @@ impl Transitions {
     /// running continues as a tail.
     pub(super) fn end_current(&mut self, now: Duration) -> Option<Ended> {
         let current = self.current.as_mut()?;
+        current.expire_probing(now);
         let is_drained = current.drain(now);
-        if !is_drained && !current.executor.is_finished() {
+        let has_ended = is_drained || current.executor.is_finished();
+        if !has_ended {
             return None;
         }
 
@@ -515,29 +530,13 @@ impl Transitions {
         }
         Some(ended)
     }
-
-    /// Counts a transition that has completed some action. Returns whether transitions are looping, and then restarts
-    /// the count.
-    pub(super) fn count_productive(&mut self, now: Duration) -> bool {
-        self.productive.push_back(now);
-        if self.productive.len() <= LOOP_COUNT {
-            return false;
-        }
-
-        let oldest = self.productive.pop_front();
-        let is_looping = oldest.is_some_and(|oldest| now.saturating_sub(oldest) < LOOP_WINDOW);
-        if is_looping {
-            self.productive.clear();
-        }
-        is_looping
-    }
 }
 
-/// Whether an action fences or unfences `target` with the same effect as the fence action `purpose`, such as `on`.
-fn is_fencing(action: &Action, target: &str, purpose: &str) -> bool {
+/// Whether an action does `fence_action` (`on`, `off` or `reboot`) to `target`. `off` and `reboot` count as the same.
+fn is_fencing(action: &Action, target: &str, fence_action: &str) -> bool {
     action.operation == "stonith"
         && action.node.as_ref().is_some_and(|node| node.name == target)
-        && same_purpose(action.meta("stonith_action").unwrap_or("reboot"), purpose)
+        && same_purpose(action.meta("stonith_action").unwrap_or("reboot"), fence_action)
 }
 
 /// Whether an action is a resource operation on the node with this name.
@@ -545,7 +544,8 @@ fn is_operation_on(action: &Action, name: &str) -> bool {
     action.kind == ActionKind::RscOp && action.node.as_ref().is_some_and(|node| node.name == name)
 }
 
-/// Whether an action is a resource operation whose executing node is not in the view.
+/// Whether an action is a resource operation, and the node that has to execute it is not a member. For an operation on
+/// a remote node, that is the node which runs the connection.
 fn is_operation_on_absent_member(cx: &Context, action: &Action) -> bool {
     action.kind == ActionKind::RscOp
         && executor_of(action).is_some_and(|node| !cx.is_member_named(node))

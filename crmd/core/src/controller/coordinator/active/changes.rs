@@ -40,10 +40,8 @@ impl Coordinator {
             Change::Result { result, failed: false, is_first_run: true } => {
                 self.on_monitor_started(cx, &result);
             }
-            // `failed` means any result that the plan did not expect, including a probe that finds its resource
-            // running.
             Change::Result { result, failed, .. } => self.on_result(cx, &result, failed),
-            Change::History { resource } => self.planner.mark_stale(&resource),
+            Change::History { resource } => self.planner.mark_changed(&resource),
             Change::RecurringEnded { node, resource, reason } => {
                 let was_awaited =
                     self.transitions.fail_recurring(&cx.name_of_host(&node), &resource);
@@ -66,7 +64,7 @@ impl Coordinator {
 
             Change::LinkEnded { node } => self.on_link_ended(cx, &node),
             // The remote node may already run resources, so stops wait for its probes.
-            Change::Connected { node } => self.newcomers.add(Host::Remote(node), cx.now.mono),
+            Change::Connected { node } => self.unprobed.add(Host::Remote(node), cx.now.mono),
 
             Change::FencingRecorded { target, action, success } => {
                 self.on_fencing_recorded(cx, &target, &action, success);
@@ -83,6 +81,7 @@ impl Coordinator {
     /// The plan that ordered the monitor has assumed this result, even if it has not waited for it. Another plan would
     /// abort unrelated actions, and would loop where the scheduler moves instances back and forth.
     fn on_monitor_started(&mut self, cx: &Context, result: &OpResult) {
+        // The scheduler may be running on an input in which this monitor is still pending.
         if self.transitions.owns(cx, &result.key) {
             self.planner.mark_first_run(cx, &result.resource);
         }
@@ -90,30 +89,37 @@ impl Coordinator {
     }
 
     /// A result either completes an action of the current transition as expected, or requires a new plan.
-    fn on_result(&mut self, cx: &Context, result: &OpResult, failed: bool) {
-        self.planner.mark_stale(&result.resource);
+    ///
+    /// `is_unexpected`: the operation has failed, or a probe has found its resource running.
+    fn on_result(&mut self, cx: &Context, result: &OpResult, is_unexpected: bool) {
+        self.planner.mark_changed(&result.resource);
         if result.operation == "stop" && calls::is_connection(result.agent.as_ref()) {
             // Without fencing, only the stop of its connection frees the resources of a lost remote node.
             self.planner.request(cx, "a connection has stopped", Urgency::Later);
         }
 
         // A probe has found its resource running. The plan is wrong, but its other probes continue.
-        if failed && calls::is_discovery(result) {
+        if is_unexpected && calls::is_discovery(result) {
             let reason = format!("{} was found running", result.resource);
             self.planner.request(cx, &reason, Urgency::Now);
             self.transitions.on_discovery(cx, &result.key, &reason);
             return;
         }
 
-        let outcome = if failed { "failed" } else { "has a new result" };
-        let reason = format!("{} {outcome}", result.operation_key);
-        let failure = failed.then_some(reason.as_str());
-        let was_awaited = self.transitions.on_result(cx, &result.key, failure);
-
-        if failed || !was_awaited {
+        if is_unexpected {
+            let reason = format!("{} failed", result.operation_key);
+            self.transitions.on_result(cx, &result.key, Some(&reason));
             self.replan(cx, &reason);
+            return;
+        }
+
+        let was_awaited = self.transitions.on_result(cx, &result.key, None);
+        if !was_awaited {
+            // The current plan was made without this result.
+            self.replan(cx, &format!("{} has a new result", result.operation_key));
         } else if result.operation == "delete" {
-            // The resource has another agent, which has to probe it before it is started.
+            // A plan deletes the history of a resource whose agent has changed. The new agent has to probe the resource
+            // before it is started.
             self.replan(cx, &format!("the history of {} has been erased", result.resource));
         }
     }
@@ -129,6 +135,7 @@ impl Coordinator {
         }
     }
 
+    /// The status has recorded the outcome of a fencing (`off` or `reboot`) or an unfencing (`on`).
     fn on_fencing_recorded(&mut self, cx: &Context, target: &str, action: &str, success: bool) {
         let is_fenced = success && action != "on";
         if is_fenced {
@@ -138,7 +145,8 @@ impl Coordinator {
         let ending = if success { Ending::Done } else { Ending::Failed };
         let was_awaited = self.transitions.finish_fencing(target, action, ending);
 
-        if !success || !was_awaited {
+        let is_as_planned = success && was_awaited;
+        if !is_as_planned {
             self.replan(cx, "a node has been fenced, or could not be");
         } else if is_fenced && input::configures_maintenance(cx, target) {
             // The plan that ordered the fencing has left the node's resources unmanaged.

@@ -1,10 +1,10 @@
 //! Starts the fencing of lost nodes before the full plan is ready, which shortens a failover in a large cluster.
 //!
-//! All resources of a lost node wait for its fencing, and the need for that does not depend on them. So, once per view,
-//! the scheduler runs on the nodes and fence devices alone, which is fast. The full plan finds the job running.
+//! All resources of a lost node wait for its fencing, and the need for that does not depend on them. So, once after
+//! each change of the membership, the scheduler runs on the nodes and fence devices alone, which is fast. The full plan
+//! finds the fencing in progress.
 //!
-//! A node is *lost* if it has left the view unexpectedly. A *job* is the fencing of one target by the `fencing`
-//! component.
+//! A node is *lost* if it has left the membership unexpectedly.
 
 use crm_core::scheduler::{Input, schedule};
 use crm_core::transition::Action;
@@ -27,16 +27,16 @@ impl Coordinator {
         ordered: impl Iterator<Item = &'a str>,
         out: &mut Outbox,
     ) {
-        if self.has_fenced_ahead {
+        if self.has_tried_fencing_ahead {
             return;
         }
-        self.has_fenced_ahead = true;
+        self.has_tried_fencing_ahead = true;
         if !should_fence_ahead(cx, large_cluster) {
             return;
         }
 
         let full_input = Live::new(cx).situation().scheduler_input();
-        let Some(document) = input::without_services(full_input) else { return };
+        let Some(document) = input::with_only_fence_devices(full_input) else { return };
         let graph = schedule(&Input::new(&document, cx.moment())).graph;
 
         // Members are left to the full plan. So are the `ordered` targets: a device may have powered one off already,
@@ -60,10 +60,14 @@ fn should_fence_ahead(cx: &Context, large_cluster: usize) -> bool {
     let resource_count = resources.map_or(0, |resources| resources.nodes().len());
     let is_large = resource_count * cx.nodes().len() >= large_cluster;
 
-    // This delay depends on which resources run where, so it needs the full plan.
+    // `priority-fencing-delay` depends on which resources run where, so it needs the full plan.
     let has_priority_delay = !cx.properties().priority_fencing_delay().is_zero();
+    if !is_large || has_priority_delay {
+        return false;
+    }
 
-    is_large && !has_priority_delay && has_lost_node(cx) && !is_member_entry_missing(cx)
+    // Like the full plan, this one needs the `node` entries of all members in the configuration.
+    has_lost_node(cx) && !is_member_entry_missing(cx)
 }
 
 /// Whether an action fences a node that is not `spared`. Unfencing does not count.

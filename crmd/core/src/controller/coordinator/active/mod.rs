@@ -3,20 +3,17 @@
 //! The coordinator runs in a cycle: a change makes a plan due (`changes.rs`), the scheduler makes the plan
 //! (`plans.rs`), and the plan is executed as a transition, which ends here.
 //!
-//! A slow operation delays only what depends on it. An aborted transition gets a moment to finish the actions that it
-//! has started. The next plan is then made while the rest are still running, and omits only the resources that are
-//! related to them.
-//!
 //! - The [`Planner`] decides when the scheduler runs.
 //! - [`Transitions`] has the *current* transition, and the *tails*: aborted transitions whose last operations still
-//!   run.
-//! - A [`Pause`] is a period in which nothing is planned. It outlives the coordinator, and is therefore passed in. So is
-//!   [`Continuity`], which numbers plans and transitions, and tracks the events that caused them.
+//!   run. The next plan does not wait for a tail, so a slow operation delays only the resources that are related to it.
+//! - A [`Pause`] is a period in which nothing is planned. It outlives the coordinator, and is therefore passed in.
+//! - [`Continuity`] is passed in too. It numbers plans and transitions, and tracks the events that caused them.
 //! - The *cluster facts* are the `node` entries and the properties that the cluster writes itself, such as
 //!   `have-watchdog`.
 
 mod changes;
 mod fence_ahead;
+mod loop_detector;
 mod plans;
 
 use std::collections::BTreeSet;
@@ -43,6 +40,7 @@ use crate::controller::outbox::Outbox;
 use crate::controller::recorder;
 use crate::controller::replica::Chain;
 use crate::controller::requests::Asker;
+use loop_detector::LoopDetector;
 
 /// How long planning pauses after transitions have been found to loop.
 const LOOP_PAUSE: Duration = Duration::from_secs(2);
@@ -56,18 +54,21 @@ const MAX_IDLE_WAITERS: usize = 1024;
 pub(super) struct Coordinator {
     planner: Planner,
     transitions: Transitions,
+    loop_detector: LoopDetector,
+    /// Times out the pending operations that no transition waits for.
     overdue: Overdue,
+    /// Evaluates the date rules of cluster properties.
     rule_clock: RuleClock,
     /// The inputs with which [`Self::commit_cluster_facts`] last ran.
     checked_facts: Option<FactInputs>,
-    newcomers: Newcomers,
+    unprobed: UnprobedNodes,
     /// [`Self::fence_ahead_of_plan`] has run, which it does only once.
-    has_fenced_ahead: bool,
+    has_tried_fencing_ahead: bool,
     /// The clients that wait for the cluster to become idle, oldest first.
     idle_waiters: Vec<Asker>,
 }
 
-/// What the node entries and the properties that the cluster maintains depend on.
+/// What the cluster facts depend on.
 #[derive(Clone, Copy, Debug)]
 struct FactInputs {
     have_watchdog: bool,
@@ -96,13 +97,13 @@ impl FactInputs {
 /// Such a node may already run resources, which a plan does not know before the probes. The plan rule
 /// `probe-before-stopping` therefore omits stops, for at most [`PROBE_TIMEOUT`].
 #[derive(Clone, Debug, Default)]
-struct Newcomers {
+struct UnprobedNodes {
     nodes: BTreeSet<Host>,
     /// When stops no longer wait for them.
     until: Duration,
 }
 
-impl Newcomers {
+impl UnprobedNodes {
     /// Adds a node, and restarts the timeout. Nodes whose timeout has expired are not awaited again.
     fn add(&mut self, node: Host, now: Duration) {
         if now >= self.until {
@@ -124,24 +125,25 @@ impl Coordinator {
         Coordinator {
             planner: Planner::new(reason),
             transitions: Transitions::default(),
+            loop_detector: LoopDetector::default(),
             overdue: Overdue::default(),
             rule_clock: RuleClock::default(),
             checked_facts: None,
-            newcomers: Newcomers::default(),
-            has_fenced_ahead: false,
+            unprobed: UnprobedNodes::default(),
+            has_tried_fencing_ahead: false,
             idle_waiters: Vec::new(),
         }
     }
 
     /// Makes stops wait for the probes of the members that have no operation history yet.
-    pub(super) fn with_newcomers(self, cx: &Context) -> Coordinator {
+    pub(super) fn awaiting_probes(self, cx: &Context) -> Coordinator {
         let members = cx.members().iter().copied();
-        let unprobed = members.filter(|node| !status::is_known_to_run(cx.document(), *node));
-        let newcomers = Newcomers {
-            nodes: unprobed.map(Host::Member).collect(),
+        let without_history = members.filter(|node| !status::is_known_to_run(cx.document(), *node));
+        let unprobed = UnprobedNodes {
+            nodes: without_history.map(Host::Member).collect(),
             until: cx.now.mono + PROBE_TIMEOUT,
         };
-        Coordinator { newcomers, ..self }
+        Coordinator { unprobed, ..self }
     }
 
     pub(super) fn transitions(&self) -> &Transitions {
@@ -217,16 +219,17 @@ impl Coordinator {
         self.transitions.abort(reason);
     }
 
-    /// Counts a transition that has done something, and pauses planning if such transitions keep repeating.
+    /// Counts a transition that has completed an action or had one refused, and pauses planning if they keep repeating.
     fn check_for_loop(&mut self, cx: &Context, pause: &mut Pause, out: &mut Outbox) {
-        let is_looping = self.transitions.count_productive(cx.now.mono);
+        let is_looping = self.loop_detector.count(cx.now.mono);
         if is_looping {
             pause.pause_until(cx.now.mono + LOOP_PAUSE);
             out.warn("transitions keep repeating without the cluster becoming idle: pausing");
         }
     }
 
-    /// Commits the node entries and the properties that the cluster maintains, if they are missing or outdated.
+    /// Commits the cluster facts if they are missing or outdated. `is_cold_start`: no member had had quorum before the
+    /// current view.
     pub(super) fn commit_cluster_facts(
         &mut self,
         cx: &Context,
@@ -240,7 +243,8 @@ impl Coordinator {
             node_list: cx.roster.agreed(),
         };
         let previous = self.checked_facts.replace(inputs);
-        if previous.is_some_and(|previous| !inputs.require_check_after(&previous, cx)) {
+        let needs_check = previous.is_none_or(|previous| inputs.require_check_after(&previous, cx));
+        if !needs_check {
             return;
         }
 
@@ -248,8 +252,9 @@ impl Coordinator {
         let is_listed = |node| cx.cib.is_listed(node);
         input::add_cluster_facts(&mut updated, cx.settings(), is_listed, have_watchdog);
         if is_cold_start {
-            // The count of status updates restarts, so only a new epoch keeps the version from decreasing
-            // (invariant C2). This change forces a commit, which fills in the time.
+            // The CIB's version must never decrease (invariant C2), but its last part, `num_updates`, starts again
+            // after a cold start. A commit raises the epoch, which makes up for that. Blanking this attribute forces a
+            // commit even if no fact has changed, and every commit sets the attribute to its own time.
             updated.set_attr("cib-last-written", "");
         }
 

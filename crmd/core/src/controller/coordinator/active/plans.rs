@@ -28,6 +28,7 @@ use crate::controller::coordinator::input::{
 };
 use crate::controller::coordinator::pause::Pause;
 use crate::controller::coordinator::plan_rules::Live;
+use crate::controller::coordinator::planner::PlanOutcome;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::{Effect, Planned, Series, recorder};
@@ -36,7 +37,7 @@ use crate::controller::{Effect, Planned, Series, recorder};
 struct Announcement {
     /// The generation of the plan, which identifies the scheduler's input.
     generation: u64,
-    /// The series of files in which that input is kept.
+    /// The series of files in which that input is kept: one for errors, one for plans that fence, and one for the rest.
     series: Series,
     /// Why the plan was made.
     reason: String,
@@ -60,13 +61,18 @@ impl Coordinator {
         continuity: &mut Continuity,
         out: &mut Outbox,
     ) {
-        // Invariant D1: only the coordinator that all members agree on may plan.
         let coordinates = cx.is_in_sync() && cx.is_coordinator();
+        // The planner calls this only if a plan is due.
         let is_blocked = || {
-            !invariant!(coordinates, "D1: a member plans that is not the synchronized coordinator")
-                || self.transitions.has_current()
-                || pause.is_active(cx)
-                || is_member_entry_missing(cx)
+            // Invariant D1: only the coordinator that all members agree on may plan. A violation is reported.
+            let may_plan = invariant!(
+                coordinates,
+                "D1: a member plans that is not the synchronized coordinator"
+            );
+            if !may_plan {
+                return true;
+            }
+            self.transitions.has_current() || pause.is_active(cx) || is_member_entry_missing(cx)
         };
 
         let generation = continuity.last_plan + 1;
@@ -89,14 +95,13 @@ impl Coordinator {
         out: &mut Outbox,
     ) {
         let generation = planned.generation;
-        // There is no result if the plan was not awaited, or an urgent change has outdated it and another one is due.
-        let Some(result) = self.planner.finish(cx, planned) else { return };
-        let graph = match result {
-            Ok(graph) => graph,
-            Err(error) => {
+        let graph = match self.planner.finish(cx, planned) {
+            PlanOutcome::Usable(graph) => *graph,
+            PlanOutcome::Failed(error) => {
                 self.report_scheduler_error(cx, generation, error, continuity, out);
                 return;
             }
+            PlanOutcome::Superseded | PlanOutcome::NotAwaited => return,
         };
 
         // The fencing component learns of every plan, including one that fences no node.
@@ -104,7 +109,8 @@ impl Coordinator {
         if graph.is_empty() {
             // The causes have been dealt with, unless operations still run: those lead to another plan for the same
             // causes.
-            if self.transitions.is_empty() && !has_pending_operations(cx) {
+            let is_idle = self.transitions.is_empty() && !has_pending_operations(cx);
+            if is_idle {
                 continuity.causes.end_chain();
             }
             return;
@@ -143,7 +149,7 @@ impl Coordinator {
         out: &mut Outbox,
     ) {
         // The rules first revise the graph.
-        let live = Live { unprobed: self.newcomers.awaited(cx.now.mono), ..Live::new(cx) };
+        let live = Live { unprobed: self.unprobed.awaited(cx.now.mono), ..Live::new(cx) };
         let situation = live.situation().with_busy(self.busy(cx));
         let revision_verdict = situation.revise(&mut graph);
 
@@ -155,6 +161,7 @@ impl Coordinator {
 
         // The rules then select the actions that may run in this transition.
         let (executor, selection_verdict) = situation.executor(graph, limits(cx.document()));
+        // Verdicts are ordered, from `Complete` to `AwaitsProbes`, and the most restrictive one counts.
         let verdict = revision_verdict.max(selection_verdict);
         if verdict == Verdict::AwaitsProbes {
             self.planner.await_probes(cx);
@@ -187,11 +194,11 @@ impl Coordinator {
     /// - those with a result, or a fencing, that arrived while the scheduler was running;
     /// - those with an operation that is still running, in a tail or according to the status.
     fn busy(&self, cx: &Context) -> Busy {
-        let changed = self.planner.stale();
-        let resources = changed.resources.iter().cloned().chain(self.transitions.tail_resources());
+        let missed = self.planner.missed();
+        let resources = missed.resources.iter().cloned().chain(self.transitions.tail_resources());
         let mut busy = Busy {
             resources: resources.collect(),
-            fenced: changed.fenced.clone(),
+            fenced: missed.fenced.clone(),
             ..Busy::default()
         };
 

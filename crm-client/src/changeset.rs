@@ -115,6 +115,8 @@ impl Client<'_> {
         };
         changeset.draft.now = base.clone();
         for edit in edits {
+            // A masked value in an edit stands for the value in `start`, which has to include the earlier edits.
+            changeset.draft.start = changeset.draft.now.clone();
             self.apply_edit(&mut changeset, edit)?;
         }
 
@@ -127,12 +129,12 @@ impl Client<'_> {
             changeset.draft.now = Configuration::new(&document).with_renames(edited.renames());
         }
 
-        // `apply_edit` has moved `start`. The commit needs it to be the configuration that the cluster has.
+        // The commit compares the result with the configuration that the cluster has.
         changeset.draft.start = current;
         Ok(changeset)
     }
 
-    /// Applies one edit. Moves the draft's `start` forward, so the caller has to restore it.
+    /// Applies one edit. An error is both reported and returned, as [`editing`](Self::editing) does it.
     fn apply_edit(&mut self, changeset: &mut Changeset, edit: &Edit) -> Result<()> {
         if let Edit::Rename { old, .. } = edit
             && let Err(error) = self.check_rename(&changeset.cib, old)
@@ -141,10 +143,7 @@ impl Client<'_> {
             return Err(error);
         }
 
-        // A masked value in an edit stands for the value in `start`, which has to include the earlier edits.
-        let draft = &mut changeset.draft;
-        draft.start = draft.now.clone();
-        self.editing(draft, |editing| apply(editing, edit))
+        self.editing(&mut changeset.draft, |editing| apply(editing, edit))
     }
 
     /// Merges the `edited` and the `current` configuration, which both derive from `base`, that of `revision`.
@@ -175,9 +174,8 @@ impl Client<'_> {
         self.editing(&mut changeset.draft, |editing| editing.declare(declaration))
     }
 
-    /// Restores the records that the edits of a changeset have changed, and with `keeps_holds` also the holds. Returns
-    /// the restored holds, which the changeset would have ended. This keeps a file that knows nothing of either from
-    /// deleting them.
+    /// Undoes what a changeset does to records and, with `keeps_holds`, to holds. A configuration file usually has
+    /// neither, so loading it would otherwise delete them. Returns the holds that were restored.
     ///
     /// A *record* is state that an agent or the cluster stores in the configuration. A *hold* is an operator's
     /// temporary instruction, such as standby. See [`crm_core::model::ownership`].
@@ -216,8 +214,10 @@ impl Client<'_> {
         // The checks have to know whether access control lists hide objects from this user.
         changeset.draft.is_partial = self.access.sight().is_ok_and(|sight| sight.is_partial());
 
-        let verdict =
-            self.editing(&mut changeset.draft, |editing| Ok(editing.verify(false, moment)));
+        let checks_unchanged_objects = false;
+        let verdict = self.editing(&mut changeset.draft, |editing| {
+            Ok(editing.verify(checks_unchanged_objects, moment))
+        });
         // The closure never fails, so the default is never used.
         verdict.unwrap_or_default()
     }
@@ -235,7 +235,7 @@ impl Client<'_> {
         if let Some(refusal) = verdict.refusal(self.settings.force) {
             return Err(Reason { help: refusal.help, ..Reason::new(refusal.text) }.into());
         }
-        // `other` counts the errors that only a forced commit gets past.
+        // Errors other than schema violations can be overridden. Since there was no refusal, they were.
         if verdict.other > 0 {
             self.note("commit forced");
         }
@@ -253,12 +253,12 @@ impl Client<'_> {
         work: impl FnOnce(&mut Editing<'_>) -> draft::Result<T>,
     ) -> Result<T> {
         // Without agents, the checks of their metadata are disabled, and an empty set stands in for them.
-        let mut installed;
+        let mut no_agents;
         let (agents, checks): (&mut dyn Agents, _) = match &mut self.agents {
             Some(agents) => (&mut **agents, self.settings.checks),
             None => {
-                installed = Installed::new(&[]);
-                (&mut installed, Checks::Never)
+                no_agents = Installed::new(&[]);
+                (&mut no_agents, Checks::Never)
             }
         };
         let mut editing = Editing {
@@ -307,7 +307,8 @@ fn apply(editing: &mut Editing<'_>, edit: &Edit) -> draft::Result<()> {
         Edit::Delete(kind, id) => editing.delete_object(*kind, id),
         Edit::Replace { ids, text } => {
             require_existing(&editing.draft.now, ids)?;
-            editing.replace(ids, text.clone(), false)
+            let is_xml = false;
+            editing.replace(ids, text.clone(), is_xml)
         }
         Edit::Fields { ids, text } => {
             require_existing(&editing.draft.now, ids)?;

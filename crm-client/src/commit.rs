@@ -65,6 +65,16 @@ pub struct Commit<'a> {
     pub replaces: bool,
 }
 
+/// How the cluster treats the rename of a running resource. Its oldest member decides.
+enum RenameSupport {
+    /// The current behaviour: it follows the renames that a commit states.
+    Stated,
+    /// With a member of release 0.4, it guesses renames from equal parameters.
+    Guessed,
+    /// A member has release 0.3 or older, or there is no daemon to ask, as for a CIB file.
+    Missing,
+}
+
 fn differ(left: &Configuration, right: &Configuration) -> bool {
     left.root() != right.root() || left.schema_name() != right.schema_name()
 }
@@ -90,14 +100,8 @@ impl Client<'_> {
         let Commit { start, wanted, .. } = commit;
         self.confirm_node_addresses(start, wanted)?;
 
-        // How the cluster handles removed and renamed resources depends on the releases of its members.
         let renames = wanted.renames().between(start.root(), wanted.root());
-        let state = if self.removes_live_primitive(start, wanted) {
-            self.access.state(None).ok()
-        } else {
-            None
-        };
-        let handling = Handling::of(state.as_ref(), start.root(), wanted.root(), &renames);
+        let handling = self.handling_of_removals(commit, &renames);
         let leaves_orphans = handling == Handling::Orphans;
 
         let is_revert = terms.note.reverts_since_ms.is_some();
@@ -126,12 +130,12 @@ impl Client<'_> {
     fn announce_rollback(&mut self, timeout: Duration, note: &Note) {
         let time_left = duration(i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX));
 
-        // With awaited resources, the cluster confirms the commit itself if they are up when the time ends.
         if note.awaited.is_empty() {
             self.warn(format!(
                 "this commit is rolled back in {time_left} unless you run 'crm configure confirm' on any node"
             ));
         } else {
+            // The cluster confirms the commit itself if the awaited resources are up when the time ends.
             self.note(format!(
                 "this commit is rolled back unless its resources are up within {time_left}"
             ));
@@ -143,7 +147,11 @@ impl Client<'_> {
     fn refuse_reused_id(&self, commit: Commit<'_>, renames: &Renames) -> Result<()> {
         let reused: Vec<_> =
             renames.iter().filter(|(old_id, _)| is_primitive(commit.wanted, old_id)).collect();
-        if reused.is_empty() || self.settings.force || !self.access.is_live() {
+        if reused.is_empty() {
+            return Ok(());
+        }
+        // `--force` accepts the wrong order, and a change of a CIB file stops nothing.
+        if self.settings.force || !self.access.is_live() {
             return Ok(());
         }
 
@@ -159,9 +167,14 @@ impl Client<'_> {
         Err(Reason::new(text).help(help).into())
     }
 
-    /// Whether a change removes or renames a primitive of a running cluster.
-    fn removes_live_primitive(&self, start: &Configuration, wanted: &Configuration) -> bool {
-        self.access.is_live() && !removed_primitives(start, wanted).is_empty()
+    /// How the cluster handles the resources that a commit removes or renames. That depends on the releases of its
+    /// members, so the daemon is asked if there are such resources.
+    fn handling_of_removals(&mut self, commit: Commit<'_>, renames: &Renames) -> Handling {
+        let Commit { start, wanted, .. } = commit;
+
+        let has_removals = self.access.is_live() && !removed_primitives(start, wanted).is_empty();
+        let daemon_state = if has_removals { self.access.state(None).ok() } else { None };
+        Handling::of(daemon_state.as_ref(), start.root(), wanted.root(), renames)
     }
 
     /// Warns that the running resources that a commit removes are stopped as orphans.
@@ -190,31 +203,44 @@ impl Client<'_> {
             return Ok(());
         }
 
+        match self.rename_support(cib) {
+            RenameSupport::Missing => {
+                let text = format!("cannot rename {id}: it is running; stop it first");
+                return Err(Error::invalid(text));
+            }
+            RenameSupport::Guessed => {}
+            RenameSupport::Stated => self.warn_if_rename_restarts(cib, id),
+        }
+        Ok(())
+    }
+
+    fn rename_support(&mut self, cib: &Element) -> RenameSupport {
         let state = self.access.state(None).ok();
-        // `orderly_changes` means that all members have release 0.4 or later, and can follow a rename. A shadow copy
-        // has no members to ask; they are considered when it is committed.
+
+        // A shadow copy has no members to ask. Their releases are considered when it is committed.
         let is_shadow_copy = shadow::revision_of(cib).is_some();
-        let can_follow_rename =
-            is_shadow_copy || state.as_ref().is_some_and(|state| state.orderly_changes);
-        if !can_follow_rename {
-            let text = format!("cannot rename {id}: it is running; stop it first");
-            return Err(Error::invalid(text));
+        if is_shadow_copy {
+            return RenameSupport::Stated;
         }
 
+        match state {
+            None => RenameSupport::Missing,
+            Some(state) if !state.orderly_changes => RenameSupport::Missing,
+            Some(state) if !state.stated_renames => RenameSupport::Guessed,
+            Some(_) => RenameSupport::Stated,
+        }
+    }
+
+    /// Warns that a rename restarts a running primitive, unless its agent is known to ignore the ID.
+    fn warn_if_rename_restarts(&mut self, cib: &Element, id: &str) {
         let configuration = Configuration::new(cib);
-        // Release 0.4 guesses renames from equal parameters. Later ones follow those that a commit states, and restart
-        // the resource unless its agent is known to ignore the ID.
-        let follows_stated_renames =
-            is_shadow_copy || state.is_some_and(|state| state.stated_renames);
         let needs_restart = is_primitive(&configuration, id)
-            && follows_stated_renames
             && !change::ignoring_their_ids(configuration.root()).contains(id);
         if needs_restart {
             self.warn(format!(
                 "renaming {id} restarts it, and what depends on it, because its agent may keep its state under the ID"
             ));
         }
-        Ok(())
     }
 
     /// Asks for confirmation if a change makes a resource manage the address of a node.
@@ -255,10 +281,10 @@ impl Client<'_> {
                 Err(error) => return Err(commit_error(error)),
             }
 
-            // Another commit came first. It may have been an earlier attempt at this same change.
             let current_cib = self.access.cib()?;
             self.check_revision(&current_cib, terms)?;
             let theirs = Configuration::new(&current_cib);
+            // The commit that came first may be this same one, which the user has repeated after a lost reply.
             if !differ(&theirs, wanted) {
                 let text = "the earlier commit of these changes has succeeded, although it was not answered";
                 self.note(text);
@@ -266,6 +292,7 @@ impl Client<'_> {
             }
 
             let authors = conflict::others(self.access, &base);
+            // A commit that replaces the other one is sent again as it is.
             if !commit.replaces {
                 configuration = self.merge_with_theirs(commit, &theirs, &authors)?;
             }
@@ -374,7 +401,8 @@ impl Client<'_> {
     /// Edits the current configuration and commits it. `edit` receives the client, the CIB and the configuration to
     /// change.
     ///
-    /// The expected revision applies only to the first commit of a request, so a commit clears it in `terms`.
+    /// A request may commit several times. Its first commit replaces the revision that `terms` expects, so this clears
+    /// that expectation.
     pub(crate) fn change<T>(
         &mut self,
         terms: &mut Terms,

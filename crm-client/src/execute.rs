@@ -62,6 +62,46 @@ pub enum Watched {
     RolledBack,
 }
 
+/// Why a declaration is committed, which decides whether a failure of the commit fails the request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// The request depends on the commit.
+    Apply,
+    /// No object changes, but the files may newly declare a value as a secret. A failure is tolerated, because scripts
+    /// apply unchanged files during a failover, without write access, and to read-only CIB files.
+    RecordSecrets,
+}
+
+impl Purpose {
+    fn of(changes: &[Change], guards: &Guards, terms: &Terms) -> Purpose {
+        // A caller that requires a certain revision has to get the error if the cluster has another one.
+        if terms.expected.is_some() {
+            return Purpose::Apply;
+        }
+
+        let repeats_existing_objects = changes.is_empty() && !guards.subjects.is_empty();
+        if repeats_existing_objects { Purpose::RecordSecrets } else { Purpose::Apply }
+    }
+}
+
+/// The resources that have to be up after a declaration.
+fn expected_of_declaration(
+    wanted: &Configuration,
+    changes: &[Change],
+    outlook: &Outlook,
+    guards: &Guards,
+) -> BTreeSet<String> {
+    // Without changes there is nothing to predict, so all that the declaration names has to be up.
+    if changes.is_empty() {
+        return guards.subjects.clone();
+    }
+
+    let mut expected = expected_to_run(wanted, changes, outlook);
+    // An added resource has to be up even if the prediction has no node for it.
+    expected.extend(resources_with_fate(changes, Fate::Added).cloned());
+    expected
+}
+
 /// The primitives that are predicted to run, and the new clones that are predicted to be promoted.
 fn expected_to_run(
     wanted: &Configuration,
@@ -156,8 +196,8 @@ impl Client<'_> {
     /// # Errors
     /// Those of [`commit`](Self::commit).
     pub fn submit(&mut self, commit: Commit<'_>, terms: &Terms) -> Result<Element> {
-        // A wait needs the current CIB: a draft may have been open for hours, and did not cause the failures of that
-        // time.
+        // A wait blames the change for every failure since `before`. `commit.base` may be hours old, so the CIB is read
+        // again.
         let will_wait = self.settings.wait && self.access.is_live();
         let before = if will_wait { self.cib()? } else { commit.base.clone() };
 
@@ -221,25 +261,13 @@ impl Client<'_> {
         guards: &Guards,
         terms: Terms,
     ) -> Result<Watched> {
-        // Without changes there is nothing to predict, so all that the declaration names has to be up. An added
-        // resource has to be up even if the prediction has no node for it.
-        let expected = if changes.is_empty() {
-            guards.subjects.clone()
-        } else {
-            let mut expected = expected_to_run(commit.wanted, changes, outlook);
-            expected.extend(resources_with_fate(changes, Fate::Added).cloned());
-            expected
-        };
+        let expected = expected_of_declaration(commit.wanted, changes, outlook, guards);
 
-        // Unchanged files can still declare a value as a secret, which needs a commit. A failure of that commit must
-        // not fail the request, because scripts apply unchanged files during a failover, without write access, and to
-        // read-only CIB files. A caller that expects a certain revision still gets the error.
-        let is_commit_optional =
-            changes.is_empty() && !guards.subjects.is_empty() && terms.expected.is_none();
+        let purpose = Purpose::of(changes, guards, &terms);
 
         match guards.watch {
             Watch::No => {
-                self.commit_declaration(commit, &terms, is_commit_optional)?;
+                self.commit_declaration(commit, &terms, purpose)?;
                 return Ok(Watched::InForce);
             }
             Watch::RollBack(timeout) if !changes.is_empty() => {
@@ -250,7 +278,7 @@ impl Client<'_> {
             }
             // Without changes there is nothing to roll back, so `RollBack` only waits.
             Watch::Wait | Watch::RollBack(_) => {
-                self.commit_declaration(commit, &terms, is_commit_optional)?;
+                self.commit_declaration(commit, &terms, purpose)?;
 
                 let failure = self.await_failure(commit.base, &expected, WAIT)?;
                 let way_back = if changes.is_empty() { None } else { Some(UNDO.into()) };
@@ -258,29 +286,42 @@ impl Client<'_> {
             }
         }
 
-        // A resource that was already down is no reason for a rollback, but the request has not succeeded.
+        self.require_declared_up(commit.base, changes, guards, &expected)?;
+        Ok(Watched::InForce)
+    }
+
+    /// After a successful wait for the `expected` resources, fails if another resource of the declaration is down. That
+    /// is no reason for a rollback, since it may have been down before, but the request has not succeeded.
+    fn require_declared_up(
+        &mut self,
+        before: &Element,
+        changes: &[Change],
+        guards: &Guards,
+        expected: &BTreeSet<String>,
+    ) -> Result<()> {
+        // No declared resource may be down after a failure, however old that is.
         in_force(self.failed_among(&guards.subjects)?)?;
 
-        // Likewise, an edited resource has to be up even if it was not predicted to run.
+        // An edited resource has to be up even if it was not predicted to run.
         let edited: BTreeSet<String> = resources_with_fate(changes, Fate::Changed)
             .filter(|id| !expected.contains(*id))
             .cloned()
             .collect();
         if !edited.is_empty() {
-            in_force(self.await_shortfall(commit.base, &edited, WAIT)?)?;
+            in_force(self.await_shortfall(before, &edited, WAIT)?)?;
         }
-        Ok(Watched::InForce)
+        Ok(())
     }
 
-    /// Commits a declaration. An optional commit only records references to secrets, so its failure is a warning.
+    /// Commits a declaration. If that only serves to record secrets, a failure is a warning.
     fn commit_declaration(
         &mut self,
         commit: Commit<'_>,
         terms: &Terms,
-        is_optional: bool,
+        purpose: Purpose,
     ) -> Result<()> {
         match self.commit(commit, terms) {
-            Err(error) if is_optional => {
+            Err(error) if purpose == Purpose::RecordSecrets => {
                 let why = error.to_message().text;
                 self.warn(format!("the references to secrets are not recorded yet: {why}"));
                 Ok(())
@@ -315,7 +356,8 @@ impl Client<'_> {
     ) -> Result<Watched> {
         self.require_no_trial()?;
 
-        // The confirmation or the revert is not a trial itself, and comes after the expected revision.
+        // These are for the confirmation or the revert. It is not a trial itself, and cannot require the caller's
+        // revision, which the trial will have replaced.
         let closing_terms = Terms { expected: None, note: terms.note.clone() };
         terms.note.trial = Some(timeout.saturating_add(CONFIRMATION_MARGIN));
         // If this client dies, the cluster still confirms the trial, provided that these resources are up at its end.
@@ -342,7 +384,8 @@ impl Client<'_> {
         let trials = self.access.state(None)?.trials;
         let Some(version) = trials.first().and_then(|trial| trial.version) else { return Ok(()) };
 
-        // Skip the ordinary wait, which a failure would end. `await_recovery` follows, and clears such failures.
+        // With `settings.wait`, the undo would wait, and return an error for a failure that the trial has caused.
+        // `await_recovery` does the waiting instead, and cleans such failures up.
         let wait_setting = std::mem::replace(&mut self.settings.wait, false);
         let reverted = self.apply(&Action::Undo(Some(version)), terms);
         self.settings.wait = wait_setting;
@@ -385,7 +428,7 @@ impl Client<'_> {
     }
 
     /// Cleans up each resource on each node where it has a failure, but had none in the CIB `before`. Resources that
-    /// have failed to stop are left alone.
+    /// have failed to stop are left alone: `failures::since` omits them.
     fn clean_up_failures_since(&mut self, before: &Element) -> Result<()> {
         /// As a start time in seconds, this selects failures of any age.
         const EVER: u64 = 0;

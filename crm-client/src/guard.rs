@@ -47,8 +47,17 @@ pub enum Planned<'a> {
 impl<'a> Planned<'a> {
     /// Whether the work is of a kind that can leave a service down, and so is checked.
     fn is_guarded(self) -> bool {
-        let Planned::Action(action) = self else { return true };
-        self.departure().is_some() || matches!(action, Action::Stop(_) | Action::Restart(_))
+        match self {
+            Planned::Shutdown { .. } | Planned::QuorumLoss => true,
+            Planned::Action(action) => matches!(
+                action,
+                Action::Standby { .. }
+                    | Action::Move { .. }
+                    | Action::Ban { .. }
+                    | Action::Stop(_)
+                    | Action::Restart(_)
+            ),
+        }
     }
 
     /// The nodes that the work moves services from or to, which determine the copies of replicated data that it needs.
@@ -129,7 +138,7 @@ impl Client<'_> {
         let mut cost = self.cost(planned);
 
         // An uncertain outage is predicted from readiness checks. The administrator may have repaired the node since
-        // they ran, so repeat them and predict again.
+        // they ran, so repeat them and predict again. A forced request continues whatever they show.
         let relies_on_checks = cost.outages.iter().any(|outage| !outage.is_certain);
         if relies_on_checks && !self.settings.force {
             let were_repeated = self.repeat_checks().is_some();
@@ -185,20 +194,21 @@ impl Client<'_> {
                 let nodes = std::slice::from_ref(node);
                 self.predict_work_cost(cib, Work::Drain { nodes, ends_quorum })
             }
+            // No node is drained, because the resources keep running during the restart.
             Planned::QuorumLoss => {
                 self.predict_work_cost(cib, Work::Drain { nodes: &[], ends_quorum: true })
             }
         }
     }
 
-    /// Tries an action on a copy of the CIB, and predicts the cost of the result.
+    /// Rehearses an action, and predicts the cost of the result.
     fn predict_action_cost(&mut self, cib: Element, action: &Action) -> Result<Cost> {
         // A restart is tried as its first half, the stop. `Work::Restart` predicts whether everything starts again.
         let first_step = match action {
             Action::Restart(names) => &Action::Stop(names.clone()),
             other => other,
         };
-        // The rehearsal applies the action to a copy of the CIB, and returns that copy.
+        // A rehearsal returns the CIB as the action would leave it, and commits nothing.
         let (rehearsal, _) = self.rehearse_quietly(&cib, first_step);
         // An impossible action has no cost. It reports the reason itself when it is applied.
         let Ok(changed_cib) = rehearsal else { return Ok(Cost::default()) };
@@ -223,7 +233,8 @@ impl Client<'_> {
         Ok(predictor.cost(work)?)
     }
 
-    /// Makes the members repeat their readiness checks. Returns `None` if the cluster cannot be read.
+    /// Makes the members repeat their readiness checks. Returns `None`, and asks no member, if the cluster cannot be
+    /// read.
     pub fn repeat_checks(&mut self) -> Option<()> {
         let cib = self.access.cib().ok()?;
         let assessment = problems::assess(&cib, self.access).ok()?;
@@ -248,11 +259,13 @@ fn anticipate_scores(cib: &mut Element, data: &Replicated) {
     let Some(primary_score) = promotion_score(cib, &primary.node, &attribute) else { return };
 
     for copy in data.copies.iter().filter(|copy| copy.is_up_to_date()) {
+        // This only affects which obstacle a stopped copy has, and not whether it has one.
         let is_cluster_busy = false;
         let is_usable = data.obstacle(copy, is_cluster_busy).is_none();
         let score = promotion_score(cib, &copy.node, &attribute);
+        let is_score_lower = score.is_none_or(|score| score < primary_score);
 
-        if is_usable && score.is_none_or(|score| score < primary_score) {
+        if is_usable && is_score_lower {
             StatusMut::new(cib).set_transient(
                 &copy.node,
                 &attribute,

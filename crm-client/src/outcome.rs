@@ -1,9 +1,10 @@
 //! The wait after a change, which decides whether the cluster has reached the state that the change was meant to
 //! produce.
 //!
-//! - An *outage* is a critical problem of a resource. The resource is the problem's *subject*.
-//! - An outage is a *shortfall*, and fails the request, if the resource was expected to be up or a failure keeps it
-//!   down. Any other outage causes only a warning.
+//! - An *outage* is a critical problem of a resource.
+//! - A resource is *expected* if the `Goal` of the change requires it to be up.
+//! - A resource is *held down* if a failed probe, or a failure from before the change, keeps it from running.
+//! - A *shortfall* is an outage that fails the request. Any other outage causes only a warning.
 //! - A *setback* is a failed operation or a fencing during the change, even if the cluster has recovered from it; see
 //!   [`setbacks`].
 //!
@@ -11,14 +12,11 @@
 //! succeeded. Otherwise `judge_outages` takes the first of these steps that applies:
 //!
 //! 1. A resource is down after a new failure, or an expected one is down after any failure: a shortfall.
-//! 2. A clone that matters is not promoted yet: keep waiting. The cluster is idle until an agent sets a promotion
-//!    score, so being idle does not show that the outage is final.
-//! 3. An *expected* resource, one that the `Goal` requires to be up, is down: a shortfall.
-//! 4. A resource is *held down*: a probe or an older failure keeps it from running. That is a shortfall too, once no
-//!    promotion can be hoped for. The predictor finds older failures by simulating a `Repair` of them.
+//! 2. A clone may still be promoted, and a resource is down that is expected, was up before, or is held down: keep
+//!    waiting. The cluster is idle until an agent sets a promotion score, so the outage may not be final.
+//! 3. An expected resource is down: a shortfall.
+//! 4. A resource is held down: a shortfall.
 //! 5. Otherwise the change has succeeded, with a warning.
-//!
-//! A `Load` is the set of resources that work in some state of the cluster, real or predicted.
 
 mod setbacks;
 
@@ -63,9 +61,9 @@ impl Goal {
         is_outage(problem) || (is_stopped_on_purpose && self.expects(problem))
     }
 
-    /// Whether the subject of a problem is expected to be up.
+    /// Whether the resource of a problem is expected to be up.
     fn expects(&self, problem: &Problem) -> bool {
-        self.expected.contains(subject(problem))
+        self.expected.contains(resource_of(problem))
     }
 }
 
@@ -73,7 +71,7 @@ impl Goal {
 struct Earlier<'a> {
     cib: &'a Element,
     /// The resources that were up.
-    load: Load,
+    up: Load,
     /// The resources that had an outage.
     down: BTreeSet<String>,
 }
@@ -84,8 +82,8 @@ impl Earlier<'_> {
         let assessment = Assessment::new(&upgraded, None, now());
 
         let outages = assessment.problems.iter().filter(|problem| is_outage(problem));
-        let down = outages.map(|problem| subject(problem).to_string()).collect();
-        Ok(Earlier { cib, load: Load::of(&assessment.cluster), down })
+        let down = outages.map(|problem| resource_of(problem).to_string()).collect();
+        Ok(Earlier { cib, up: Load::of(&assessment.cluster), down })
     }
 
     /// Whether an operation of this resource, or of a primitive inside it, has failed since the change.
@@ -114,7 +112,7 @@ struct Observation<'a> {
 impl<'a> Observation<'a> {
     /// The first outage whose resource satisfies a condition.
     fn outage_of(&self, condition: impl Fn(&str) -> bool) -> Option<&'a Problem> {
-        self.outages.iter().copied().find(|problem| condition(subject(problem)))
+        self.outages.iter().copied().find(|problem| condition(resource_of(problem)))
     }
 
     /// An outage of a resource that has failed since the change, or of an expected one that has failed at any time.
@@ -126,7 +124,7 @@ impl<'a> Observation<'a> {
     }
 
     /// An outage of a resource whose probe has failed since the change.
-    fn unprobed_outage(&self) -> Option<&'a Problem> {
+    fn outage_after_failed_probe(&self) -> Option<&'a Problem> {
         self.outage_of(|resource| {
             has_failed_probe(self.problems, resource)
                 && self.earlier.is_failure_new(&self.cib, resource)
@@ -135,7 +133,7 @@ impl<'a> Observation<'a> {
 
     /// An outage of a resource that was up before the change.
     fn interrupted_outage(&self) -> Option<&'a Problem> {
-        self.outage_of(|resource| self.earlier.load.serves(resource))
+        self.outage_of(|resource| self.earlier.up.serves(resource))
     }
 
     /// The outages of clones that have no promoted instance.
@@ -150,9 +148,9 @@ struct Wait {
     /// When the wait first found outages that no failure explains.
     idle_since: Option<Instant>,
     /// Whether a promotion score would end an outage. This needs a prediction, so it is computed at most once.
-    is_promotion_allowed: Option<bool>,
-    /// A failure keeps a resource down, but a promotion may still bring it up.
-    is_held_down: bool,
+    would_score_help: Option<bool>,
+    /// An earlier observation has found a resource held down, while a promotion was still possible.
+    has_found_held_down: bool,
 }
 
 /// What follows from an observation.
@@ -188,20 +186,22 @@ fn is_outage(problem: &Problem) -> bool {
 }
 
 /// The resource that a problem is about, without the number of a clone instance. Empty if the problem has no subject.
-fn subject(problem: &Problem) -> &str {
+fn resource_of(problem: &Problem) -> &str {
     base(problem.subject.as_deref().unwrap_or_default())
 }
 
 fn has_failed(problems: &[Problem], resource: &str) -> bool {
     problems
         .iter()
-        .any(|problem| problem.code == Code::OperationFailed && subject(problem) == resource)
+        .any(|problem| problem.code == Code::OperationFailed && resource_of(problem) == resource)
 }
 
 /// Whether a probe of the resource has failed. This is separate from [`has_failed`], because a failed probe is normal
 /// on a node that lacks the software, and so must not end the wait for a promotion.
 fn has_failed_probe(problems: &[Problem], resource: &str) -> bool {
-    problems.iter().any(|problem| problem.code == Code::ProbeFailed && subject(problem) == resource)
+    problems
+        .iter()
+        .any(|problem| problem.code == Code::ProbeFailed && resource_of(problem) == resource)
 }
 
 /// The transition keys of the recorded failures of a resource. They distinguish a repeated failure from the earlier
@@ -248,8 +248,8 @@ impl Client<'_> {
         self.report_setbacks(before)
     }
 
-    /// Waits until the cluster is idle after a change of the CIB `before`, and the `expected` resources are up. An idle
-    /// cluster may still be waiting for a promotion score, so only a failure ends the wait early.
+    /// Waits until the cluster is idle after a change of the CIB `before`, and then for a promotion that may still
+    /// bring a resource up. The module's header has the steps.
     ///
     /// Returns the reason if a resource is down, and `None` if the change has succeeded.
     ///
@@ -274,10 +274,12 @@ impl Client<'_> {
     ) -> Result<Option<Reason>> {
         let deadline = Instant::now() + timeout;
         let mut wait =
-            Wait { deadline, idle_since: None, is_promotion_allowed: None, is_held_down: false };
+            Wait { deadline, idle_since: None, would_score_help: None, has_found_held_down: false };
 
         loop {
-            self.wait(deadline.saturating_duration_since(Instant::now()).max(POLL))?;
+            // Even after the deadline, the cluster gets one polling interval to report that it is idle.
+            let time_left = deadline.saturating_duration_since(Instant::now());
+            self.wait(time_left.max(POLL))?;
             let problems = self.current_problems()?;
 
             // An attribute that an agent has set may have started the next transition since the cluster was idle.
@@ -320,7 +322,7 @@ impl Client<'_> {
         let may_be_promoted = self.may_be_promoted(observation, expected_outage.is_some(), wait)?;
         let is_worth_waiting = expected_outage.is_some()
             || observation.interrupted_outage().is_some()
-            || wait.is_held_down;
+            || wait.has_found_held_down;
         if may_be_promoted && is_worth_waiting {
             std::thread::sleep(POLL);
             return Ok(Decision::KeepWaiting);
@@ -331,7 +333,7 @@ impl Client<'_> {
         }
 
         // No expected resource is down. Another outage fails the change only if a failure is its cause.
-        let held_down = match observation.unprobed_outage() {
+        let held_down = match observation.outage_after_failed_probe() {
             Some(problem) => Some(problem),
             None => self.held_down_by_failure(observation, goal)?,
         };
@@ -341,8 +343,9 @@ impl Client<'_> {
         };
 
         if may_be_promoted {
-            // This makes the promotion worth waiting for from the next observation on.
-            wait.is_held_down = true;
+            // The check above did not wait, because this resource was not yet known to be held down. From the next
+            // observation on, it does.
+            wait.has_found_held_down = true;
             return Ok(Decision::KeepWaiting);
         }
         Ok(Decision::Shortfall(reason(problem)))
@@ -366,20 +369,26 @@ impl Client<'_> {
             return Ok(false);
         }
 
-        if wait.is_promotion_allowed.is_none() {
-            wait.is_promotion_allowed = Some(self.allows_promotion(observation)?);
+        if wait.would_score_help.is_none() {
+            wait.would_score_help = Some(self.would_score_end_outage(observation)?);
         }
-        let awaits_score = wait.is_promotion_allowed == Some(true) && idle_time < PROMOTION_WAIT;
-        Ok(Instant::now() < wait.deadline && (is_expected_down || awaits_score))
+
+        if Instant::now() >= wait.deadline {
+            return Ok(false);
+        }
+        if is_expected_down {
+            return Ok(true);
+        }
+        Ok(wait.would_score_help == Some(true) && idle_time < PROMOTION_WAIT)
     }
 
     /// Whether a promotion score would end one of the outages. No score does if the constraints forbid the promotion.
-    fn allows_promotion(&mut self, observation: &Observation<'_>) -> Result<bool> {
+    fn would_score_end_outage(&mut self, observation: &Observation<'_>) -> Result<bool> {
         let current = Snapshot::new(observation.cib.clone());
         let predictor = Predictor::new(self.access, &current)?;
         let with_scores = predictor.load_after(&current, Repair::OperationsAndReplicas)?;
 
-        Ok(observation.unpromoted().any(|problem| with_scores.serves(subject(problem))))
+        Ok(observation.unpromoted().any(|problem| with_scores.serves(resource_of(problem))))
     }
 
     /// Warns of one outage that does not fail the change, preferably a new one. It may be the purpose of the change, as
@@ -397,24 +406,26 @@ impl Client<'_> {
         }
     }
 
-    /// An outage that concerns the change, and that the cluster would end if it were not for an earlier failure. To
-    /// find one, the predictor simulates that failures are repaired.
+    /// An outage that concerns the change, and that the cluster would end if it were not for an earlier failure.
+    ///
+    /// To find one, the predictor simulates a [`Repair`], which removes some kinds of failures from the CIB. The kinds
+    /// that count depend on the state of the resource before the change.
     fn held_down_by_failure<'a>(
         &mut self,
         observation: &Observation<'a>,
         goal: &Goal,
     ) -> Result<Option<&'a Problem>> {
         let earlier = &observation.earlier;
-        let load = Load::of(&as_it_is(&observation.cib)?);
+        let up = Load::of(&as_it_is(&observation.cib)?);
         let current = Snapshot::new(observation.cib.clone());
         let predictor = Predictor::new(self.access, &current)?;
 
         let mut down = observation.outages.clone();
         // A resource that works despite its problem is not held down.
-        down.retain(|problem| !load.serves(subject(problem)));
+        down.retain(|problem| !up.serves(resource_of(problem)));
 
-        // A resource that was up before: any failure counts, including a replica that cannot take over.
-        let was_up = outages_of(&down, |resource| earlier.load.serves(resource));
+        // A resource that was up before: any failure counts, even a lost node or a replica that cannot take over.
+        let was_up = outages_of(&down, |resource| earlier.up.serves(resource));
         let repairable = ended_by_repair(&predictor, &current, &was_up, Repair::Everything)?;
         if let Some(&problem) = repairable.first() {
             return Ok(Some(problem));
@@ -430,25 +441,9 @@ impl Client<'_> {
             return Ok(Some(problem));
         }
 
-        // A resource that was down before concerns the change only if the change has offered it a node on which it has
-        // failed, or whose replica cannot be promoted. For example, it has failed on A, and the change ends the standby
-        // of A. A repair of A brings it up after the change, but would not have done so before it.
+        // A resource that was down before: only a failure on a node that the change has made available counts.
         let was_down = outages_of(&down, |resource| earlier.down.contains(resource));
-        let repairs_of_single_nodes = nodes_with_failures(&current).map(Repair::OperationsOn);
-        for repair in repairs_of_single_nodes.chain([Repair::OperationsAndReplicas]) {
-            let repairable = ended_by_repair(&predictor, &current, &was_down, repair)?;
-            if repairable.is_empty() {
-                continue;
-            }
-
-            let repaired_earlier = predictor.load_after(earlier.cib, repair)?;
-            let newly_repairable =
-                outages_of(&repairable, |resource| !repaired_earlier.serves(resource));
-            if let Some(&problem) = newly_repairable.first() {
-                return Ok(Some(problem));
-            }
-        }
-        Ok(None)
+        newly_repairable(&predictor, earlier.cib, &current, &was_down)
     }
 
     /// Warns of the setbacks since the CIB `before`, even if the cluster has recovered from them. Fails after a grave
@@ -476,7 +471,7 @@ impl Client<'_> {
         let problems = self.current_problems()?;
 
         for outage in problems.iter().filter(|problem| is_outage(problem)) {
-            let id = subject(outage);
+            let id = resource_of(outage);
             if resources.contains(id)
                 && (has_failed(&problems, id) || has_failed_probe(&problems, id))
             {
@@ -507,7 +502,34 @@ impl Client<'_> {
 
 /// The outages whose resource satisfies a condition.
 fn outages_of<'a>(outages: &[&'a Problem], condition: impl Fn(&str) -> bool) -> Vec<&'a Problem> {
-    outages.iter().copied().filter(|problem| condition(subject(problem))).collect()
+    outages.iter().copied().filter(|problem| condition(resource_of(problem))).collect()
+}
+
+/// An outage that some repair ends after the change, but would not have ended in the CIB `before` it.
+///
+/// The change has then offered the resource a node on which it has failed, or whose replica cannot be promoted. For
+/// example, it has failed on A, and the change ends the standby of A. A repair of A helps only after that.
+fn newly_repairable<'a>(
+    predictor: &Predictor<'_>,
+    before: &Element,
+    current: &Element,
+    outages: &[&'a Problem],
+) -> Result<Option<&'a Problem>> {
+    let repairs_of_single_nodes = nodes_with_failures(current).map(Repair::OperationsOn);
+
+    for repair in repairs_of_single_nodes.chain([Repair::OperationsAndReplicas]) {
+        let repairable = ended_by_repair(predictor, current, outages, repair)?;
+        if repairable.is_empty() {
+            continue;
+        }
+
+        let repaired_before = predictor.load_after(before, repair)?;
+        let is_new = |problem: &&Problem| !repaired_before.serves(resource_of(problem));
+        if let Some(problem) = repairable.into_iter().find(is_new) {
+            return Ok(Some(problem));
+        }
+    }
+    Ok(None)
 }
 
 /// The outages that are predicted to end after a repair. Without outages, the predictor is not run.

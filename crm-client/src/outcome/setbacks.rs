@@ -20,8 +20,10 @@ pub(super) struct Setback {
 
 /// The setbacks that the CIB `current` records and the CIB `before` does not, oldest first.
 pub(super) fn since(before: &Element, current: &Element) -> Vec<Setback> {
-    let known = recorded_in(before, before);
-    recorded_in(current, before).into_iter().filter(|setback| !known.contains(setback)).collect()
+    // Both sets take the members from `before`, so that an old fencing is equally grave in both, and cancels out.
+    let old = recorded_in(before, before);
+    let all = recorded_in(current, before);
+    all.into_iter().filter(|setback| !old.contains(setback)).collect()
 }
 
 /// All setbacks that `cib` records. `before` determines which nodes count as members.
@@ -48,9 +50,12 @@ fn failed_operations(cib: &Element) -> BTreeSet<Setback> {
 
         for history in state.resources() {
             for operation in history.operations() {
-                // Monitors are left out, because a probe that finds a resource running is also recorded as a failure.
+                if !operation.is_last_failure() {
+                    continue;
+                }
                 let action = operation.name();
-                if !operation.is_last_failure() || action == "monitor" {
+                // Monitors are left out, because a probe that finds a resource running is also recorded as a failure.
+                if action == "monitor" {
                     continue;
                 }
                 let Some(time) = operation.changed_at() else { continue };

@@ -1,4 +1,4 @@
-//! The single list of a cluster's problems.
+//! The single list of a cluster's problems. A [`Problem`] is an entry of what the JSON output calls `troubles`.
 //!
 //! `crm status`, `crm cluster health`, `crm_mon -s`, their JSON forms, the console and the metrics all present this
 //! list. [`Assessment::new`] is pure; [`ask`] fetches its inputs. The health check adds an [`Examination`], which waits
@@ -7,12 +7,20 @@
 //! [`Assessment::new`] runs the scheduler on the CIB, and then the checks in the submodules, each of which adds
 //! [`Problem`]s. Its inputs and results:
 //!
-//! - A [`Daemon`] is what the local daemon has answered: its state, its *troubles* (the problems that it knows of
-//!   itself), and the members' reports. There is none for a CIB file.
+//! - A [`Daemon`] is what the local daemon has answered: its state, the problems that it knows of itself (the only ones
+//!   that the code calls *troubles*), and the members' reports. There is none for a CIB file.
 //! - A [`Service`] is a top-level resource with its state. Its *protection* is whether it would survive the loss of a
 //!   node. That needs a simulation, so [`Assessment::with_protection`] adds it separately.
 //! - A *condition* is a fault that an agent reports about a running resource, such as a broken replication.
 //! - A user's [`Sight`] is how much of the CIB the access control lists let that user read.
+//!
+//! # When the cluster manages nothing
+//!
+//! The Corosync engine needs fencing, because Corosync does not guarantee that an isolated node learns promptly that it
+//! has lost quorum. With `stonith-enabled=false`, the daemon therefore *manages nothing*. It plans with two properties
+//! overridden: maintenance mode is on, so that it acts on no resource, and fencing is *on*, so that the scheduler does
+//! not assume that the resources of an offline node have stopped. [`as_planned`] does the same, so the checks must not
+//! take these two values for the administrator's.
 
 pub mod advice;
 pub mod agents;
@@ -76,6 +84,9 @@ pub use remote::Attachment;
 pub use reported::runs_only_corosync;
 pub use settings::NOT_RESET;
 pub use survey::{Survey, renew_readiness};
+
+/// The subject to pass to [`Problem::new`] for a problem of the whole cluster, which has none.
+const NO_SUBJECT: &str = "";
 
 /// Something that is not as it should be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -156,8 +167,15 @@ impl Problem {
 
     /// Whether a user may read its text.
     fn is_shown_by(&self, filter: &Filter) -> bool {
-        let is_predicted = matches!(self.code, Code::ProtectionLost | Code::ServiceUnprotected);
-        filter.shows_text(&self.text) && (!is_predicted || filter.shows_reasons())
+        if !filter.shows_text(&self.text) {
+            return false;
+        }
+
+        // These texts quote the reasons that the prediction gives, which the filter may hide as a whole.
+        match self.code {
+            Code::ProtectionLost | Code::ServiceUnprotected => filter.shows_reasons(),
+            _ => true,
+        }
     }
 
     /// Replaces its text with the general meaning of its code, and its help too if the user may not read that.
@@ -213,8 +231,8 @@ pub struct Assessment {
     pub replicated: Vec<Replicated>,
     /// The prediction on which the protection of the services is based; see [`Assessment::with_protection`].
     pub forecast: Option<Forecast>,
-    /// No resource is managed, because fencing is disabled on the Corosync engine. `cluster` and `schedule` then have
-    /// maintenance mode and fencing on; see [`as_planned`].
+    /// The cluster [manages nothing](self#when-the-cluster-manages-nothing), so maintenance mode and fencing are
+    /// overridden in `cluster` and `schedule`.
     manages_nothing: bool,
     /// The cached result of [`Assessment::stuck`].
     stuck: OnceLock<BTreeSet<String>>,
@@ -282,9 +300,7 @@ impl Assessment {
         problems.extend(twins::check(&self.cib));
 
         nodes::check(self, daemon, now, &mut problems);
-        // With `manages_nothing`, fencing is on only for the plan, and the daemon reports that it is disabled. A node
-        // that awaits its configuration cannot be given a fence device yet.
-        if !self.manages_nothing && !self.awaits_configuration(&problems) {
+        if self.needs_fence_devices(&problems) {
             fencing::check(self, moment, &mut problems);
         }
 
@@ -298,7 +314,7 @@ impl Assessment {
         problems
     }
 
-    /// Fills in `replicated` and `services`. The problem of a resource that is stopped on purpose becomes a notice.
+    /// Fills in `replicated` and `services`.
     fn derive_services(&mut self, daemon: Option<&Daemon>, problems: &mut [Problem]) {
         if let Some(daemon) = daemon {
             let plan = &self.schedule.plan;
@@ -306,6 +322,7 @@ impl Assessment {
                 replicas::all(&self.cluster, plan, &daemon.observed, &daemon.troubles());
         }
 
+        // This also replaces the critical problem of each resource that is stopped on purpose with a notice.
         self.services = serving::all(self, daemon, problems);
         // Sets a service to unknown if a weighted check of the VRRP router that places it fails on every node.
         vrrp::mark_services_unknown(self, daemon, problems);
@@ -391,7 +408,8 @@ impl Assessment {
     fn drop_hidden_causes(&mut self, filter: &Filter) {
         let shown: BTreeSet<Cause> = self.problems.iter().map(Cause::of).collect();
         for problem in &mut self.problems {
-            problem.cause.take_if(|cause| !filter.shows_reasons() || !shown.contains(cause));
+            let is_visible = |cause: &Cause| filter.shows_reasons() && shown.contains(cause);
+            problem.cause.take_if(|cause| !is_visible(cause));
         }
     }
 
@@ -409,9 +427,17 @@ impl Assessment {
         })
     }
 
-    /// Whether this node has no configuration, and cannot be given one before others have joined, as during an import.
-    fn awaits_configuration(&self, problems: &[Problem]) -> bool {
-        self.cluster.nodes.is_empty() && has_code(problems, Code::ConfigurationReadOnly)
+    /// Whether missing or unsuitable fence devices are worth reporting.
+    fn needs_fence_devices(&self, problems: &[Problem]) -> bool {
+        // Fencing only appears to be on. The daemon already reports that it is disabled.
+        if self.manages_nothing {
+            return false;
+        }
+
+        // A node without a configuration, as during an import, cannot be given a device before others have joined.
+        let awaits_configuration =
+            self.cluster.nodes.is_empty() && has_code(problems, Code::ConfigurationReadOnly);
+        !awaits_configuration
     }
 
     /// Adds the cluster-wide conditions that keep resources from being managed.
@@ -419,24 +445,24 @@ impl Assessment {
         if self.quorate == Some(false) && !has_code(problems, Code::NoQuorum) {
             let text = "no quorum: too few nodes are online";
             let help = "run 'crm cluster start' on the nodes that are offline";
-            problems.push(Problem::new(Code::NoQuorum, "", text, help));
+            problems.push(Problem::new(Code::NoQuorum, NO_SUBJECT, text, help));
         }
 
-        // With `manages_nothing`, it is `as_planned` that has turned maintenance mode on, and not the administrator.
-        if self.cluster.options.maintenance && !self.manages_nothing {
+        let is_maintenance_requested = self.cluster.options.maintenance && !self.manages_nothing;
+        if is_maintenance_requested {
             let text = "maintenance mode is on: resources are not monitored or recovered";
             let help = if has_code(problems, Code::ConfigurationReadOnly) {
                 "it can be ended once the configuration can be changed again"
             } else {
                 "'crm maintenance off' ends it"
             };
-            problems.push(Problem::new(Code::Maintenance, "", text, help));
+            problems.push(Problem::new(Code::Maintenance, NO_SUBJECT, text, help));
         }
 
         if self.cluster.options.stop_all {
             let text = "stop-all-resources is on: no resource may run";
             let help = "'crm configure property stop-all-resources=false' starts them again";
-            problems.push(Problem::new(Code::AllResourcesStopped, "", text, help));
+            problems.push(Problem::new(Code::AllResourcesStopped, NO_SUBJECT, text, help));
         }
     }
 }
@@ -459,39 +485,41 @@ fn schedule_like_daemon(planned: &Element, cluster: &Arc<Cluster>, moment: Momen
 }
 
 /// The CIB as the daemon plans with it: [corrected](Situation::corrected), and with the restrictions that the daemon
-/// has reported. There are two:
-///
-/// - On the Corosync engine without fencing, it plans as in maintenance mode.
-/// - It *holds* the unmanaged resources that may still run on an offline node: they count as active there.
+/// has reported.
 pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
     let mut planned = Situation::corrected(cib);
     let properties = Properties::in_force(cib);
 
+    // The module's header explains why fencing is turned on here. The daemon's report is about the configuration that
+    // it has, so it does not apply if `cib` enables fencing.
     if daemon.manages_nothing() && !properties.is_fencing_enabled() {
         override_value(&mut planned, name::MAINTENANCE, "true");
-        // Without fencing, the scheduler would assume that the resources of an offline node have stopped.
         override_value(&mut planned, name::FENCING, "true");
     }
 
-    for (node, resources) in daemon.holds() {
-        let node = node.as_str();
-        hold_on_remote_node(&mut planned, node, |id| resources.iter().any(|held| held == id));
+    // Each of these nodes is offline, and may still run the listed unmanaged resources. It is a member or a remote
+    // node.
+    for (node, left_running) in daemon.holds() {
+        // This makes the resources count as active on a remote node. It does nothing for a member.
+        hold_on_remote_node(&mut planned, &node, |id| left_running.iter().any(|left| left == id));
 
-        // Without maintenance, the scheduler would fence the node for the resources that it has left running.
+        // Outside of maintenance, the scheduler would fence either kind of node for those resources.
         if properties.is_fencing_enabled() && !properties.is_in_maintenance() {
-            let change = AttributeChange {
-                node,
-                name: "maintenance",
-                value: Some("true"),
-                delta: None,
-                transient: false,
-                set: "",
-            };
-            set_attribute(&mut planned, &change);
+            put_node_in_maintenance(&mut planned, &node);
         }
     }
 
     planned
+}
+
+fn put_node_in_maintenance(cib: &mut Element, node: &str) {
+    let change = AttributeChange {
+        node,
+        name: "maintenance",
+        value: Some("true"),
+        ..AttributeChange::default()
+    };
+    set_attribute(cib, &change);
 }
 
 /// Checks that a CIB from a running cluster has its status section. Access control lists may hide it, and every
@@ -502,9 +530,11 @@ pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
 pub fn require_status(cib: &Element) -> Result<(), AccessError> {
     let has_section = |section| cib.at(&["configuration", section]).is_some();
 
-    // Without the nodes section, too, every resource would appear to be stopped.
-    let has_resources_without_nodes = has_section("resources") && !has_section("nodes");
-    if status::section(cib).is_some() && !has_resources_without_nodes {
+    // A hidden nodes section has the same effect, unless the resources are hidden too.
+    let hides_nodes = has_section("resources") && !has_section("nodes");
+    let hides_status = status::section(cib).is_none();
+    let is_misleading = hides_status || hides_nodes;
+    if !is_misleading {
         return Ok(());
     }
 

@@ -10,6 +10,8 @@
 //! - It has a *doubt* if the cluster would move it, but it is not known whether that would work; see [`doubts`].
 //! - Otherwise it is *protected*.
 //!
+//! A service whose state is unknown, as during maintenance, is never protected. One that is down gets no result.
+//!
 //! The *evidence* of a service is shown with that result: where the service has run, and the readiness checks of other
 //! nodes; see [`proof`].
 
@@ -25,7 +27,7 @@ use crm_core::model::status::history::base;
 use self::doubts::{Doubt, Persistence};
 use super::code::MEMBERSHIP;
 use super::forecast::forecast;
-use super::{Assessment, Cause, Code, Daemon, Problem, Scope, Severity};
+use super::{Assessment, Cause, Code, Daemon, NO_SUBJECT, Problem, Scope, Severity};
 use crate::describe::{ctime, node_list};
 use crate::service::{LASTING_S, Risk, Service, Serving};
 
@@ -38,7 +40,8 @@ pub(super) fn outages(assessment: &Assessment, now: i64, problems: &mut Vec<Prob
         let problem = outage_problem(service, now);
 
         let worst_reported = service.parts.iter().filter_map(|id| reported.get(id)).max();
-        if worst_reported.is_none_or(|&severity| severity < problem.severity) {
+        let is_covered = worst_reported.is_some_and(|&severity| severity >= problem.severity);
+        if !is_covered {
             problems.push(problem);
         }
     }
@@ -92,6 +95,7 @@ impl Assessment {
             return self;
         }
 
+        // The forecast is the prediction in the form in which it is cached. Its result is an error if it has failed.
         let forecast = forecast(&self, daemon, budget);
         let protection = match &forecast {
             Some(forecast) => forecast.result.as_ref().map_err(String::as_str),
@@ -147,10 +151,13 @@ impl Assessment {
             }
         }
 
-        // Services with the same doubt share one problem. A transient doubt is about to end by itself, and gets none.
-        for (doubt, names) in
-            doubted.into_iter().filter(|(doubt, _)| doubt.persistence != Persistence::Transient)
-        {
+        // Services with the same doubt share one problem.
+        for (doubt, names) in doubted {
+            // A transient doubt is about to end by itself.
+            if doubt.persistence == Persistence::Transient {
+                continue;
+            }
+
             let names = node_list(names, ", ");
             self.problems.push(protection_unknown(&names, &doubt.text, &doubt.help));
         }
@@ -179,21 +186,22 @@ impl Assessment {
         for exposure in exposures {
             let risk = risk(exposure);
 
-            let mut names = BTreeSet::new();
+            let mut reported = BTreeSet::new();
             for name in &exposure.services {
                 let Some(service) = without_risk.remove(name) else { continue };
                 service.protected = Some(false);
                 service.risk = Some(risk.clone());
 
-                // If a hold such as maintenance has suspended its monitoring, the hold has a notice of its own.
+                // The problem leaves out a service whose state is unknown, because the cause of that, such as
+                // maintenance, is reported on its own.
                 if service.is_running() {
-                    names.insert(name.as_str());
+                    reported.insert(name.as_str());
                 }
             }
 
             // A problem has one subject, so the first service stands for all that its text names.
-            let Some(&first) = names.first() else { continue };
-            let text = format!("{} would not survive {}", node_list(names, ", "), risk.text);
+            let Some(&first) = reported.first() else { continue };
+            let text = format!("{} would not survive {}", node_list(reported, ", "), risk.text);
             let problem = if risk.chosen {
                 Problem::new(Code::ServiceUnprotected, first, text, risk.help)
             } else {
@@ -221,7 +229,7 @@ impl Assessment {
 fn protection_unknown(services: &str, reason: &str, help: &str) -> Problem {
     let text =
         format!("it is not known whether {services} would survive the loss of a node: {reason}");
-    Problem::new(Code::ProtectionUnknown, "", text, help)
+    Problem::new(Code::ProtectionUnknown, NO_SUBJECT, text, help)
 }
 
 /// Puts an exposure into words.
@@ -244,6 +252,7 @@ fn risk(exposure: &Exposure) -> Risk {
 
 /// Quotes a remedy that consists of just a command. Any other remedy is an instruction already.
 fn as_instruction(remedy: &str) -> String {
+    // A comma separates a command from further words.
     let is_command = remedy.starts_with("crm ") && !remedy.contains(',');
     if is_command { format!("run '{remedy}'") } else { remedy.into() }
 }

@@ -38,7 +38,7 @@ const STATUS_PENDING: i32 = -1;
 /// Why a primitive cannot serve clients on a node even if it runs there, by primitive ID and node name.
 type Impairments = BTreeMap<(String, String), String>;
 
-/// The state of an instance or a part.
+/// The state of an instance, a part or a service.
 struct State {
     serving: Serving,
     /// In seconds of the epoch, if it is known.
@@ -60,6 +60,30 @@ impl State {
 
     fn unknown(reason: String) -> State {
         State { serving: Serving::Unknown, since: None, reason: Some(reason), lacks_monitor: false }
+    }
+
+    /// Combines the states of a service's wanted parts. The worst decides; without any, the service is down.
+    fn of_service(parts: &[State]) -> State {
+        let serving = parts.iter().map(|part| part.serving).min().unwrap_or(Serving::Down);
+        let worst_parts: Vec<&State> =
+            parts.iter().filter(|part| part.serving == serving).collect();
+        let lacks_monitor =
+            serving == Serving::Unknown && worst_parts.iter().all(|part| part.lacks_monitor);
+
+        // A service is up since its last part came up, and down or unknown since the first part was.
+        let times = worst_parts.iter().filter_map(|part| part.since);
+        let since = if serving == Serving::Up { times.max() } else { times.min() };
+
+        let most_informative = worst_parts.iter().min_by_key(|part| part.vagueness());
+        let reason = most_informative.and_then(|part| part.reason.clone());
+
+        State { serving, since, reason, lacks_monitor }
+    }
+
+    /// A sort key that puts the most informative reason first. A missing monitor comes last. A part with a time, such
+    /// as one that is starting, explains more than the parts without a time, which only wait for it.
+    fn vagueness(&self) -> impl Ord + use<> {
+        (self.lacks_monitor, self.since.is_none())
     }
 }
 
@@ -142,9 +166,14 @@ pub(super) fn all(
 
 /// Prefers the coordinator's record of when a service became down or unknown. The CIB loses that during a recovery.
 fn date_from_bulletin(services: &mut [Service], bulletin: &Bulletin) {
-    for service in services.iter_mut().filter(|service| service.wanted && !service.is_running()) {
-        let times =
-            if service.has_outage() { &bulletin.down_since } else { &bulletin.unknown_since };
+    for service in services.iter_mut().filter(|service| service.wanted) {
+        let times = match service.serving {
+            Serving::Down => &bulletin.down_since,
+            // It runs as far as the cluster knows, so the coordinator records no time for it.
+            Serving::Unknown if service.lacks_monitor => continue,
+            Serving::Unknown => &bulletin.unknown_since,
+            Serving::Up => continue,
+        };
         if let Some(&since) = times.get(&service.name) {
             service.since = Some(since);
         }
@@ -169,7 +198,8 @@ struct Judge<'a> {
 /// The parts of a service that are meant to run.
 struct WantedParts<'a> {
     states: Vec<State>,
-    /// Why the part after these is stopped on purpose, if it is.
+    /// Why the first part that is not wanted is stopped on purpose. None if that part is disabled itself, or if all
+    /// parts are wanted.
     stop_cause: Option<&'a String>,
 }
 
@@ -225,33 +255,23 @@ impl<'a> Judge<'a> {
         let lacks_ticket = ids.iter().any(|id| self.has_problem(Code::ResourceAwaitsTicket, id));
 
         let WantedParts { states, stop_cause } = self.wanted_parts(&primitives);
-        // The cause explains the service only if no part is left to run. A missing ticket is reported on its own.
-        let is_wholly_stopped = states.is_empty() && !lacks_ticket;
-        let stop_cause = if is_wholly_stopped { stop_cause } else { None };
-
-        // The worst part decides. A service without a wanted part is down, but has no outage.
-        let serving = states.iter().map(|part| part.serving).min().unwrap_or(Serving::Down);
-        let worst_parts: Vec<&State> =
-            states.iter().filter(|part| part.serving == serving).collect();
-        let lacks_monitor =
-            serving == Serving::Unknown && worst_parts.iter().all(|part| part.lacks_monitor);
-
-        // A service is up since its last part came up, and down or unknown since the first part was.
-        let times = worst_parts.iter().filter_map(|part| part.since);
-        let since = if serving == Serving::Up { times.max() } else { times.min() };
-
-        // A missing monitor is the least informative reason. A part with a time, as for an operation in progress,
-        // explains more than the parts that wait for it.
-        let most_informative =
-            worst_parts.iter().min_by_key(|part| (part.lacks_monitor, part.since.is_none()));
-        let reason = most_informative.and_then(|part| part.reason.as_ref()).or(stop_cause);
+        let (wanted, stop_cause) = if lacks_ticket {
+            // The missing ticket is reported as a problem of its own.
+            (false, None)
+        } else if states.is_empty() {
+            (false, stop_cause)
+        } else {
+            // Some parts are meant to run, so it does not matter to the service why later ones are stopped.
+            (true, None)
+        };
+        let State { serving, since, reason, lacks_monitor } = State::of_service(&states);
 
         Some(Service {
             name: cluster[top].xml_id.to_string(),
             serving,
             since,
-            reason: reason.cloned(),
-            wanted: !states.is_empty() && !lacks_ticket,
+            reason: reason.or_else(|| stop_cause.cloned()),
+            wanted,
             protected: None,
             risk: None,
             evidence: Evidence::default(),
@@ -262,12 +282,13 @@ impl<'a> Judge<'a> {
     }
 
     /// The parts before the first one that is disabled or stopped on purpose. The later members of a group are stopped
-    /// with that one.
+    /// with that one. Each of `primitives` has the instances of one part, and they are in the order of the group.
     fn wanted_parts(&self, primitives: &[Vec<RscIx>]) -> WantedParts<'_> {
         let mut states = Vec::new();
 
         for leaves in primitives {
-            if !leaves.iter().any(|&leaf| is_enabled(self.assessment, leaf)) {
+            let is_disabled = leaves.iter().all(|&leaf| !is_enabled(self.assessment, leaf));
+            if is_disabled {
                 break;
             }
 
@@ -313,13 +334,16 @@ impl<'a> Judge<'a> {
     fn inactive_part(&self, leaves: &[RscIx]) -> State {
         let cluster = &*self.assessment.cluster;
         let id = &*cluster[leaves[0]].xml_id;
+        let is_unmanaged_without_failure =
+            |&leaf: &RscIx| !cluster[leaf].managed && !cluster[leaf].failed;
+        let is_active = |&leaf: &RscIx| !cluster[leaf].active_on.is_empty();
 
         if self.has_problem(Code::ResourceProbing, id) {
             State::unknown(format!("{id} is being probed"))
-        } else if leaves.iter().all(|&leaf| !cluster[leaf].managed && !cluster[leaf].failed) {
+        } else if leaves.iter().all(is_unmanaged_without_failure) {
             // It may have been started or promoted by hand.
             State::unknown(format!("{id} is unmanaged"))
-        } else if leaves.iter().any(|&leaf| !cluster[leaf].active_on.is_empty()) {
+        } else if leaves.iter().any(is_active) {
             State::down(format!("{id} is not promoted"))
         } else {
             State::down(format!("{id} does not run"))
@@ -340,8 +364,8 @@ impl<'a> Judge<'a> {
             return State::unknown(format!("{id} is not monitored during maintenance"));
         }
         if cluster[node].unclean || !cluster[node].online {
-            // The cluster does not stop or recover an unmanaged resource, so it may still be serving there.
             let reason = format!("{host} is lost");
+            // The cluster does not stop or recover an unmanaged resource, so it may still be serving there.
             return if resource.managed { State::down(reason) } else { State::unknown(reason) };
         }
 
@@ -381,7 +405,8 @@ impl<'a> Judge<'a> {
     /// Whether an instance only serves while it is promoted: it is promotable, and has no target role that limits it.
     fn needs_promotion(&self, leaf: RscIx) -> bool {
         let cluster = &*self.assessment.cluster;
-        is_promotable(cluster, leaf) && cluster[leaf].goal.is_none()
+        let is_limited_by_target_role = cluster[leaf].goal.is_some();
+        is_promotable(cluster, leaf) && !is_limited_by_target_role
     }
 }
 

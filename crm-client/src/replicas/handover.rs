@@ -43,15 +43,20 @@ impl Replicated {
             self.copies.iter().partition(|copy| self.is_ruled_out(copy, departure));
 
         let needs_takeover =
-            self.is_managed && ruled_out.iter().any(|copy| copy.is_serving(departure));
+            self.is_managed && ruled_out.iter().any(|copy| copy.is_needed_by_clients(departure));
         if !needs_takeover {
             return None;
         }
 
-        // The best candidate decides. `None`, which stands for a copy without an obstacle, sorts first. Without any
-        // candidate there is nothing to wait for; the guard's prediction reports that outage.
+        // Without any candidate there is nothing to wait for; the guard's prediction reports that outage.
         let candidates = staying.into_iter().filter(|copy| copy.is_takeover_candidate());
-        candidates.map(|copy| self.obstacle(copy, is_busy)).min().flatten()
+        let obstacles: Vec<_> = candidates.map(|copy| self.obstacle(copy, is_busy)).collect();
+
+        // One candidate without an obstacle is enough. Otherwise the mildest obstacle counts.
+        if obstacles.contains(&None) {
+            return None;
+        }
+        obstacles.into_iter().flatten().min()
     }
 
     /// Whether `departure` rules out a copy as the place where the service runs.
@@ -83,7 +88,8 @@ impl Replicated {
 
     /// Whether a copy has all data, according to its MySQL agent or to DRBD.
     fn is_current(&self, copy: &Replica) -> bool {
-        if self.drbd.is_none() {
+        let is_mysql = self.drbd.is_none();
+        if is_mysql {
             return copy.verdict == Verdict::Current;
         }
         if let Some(status) = &copy.drbd {
@@ -119,15 +125,18 @@ impl Replica {
     }
 
     /// Whether clients may depend on this copy, so that `departure` requires another one to take over.
-    fn is_serving(&self, departure: Departure<'_>) -> bool {
-        // If the work stops everything on its node, a current DRBD secondary counts too, because a primary without a
-        // disk reads from it.
-        let may_feed_primary = matches!(departure, Departure::Nodes(_))
-            && self.drbd.as_ref().is_some_and(|status| status.is_current());
+    fn is_needed_by_clients(&self, departure: Departure<'_>) -> bool {
+        // Clients have already lost such a copy, or are losing it regardless of the work.
+        if self.is_failed || self.presence != Presence::Available {
+            return false;
+        }
+        if self.is_promoted {
+            return true;
+        }
 
-        (self.is_promoted || may_feed_primary)
-            && !self.is_failed
-            && self.presence == Presence::Available
+        // A DRBD primary without a disk reads from a current secondary, so that is needed too if the work stops it.
+        let stops_whole_node = matches!(departure, Departure::Nodes(_));
+        stops_whole_node && self.drbd.as_ref().is_some_and(|status| status.is_current())
     }
 
     /// Whether the cluster runs or will start this copy, and it is meant to have data of its own.

@@ -122,7 +122,8 @@ pub struct DrbdCopy {
 }
 
 impl Replica {
-    /// Whether its DRBD disk has the newest data, as far as is known.
+    /// Whether its DRBD disk has the newest data, as far as this copy shows. [`DrbdCopy::up_to_date`] also considers
+    /// whether another copy is promoted.
     pub fn is_up_to_date(&self) -> bool {
         self.drbd.as_ref().is_some_and(|status| status.currency(self.is_banned).has_all_data())
     }
@@ -141,8 +142,11 @@ impl Replica {
         let disk = status.disk();
         let has_consistent_data =
             matches!(disk, Disk::UpToDate | Disk::Consistent | Disk::Outdated);
+        let may_have_diverged =
+            has_consistent_data && !status.primary && status.abandoned_peer().is_some();
+
         // DRBD's own name for the disk's state is used unless it would hide that the data is not the primary's.
-        if has_consistent_data && !status.primary && status.abandoned_peer().is_some() {
+        if may_have_diverged {
             "possibly diverged".into()
         } else if status.differing_kib().is_some() {
             "different from the primary's".into()
@@ -264,9 +268,9 @@ impl Replicated {
     fn drbd_copy(&self, copy: &Replica) -> Option<DrbdCopy> {
         let status = copy.drbd.as_ref()?;
 
-        // DRBD can call a disk UpToDate although another node has continued without it. Such a copy is superseded.
         let has_other_primary =
             !status.primary && self.copies.iter().any(|other| other.is_promoted);
+        // DRBD can call a disk UpToDate although another node has continued without it. Such a copy is superseded.
         let is_superseded = copy.is_banned || has_other_primary;
         let connected =
             !status.peers.is_empty() && status.peers.iter().all(|peer| peer.is_connected());
@@ -333,12 +337,12 @@ fn copy_on(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) ->
         .map(|&leaf| &cluster[leaf])
         .find(|instance| instance.active_on.contains(&node));
 
-    let bans: Vec<&Location> = plan
+    let forbidding: Vec<&Location> = plan
         .locations
         .iter()
         .filter(|location| location.rsc == top && forbids(location, node))
         .collect();
-    if active.is_none() && bans.iter().any(|ban| is_permanent_exclusion(ban)) {
+    if active.is_none() && forbidding.iter().any(|location| is_permanent_exclusion(location)) {
         return None;
     }
 
@@ -357,7 +361,7 @@ fn copy_on(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) ->
         is_promoted: active.is_some_and(|instance| instance.role == Role::Promoted),
         is_failed: active.is_some_and(|instance| instance.failed),
         is_assigned: instances.iter().any(|&leaf| plan[leaf].assigned == Some(node)),
-        is_banned: bans.iter().any(|ban| ban.id.starts_with(DRBD_CONSTRAINT)),
+        is_banned: forbidding.iter().any(|location| location.id.starts_with(DRBD_CONSTRAINT)),
         verdict,
         // `add_reports` fills in the rest.
         drbd: None,
@@ -371,10 +375,17 @@ fn forbids(location: &Location, node: NodeIx) -> bool {
     location.nodes.iter().any(|(scored, score)| *scored == node && score.is_forbidden())
 }
 
-/// Whether a ban means that a node has no copy. A ban of only the promoted role does not, and neither does one that
-/// results from node health, or from a move or ban command.
-fn is_permanent_exclusion(ban: &Location) -> bool {
-    ban.role != Some(Role::Promoted) && !ban.health && !ban.id.starts_with("cli-")
+/// Whether a constraint that forbids a node means that the node has no copy at all.
+fn is_permanent_exclusion(location: &Location) -> bool {
+    // The node may still run an unpromoted instance.
+    if location.role == Some(Role::Promoted) {
+        return false;
+    }
+
+    // The constraints of `crm resource move` and `crm resource ban` have this prefix.
+    let is_from_command = location.id.starts_with("cli-");
+    let is_temporary = location.health || is_from_command;
+    !is_temporary
 }
 
 fn presence(node: &Node) -> Presence {
@@ -412,8 +423,8 @@ fn add_reports(data: &mut Replicated, observed: &Observed, troubles: &[Trouble])
             let condition = Condition::new(*severity, code, text, advice);
             copy.conditions.push(Condition { progress: *progress, ..condition });
 
-            // A failed primary serves nobody, so planned work may stop it without a copy that can take over. That must
-            // not apply to a database, whose critical condition may only mean that it is busy.
+            // Planned work may stop a failed primary even if no copy can take over. A critical condition therefore
+            // counts as a failure only for DRBD: that of a database may only mean that it is busy.
             copy.is_failed |= is_drbd && *severity == Severity::Critical;
             copy.is_unreadable |= code == crm_drbd::conditions::STATE_UNKNOWN;
 

@@ -103,9 +103,14 @@ impl NodeRun {
             failed_since |= run.failed_ms.is_some();
         }
 
-        // The oldest time counts. `None` sorts first, so if a primitive has only ever failed, the service has not run.
-        // The `?` returns if the list is empty, which means that no primitive has a record.
-        let last_ran: Option<i64> = run_times.into_iter().min()?;
+        if run_times.is_empty() {
+            return None;
+        }
+
+        // A primitive without a time has only ever failed there, so the service has not run. Otherwise the oldest time
+        // counts.
+        let has_never_run = run_times.contains(&None);
+        let last_ran = if has_never_run { None } else { run_times.into_iter().flatten().min() };
         Some(NodeRun {
             node: node_name.into(),
             running: false,

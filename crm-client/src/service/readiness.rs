@@ -9,11 +9,19 @@
 //! *active* node is one that runs a resource of the check. What an [`Outcome`] means:
 //!
 //! - `Failed`: the subject is unusable. That is always a *defect*.
-//! - `Absent`: the node lacks it. That is a defect only if another node has it, or the active node reports it
-//!   `Missing`. Otherwise it may be optional, or on shared storage that only the active node has mounted.
-//! - `Missing`: like `Absent`, for something that a start certainly needs. It is also a defect if the active node does
-//!   not need the subject at all.
+//! - `Absent`: the node lacks the subject, which may be optional.
+//! - `Missing`: the node lacks the subject, and a start certainly needs it.
 //! - `Present`, with a digest or a version. If the nodes disagree about that, it is a *difference*.
+//!
+//! Even a `Missing` subject may be on shared storage that only the active node has mounted. Whether a lack is a defect
+//! therefore depends on the other nodes:
+//!
+//! | What the other reports show                           | `Absent` | `Missing` |
+//! | ----------------------------------------------------- | -------- | --------- |
+//! | some node has the subject                             | defect   | defect    |
+//! | the active node reports it `Missing`                  | defect   | defect    |
+//! | the active node has neither checked it nor skipped it | none     | defect    |
+//! | anything else                                         | none     | none      |
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -137,6 +145,7 @@ impl<'a> Readiness<'a> {
 
     /// Compares the results of all nodes for one subject, and adds the defects and the difference.
     fn compare(&mut self, checks: &[NodeCheck<'a>]) {
+        // All of the checks have the same need and subject, so the first stands for them.
         let Some(&NodeCheck { check: first, .. }) = checks.first() else { return };
         if first.need == Need::DataFiles {
             self.compare_data_files(checks);
@@ -169,7 +178,7 @@ impl<'a> Readiness<'a> {
                 Outcome::Absent(reason) | Outcome::Missing(reason) if is_absence_a_defect => {
                     reason.clone()
                 }
-                Outcome::Missing(reason) if self.is_unknown_to_active_node(check) => reason.clone(),
+                Outcome::Missing(reason) if self.active_node_does_without(check) => reason.clone(),
                 Outcome::Absent(_) | Outcome::Missing(_) => continue,
                 Outcome::Present(ids) => match correct_owner {
                     Some(correct) if ids != correct.digest => format!(
@@ -189,10 +198,12 @@ impl<'a> Readiness<'a> {
     }
 
     /// Whether a node runs one of the check's resources without needing the check's subject at all. That happens when
-    /// the nodes have different systemd units, for example.
-    fn is_unknown_to_active_node(&self, check: &Check) -> bool {
+    /// the nodes have different systemd units, for example. If the subject were on shared storage, that node would
+    /// list it as skipped.
+    fn active_node_does_without(&self, check: &Check) -> bool {
         self.observed.reports.iter().any(|(node, report)| {
-            is_comparable(report, check)
+            lists_skipped_checks(report)
+                && covers_resource(report, check)
                 && !mentions_subject(report, check)
                 && runs_any(self.cib, node, &check.resources)
         })
@@ -223,11 +234,16 @@ fn variants<'a>(checks: &[NodeCheck<'a>]) -> Vec<Variant<'a>> {
     variants
 }
 
-/// Whether a report has results for a resource of `check`, and is from a release that also lists the skipped checks.
-fn is_comparable(report: &NodeReport, check: &Check) -> bool {
+/// Whether a report lists the checks that were skipped. Every current release does, once its checks have run. Release
+/// 0.4 does not, and is recognized by the missing time.
+fn lists_skipped_checks(report: &NodeReport) -> bool {
+    report.checked_at.is_some()
+}
+
+/// Whether a report has results for a resource of `check`.
+fn covers_resource(report: &NodeReport, check: &Check) -> bool {
     let mut checked_resources = report.checks.iter().flat_map(|own| &own.resources);
-    // Release 0.4 reports neither `checked_at` nor the skipped checks.
-    report.checked_at.is_some() && checked_resources.any(|id| check.resources.contains(id))
+    checked_resources.any(|id| check.resources.contains(id))
 }
 
 /// Whether a report lists the subject of `check`, as checked or as skipped.
@@ -272,6 +288,7 @@ impl<'a> Readiness<'a> {
                 if is_checked {
                     evidence.extend(checks.iter().filter(|check| check.node == node).cloned());
                 } else if gap.is_none() {
+                    // With a gap, the entry for the whole node stands for all of its resources.
                     let subject = describe(Need::Resource, id);
                     let reason = "it has not been checked yet";
                     evidence.insert(CheckEvidence::unknown(node, subject, reason, None));
@@ -304,12 +321,13 @@ impl<'a> Readiness<'a> {
             return Some(unknown(reason));
         }
 
-        // A report lacks the time if the checks have not run, or if it is from release 0.4.
-        if checked_at.is_some() {
+        if lists_skipped_checks(report) {
             return None;
         }
         match report.errors.first() {
+            // The checks have not run.
             Some(error) => Some(unknown(error)),
+            // The report is from release 0.4.
             None => Some(expected("its release does not report which checks it has skipped")),
         }
     }
@@ -386,7 +404,8 @@ impl<'a> Readiness<'a> {
 
     /// Whether it is expected that no node has found the subject of `check`. That is so in two cases:
     ///
-    /// - It is `Absent`, and so may be optional. This does not apply to a test command.
+    /// - It is `Absent`, and so may be optional. This does not apply to a test command: there, `Absent` means that the
+    ///   test has failed, though perhaps not because of the node.
     /// - A node has skipped the same check for an expected reason, as the active node does on shared storage.
     fn may_be_absent(&self, check: &Check) -> bool {
         if matches!(check.outcome, Outcome::Absent(_)) {

@@ -1,7 +1,7 @@
 //! When each primitive has last run on each node. This shows whether a failover to that node has ever been tested.
 //!
 //! The CIB forgets past runs with a cleanup or a restart. The coordinator's observer therefore keeps them in its
-//! *ledger*, the state that it stores between its runs. [`Runs::update`] has two sources:
+//! *ledger*, the state that it stores between its invocations. [`Runs::update`] has two sources:
 //!
 //! - The event history shows starts, stops, failures and lost nodes, even for a run that began and ended between two
 //!   updates. Each such event is a `Step`.
@@ -114,7 +114,9 @@ impl Recorder<'_> {
             // The event lists what was active and promoted on the lost node. Those runs have lasted until now.
             for id in &event.active {
                 let Some(&leaf) = by_id.get(base(id)) else { continue };
-                if !is_promotable(self.cluster, leaf) || event.promoted.contains(id) {
+                let had_needed_role =
+                    !is_promotable(self.cluster, leaf) || event.promoted.contains(id);
+                if had_needed_role {
                     self.add_step(leaf, node, &Step::Ended, event.time_ms);
                 }
             }
@@ -137,17 +139,23 @@ impl Recorder<'_> {
         }
 
         let run = match step {
-            // The record gets the current definition, so a start with other parameters must not count.
-            Step::Began if has_used_current_parameters(self.cluster, leaf, node) => {
+            Step::Began => {
+                // The record gets the current definition, so a start with other parameters must not count.
+                if !has_used_current_parameters(self.cluster, leaf, node) {
+                    return;
+                }
                 let definition = definition(self.cluster, leaf, node);
                 Run { definition, ran_ms: Some(time_ms), failed_ms: None }
             }
-            // An end only extends a successful run. A stop after a failed start does not show that anything ran.
-            Step::Ended if known.ran_ms.is_some() && known.failed_ms.is_none() => {
+            Step::Ended => {
+                // An end only extends a successful run. A stop after a failed start does not show that anything ran.
+                let was_successful = known.ran_ms.is_some() && known.failed_ms.is_none();
+                if !was_successful {
+                    return;
+                }
                 Run { ran_ms: Some(time_ms), ..known }
             }
             Step::Failed => Run { failed_ms: Some(time_ms), ..known },
-            Step::Began | Step::Ended => return,
         };
         self.store(leaf, node, run);
     }
@@ -159,7 +167,9 @@ impl Recorder<'_> {
             let known = self.known(leaf, node);
             let definition = definition(cluster, leaf, node);
 
-            if known.definition != definition || known.failed_ms.is_some() {
+            // Without a record, the known definition is empty, and so differs.
+            let is_recorded = known.definition == definition && known.failed_ms.is_none();
+            if !is_recorded {
                 self.store(leaf, node, Run { definition, ran_ms: Some(now_ms), failed_ms: None });
             }
         }
@@ -189,8 +199,7 @@ impl Recorder<'_> {
 
 /// What the result of an operation means for the run of its primitive, if anything.
 fn step_of(result: &Event, is_promotable: bool) -> Option<Step> {
-    // Of the results of a recurring monitor, only the first names the events that caused it. If that one is a failure,
-    // the start has merely seemed to succeed.
+    // Of the results of a recurring monitor, only the first names the events that caused it.
     let is_first_monitor = result.interval_ms > 0 && !result.causes.is_empty();
     let is_degraded = result.exit_code.is_some_and(|code| DEGRADED_EXIT_CODES.contains(&code));
 
@@ -198,6 +207,7 @@ fn step_of(result: &Event, is_promotable: bool) -> Option<Step> {
     if result.failed {
         return match action {
             "start" | "promote" => Some(Step::Failed),
+            // The start has merely seemed to succeed. A later failure does not disprove that the primitive has run.
             "monitor" if is_first_monitor && !is_degraded => Some(Step::Failed),
             _ => None,
         };
@@ -217,7 +227,9 @@ fn step_of(result: &Event, is_promotable: bool) -> Option<Step> {
 /// An event does not contain the parameters of its operation, but the history of its node has their digest.
 fn has_used_current_parameters(cluster: &Cluster, leaf: RscIx, node: NodeIx) -> bool {
     let resource = &cluster[leaf];
-    let current_digest = recorded(&cluster.params(leaf, Some(node)), 0, None, &[]).digest;
+    // Only the digest of all parameters is needed, so none is marked as unreloadable or as private.
+    let interval_ms = 0;
+    let current_digest = recorded(&cluster.params(leaf, Some(node)), interval_ms, None, &[]).digest;
 
     let histories = cluster.histories.iter().filter(|history| {
         history.node == node

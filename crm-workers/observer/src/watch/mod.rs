@@ -1,6 +1,6 @@
 //! The *watch*: the part of the observer that runs on the coordinator (DC), or on a deputy if the coordinator cannot.
 //!
-//! Each run renews the prediction and the record of where each primitive has run, records lasting states of the
+//! Each run renews the prediction and the record of where each primitive was active, records lasting states of the
 //! services in the event history, and sends notifications. What it has to remember is in the [`Ledger`], of which every
 //! member has a copy.
 //!
@@ -59,16 +59,16 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
     let operations = recent_operations(access)?;
     let cib = upgrade(&access.cib()?)?;
     let daemon = Daemon::ask(access).ok_or("there is no daemon")?;
-    let state = daemon.reply.clone()?;
+    let daemon_state = daemon.reply.clone()?;
     let now = crm_client::predict::now();
 
-    let is_coordinator = state.dc == state.local_node;
+    let is_coordinator = daemon_state.dc == daemon_state.local_node;
     if !is_coordinator && !order.is_deputy {
         return Ok(Output::default());
     }
 
     // A large cluster is not simulated while it is recovering.
-    let budget = if state.idle { PREDICTION_BUDGET } else { Duration::ZERO };
+    let budget = if daemon_state.idle { PREDICTION_BUDGET } else { Duration::ZERO };
     let assessment =
         Assessment::new(&cib, Some(&daemon), now).with_protection(Some(&daemon), budget);
 
@@ -81,8 +81,13 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
 
     let mut ledger = previous.clone();
     merge_replaced_ledgers(&mut ledger, order);
-    ledger.bulletin.runs.update(&assessment.cluster, &operations, state.idle, to_millis(now));
-    let changes = update_states(&mut ledger, &assessment, &state, &analysis, now);
+    ledger.bulletin.runs.update(
+        &assessment.cluster,
+        &operations,
+        daemon_state.idle,
+        to_millis(now),
+    );
+    let changes = update_states(&mut ledger, &assessment, &daemon_state, &analysis, now);
 
     // The cache is empty in the first run.
     let mut survey: Survey = serde_json::from_str(&order.cache).unwrap_or_default();
@@ -91,34 +96,40 @@ pub fn run(access: &mut dyn Access, order: &Order) -> Result<Output> {
         News::default()
     } else {
         let incidents = &analysis.incidents;
-        let view =
-            View::new(&assessment, &state, &daemon.observed, survey.problems(), incidents, now);
-        // A ledger without alarms may be from release 0.4. What that has reported as begun still needs its end.
-        let first_alarms = || Alarms::new(&view, legacy::open_alarms(&stored.ledger));
-        ledger.alarms.get_or_insert_with(first_alarms).update(&view)
+        let view = View::new(
+            &assessment,
+            &daemon_state,
+            &daemon.observed,
+            survey.problems(),
+            incidents,
+            now,
+        );
+        update_alarms(&mut ledger, &view, &stored.ledger)
     };
 
     conceal_secrets(&mut news.messages, &cib);
     // This sends the new and the queued messages, and returns why some still wait.
-    ledger.bulletin.undelivered = ledger.queues.deliver(&recipients, &news.messages, &state, now);
+    ledger.bulletin.undelivered =
+        ledger.queues.deliver(&recipients, &news.messages, &daemon_state, now);
 
     let waits_s = [ledger.queues.due_in(now), changes.again_in, news.again_in];
     let next_run_in_s = waits_s.into_iter().flatten().min();
 
     // The survey waits for a quiet run, because a member that is slow to answer must not delay a message.
-    let is_at_rest = state.idle && state.quorate && news.messages.is_empty();
-    if is_at_rest && !recipients.is_empty() {
+    let is_quiet = daemon_state.idle && daemon_state.quorate && news.messages.is_empty();
+    if is_quiet && !recipients.is_empty() {
         survey.renew(&assessment, access, now);
     }
 
+    // Without a new prediction, as when there was no budget for one, the bulletin keeps the last.
     if let Some(forecast) = assessment.forecast {
         ledger.bulletin.forecast = Some(forecast);
     }
 
-    let serial = next_serial(stored.ledger_serial, state.quorate, now);
+    let serial = next_serial(stored.ledger_serial, daemon_state.quorate, now);
     let has_changed = ledger != previous;
     if has_changed {
-        ledger.record_write(&state.local_node, serial);
+        ledger.record_write(&daemon_state.local_node, serial);
     }
     let ledger_json = serde_json::to_string(&ledger)?;
 
@@ -140,19 +151,29 @@ fn merge_replaced_ledgers(ledger: &mut Ledger, order: &Order) {
     }
 }
 
+/// Updates the alarms in the ledger, and returns the messages to send. `stored_json` is the ledger as it was read.
+fn update_alarms(ledger: &mut Ledger, view: &View, stored_json: &[u8]) -> News {
+    let alarms = ledger.alarms.get_or_insert_with(|| {
+        // This list is empty, except after an upgrade from release 0.4, whose open alarms still need their end.
+        let inherited = legacy::open_alarms(stored_json);
+        Alarms::new(view, inherited)
+    });
+    alarms.update(view)
+}
+
 /// Updates the states of the services in the ledger, and publishes their times in its bulletin.
 fn update_states(
     ledger: &mut Ledger,
     assessment: &Assessment,
-    state: &StateReply,
+    daemon_state: &StateReply,
     analysis: &Analysis,
     now: i64,
 ) -> Changes {
     let situation = Situation {
         services: &assessment.services,
         problems: &assessment.problems,
-        is_idle: state.idle,
-        is_quorate: state.quorate,
+        is_idle: daemon_state.idle,
+        is_quorate: daemon_state.quorate,
         now,
     };
 
@@ -181,6 +202,7 @@ fn next_serial(serial: u64, is_quorate: bool, now: i64) -> u64 {
 
 /// Masks the CIB's secrets in the messages, because those leave the cluster.
 fn conceal_secrets(messages: &mut [Message], cib: &Element) {
+    // This is `None` only for an empty list of patterns.
     let Some(concealer) = Concealer::new(&[redact::RULE.into()]) else { return };
     let concealer = concealer.knowing(cib);
 

@@ -8,7 +8,7 @@
 //! 1. It is a [`Candidate`] in every run in which it is present.
 //! 2. It *qualifies* while it is not explained by work in progress. An outage, for example, qualifies only while the
 //!    cluster is idle. If it stops qualifying, its time starts again.
-//! 3. It is *recorded* with an event once it has qualified for its *hold time*.
+//! 3. It is *recorded* with an event once it has qualified for its *minimum duration*.
 //! 4. A second event ends it when it is no longer present.
 //!
 //! [`States`] is kept between the runs in the [ledger](super::ledger), whose *bulletin* is the part that clients read.
@@ -26,9 +26,10 @@ use serde::{Deserialize, Serialize};
 
 /// How long a state has to last to be recorded. A shorter one is part of routine work, as when a replica catches up or
 /// waits for its promotion score.
-const HOLD_S: i64 = 15;
-/// The hold time for a service that no node may run. It is shorter, because such a service is not waiting for anything.
-const STRANDED_HOLD_S: i64 = 5;
+const MIN_DURATION_S: i64 = 15;
+/// The minimum duration for a *stranded* service, which no node may run. It is shorter, because such a service is not
+/// waiting for anything.
+const STRANDED_MIN_DURATION_S: i64 = 5;
 /// The maximum number of services that one event names.
 const MAX_NAMES: usize = 200;
 /// Limits the events of one run. Recording them triggers the next run, which continues with the rest.
@@ -38,6 +39,8 @@ const MAX_EVENTS: usize = 50;
 /// An unmonitored state is backdated by this much, so that the unmonitored period is not understated. An outage does
 /// not need that, because the CIB has its beginning.
 const LAG_S: i64 = 10;
+/// The node of an event that is not about any one node.
+const NO_NODE: &str = "";
 
 /// The cluster as one run of the watch sees it.
 pub struct Situation<'a> {
@@ -73,7 +76,8 @@ pub struct States {
     /// Since when each unmonitored service has been in an unknown state.
     unknown: BTreeMap<String, i64>,
     /// Since when each candidate has qualified, by its name. One that does not qualify at present has no entry.
-    candidates: BTreeMap<String, i64>,
+    #[serde(rename = "candidates")]
+    qualified_since: BTreeMap<String, i64>,
     /// The text of the event that will end each recorded state, by its name.
     recorded: BTreeMap<String, String>,
 }
@@ -84,10 +88,10 @@ struct Candidate {
     /// The event that records its beginning.
     event: Event,
     /// How long it has to qualify before it is recorded.
-    hold_s: i64,
+    min_duration_s: i64,
     /// Its beginning, if that precedes the time from which it qualifies.
     since: Option<i64>,
-    /// Whether its hold time runs. If not, it only keeps a state that is already recorded from ending.
+    /// Whether the present time counts towards that. If not, it only keeps a recorded state from ending.
     qualifies: bool,
     /// The text of the event that records its end.
     end_text: String,
@@ -114,8 +118,8 @@ impl States {
         let given_up = self.given_up_outages(situation.services);
         self.update_service_times(situation);
 
-        // A minority does not know what the other nodes run, so it records nothing.
         let mut changes = Changes::default();
+        // A minority does not know what the other nodes run, so it records nothing.
         if !situation.is_quorate {
             return changes;
         }
@@ -124,8 +128,9 @@ impl States {
 
         let current = self.current_states(situation);
         let qualifying = current.values().filter(|candidate| candidate.qualifies);
+        // A candidate that has already qualified in the last run keeps its time.
         update_times(
-            &mut self.candidates,
+            &mut self.qualified_since,
             qualifying.map(|candidate| (&candidate.name, situation.now)),
         );
 
@@ -178,22 +183,23 @@ impl States {
         update_times(&mut self.unknown, unknown);
     }
 
-    /// Ends the outages of services that were given up.
+    /// Ends the outages of services that were disabled or deleted. The event is written even if the outage was too
+    /// short to be recorded.
     ///
-    /// Of all ends, only these set the event's `resource`. The analysis of incidents relies on that to tell them from a
-    /// recovery: it takes such an event to mean that the service is no longer wanted (`incident/downtime/intent.rs`).
+    /// Only these end events have a `resource`. That is how the analysis of incidents distinguishes a service that is
+    /// no longer wanted from one that has recovered (`incident/downtime/intent.rs`).
     fn record_given_up(&mut self, services: Vec<String>, changes: &mut Changes) {
         for resource in services.into_iter().take(MAX_EVENTS) {
             let action = outage_name(&resource);
             self.recorded.remove(&action);
 
             let text = format!("{resource} is no longer meant to run");
-            let end = Event::new(EventCode::StateEnded, "", text);
+            let end = Event::new(EventCode::StateEnded, NO_NODE, text);
             changes.events.push(Event { action, resource, ..end });
         }
     }
 
-    /// All states that hold at present, by name. Of several with the same name, the last one counts.
+    /// All states that are present, by name. Of several with the same name, the last one counts.
     fn current_states(&self, situation: &Situation<'_>) -> BTreeMap<String, Candidate> {
         let outages = situation.services.iter().filter_map(|service| {
             let &since = self.down.get(&service.name)?;
@@ -219,15 +225,17 @@ impl States {
         }
     }
 
-    /// Ends the recorded states that no longer hold.
+    /// Ends the recorded states that are no longer present.
     fn record_ends(&mut self, current: &BTreeMap<String, Candidate>, changes: &mut Changes) {
         let ended = self.recorded.extract_if(.., |name, _| !current.contains_key(name));
         for (action, text) in ended.take(MAX_EVENTS) {
-            changes.events.push(Event { action, ..Event::new(EventCode::StateEnded, "", text) });
+            changes
+                .events
+                .push(Event { action, ..Event::new(EventCode::StateEnded, NO_NODE, text) });
         }
     }
 
-    /// Records the candidates that have qualified for their hold time, and requests another run for the others.
+    /// Records the candidates that have qualified for their minimum duration, and requests another run for the others.
     fn record_beginnings(
         &mut self,
         current: BTreeMap<String, Candidate>,
@@ -236,12 +244,16 @@ impl States {
     ) {
         for (name, candidate) in current {
             // A candidate without an entry does not qualify.
-            let Some(&qualified_since) = self.candidates.get(&name) else { continue };
-            if self.recorded.contains_key(&name) || changes.events.len() >= MAX_EVENTS {
+            let Some(&qualified_since) = self.qualified_since.get(&name) else { continue };
+            if self.recorded.contains_key(&name) {
+                continue;
+            }
+            // The events of this run trigger another one, which records the rest.
+            if changes.events.len() >= MAX_EVENTS {
                 continue;
             }
 
-            let remaining_s = qualified_since + candidate.hold_s - now;
+            let remaining_s = qualified_since + candidate.min_duration_s - now;
             if remaining_s > 0 {
                 changes.run_again_in(remaining_s);
                 continue;
@@ -276,12 +288,12 @@ impl States {
 fn unmonitored(situation: &Situation<'_>, services: &[String], since: i64) -> Candidate {
     let identity = event::id(format_args!("{services:?}"));
     let names = node_list(services.iter().map(String::as_str), ", ");
-    let event = Event::new(EventCode::Unmonitored, "", format!("not monitored: {names}"));
+    let event = Event::new(EventCode::Unmonitored, NO_NODE, format!("not monitored: {names}"));
 
     Candidate {
         name: format!("unmonitored {identity:x}"),
         event: Event { active: services.to_vec(), ..event },
-        hold_s: 0,
+        min_duration_s: 0,
         since: Some(since - LAG_S),
         qualifies: situation.is_idle,
         end_text: format!("the monitoring of {names} has changed"),
@@ -303,11 +315,11 @@ fn outage(situation: &Situation<'_>, service: &Service, since: i64) -> Candidate
         None => service.reason.clone().unwrap_or_default(),
     };
 
-    let event = Event::new(EventCode::ServiceDown, "", format!("{name} is down: {reason}"));
+    let event = Event::new(EventCode::ServiceDown, NO_NODE, format!("{name} is down: {reason}"));
     Candidate {
         name: outage_name(name),
         event: Event { resource: name.clone(), reason, active: service.parts.clone(), ..event },
-        hold_s: if is_stranded { STRANDED_HOLD_S } else { HOLD_S },
+        min_duration_s: if is_stranded { STRANDED_MIN_DURATION_S } else { MIN_DURATION_S },
         since: Some(since),
         qualifies: situation.is_idle,
         end_text: format!("the outage of {name} is no longer reported"),
@@ -340,7 +352,7 @@ fn degradation(situation: &Situation<'_>, problem: &Problem) -> Option<Candidate
         // The name leaves out the node, because both ends of a replication report the same fault.
         name: format!("degraded {resource}"),
         event: Event { resource: resource.into(), reason: condition.text.clone(), ..event },
-        hold_s: HOLD_S,
+        min_duration_s: MIN_DURATION_S,
         since: None,
         qualifies: !is_part_of_outage && !is_being_repaired,
         end_text: format!("the agent of {resource} no longer reports a warning"),

@@ -60,8 +60,8 @@ impl Survey {
 
     /// Asks again if that is due. The old findings remain if a member does not answer.
     pub fn renew(&mut self, assessment: &Assessment, access: &mut dyn Access, now: i64) {
-        let is_clean = self.findings.as_ref().is_none_or(Vec::is_empty);
-        let period = if is_clean { PERIOD_S } else { SHORT_PERIOD_S };
+        let has_findings = self.findings.as_ref().is_some_and(|findings| !findings.is_empty());
+        let period = if has_findings { SHORT_PERIOD_S } else { PERIOD_S };
         // A time in the future, as after the clock was set back, does not count as fresh.
         let is_fresh =
             self.asked_at.is_some_and(|asked_at| (0..period).contains(&(now - asked_at)));

@@ -1,15 +1,15 @@
 //! The side that keeps quorum: waits for the lease of a lost node, and for the end of an announced restart.
 //!
 //! The coordinator runs a timer for each such node, and broadcasts `LeaseOver` when it expires. Every member then marks
-//! the node as lost, and [holds](super::holds) the resources that may still run there. Fencing releases those holds.
+//! the node as `Lost`, and [holds](super::holds) the resources that may still run there. Fencing releases those holds.
 //! An operator's cleanup releases only the holds of failed stops.
 //!
 //! - The [*lease*](super) is the time within which a node that has lost quorum stops its resources, in a cluster
 //!   without fencing. Until it expires, the node's [`Standing`] is `Leased`.
 //! - During an *announced restart* of its daemon, a node is `Away`, and its resources keep running for the announced
 //!   time.
-//! - A *silent* member is still in the view, but its daemon hangs. The other members are *active*, unless they are
-//!   excluded for another reason.
+//! - An *active* member takes part in the cluster. A *silent* one is still in the view, but has been excluded because
+//!   its daemon hangs.
 //! - The *supervisor* is the daemon's parent process, which stops the resources if the daemon exits or hangs.
 //! - `needs_confirmation` is true in a pair without fencing whose nodes can each keep quorum. Time proves nothing
 //!   there, so an operator has to confirm every loss.
@@ -36,20 +36,21 @@ use crate::controller::outbox::Outbox;
 
 /// Added to the lease of a member whose daemon hangs, instead of [`MARGIN`]: its supervisor has to kill it first.
 pub const HUNG_MARGIN: Duration = Duration::from_millis(26_500);
-/// Added to a timer while it is uncertain that a majority is in the view. Also the interval at which an expiry is
-/// repeated.
+/// Added to a timer while it is uncertain that a majority is in the view.
 const UNCERTAINTY: Duration = Duration::from_secs(1);
-/// The time left for an announced restart if the node was lost instead of leaving, and can be fenced. The node has
-/// probably failed, but it is also possible that only its leave message is missing.
-const LOST_RESTART: Duration = Duration::from_secs(5);
+/// The interval at which the broadcast of an expiry is repeated.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// The time left for an announced restart if the node dropped out without a leave message, and can be fenced. The node
+/// has probably failed, but it is also possible that only the message was lost.
+const VANISHED_RESTART: Duration = Duration::from_secs(5);
 
 /// What this member knows about absent nodes, and the coordinator's timers for them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Expiry {
     /// Members that have sent a message in the current view, and so are known to be in it.
     heard: BTreeSet<NodeId>,
-    /// Absent nodes that were lost, as opposed to having left the ring.
-    lost: BTreeSet<NodeId>,
+    /// Absent nodes that dropped out of the ring without a leave message.
+    vanished: BTreeSet<NodeId>,
     /// When each absent node departed. Kept only while this member has quorum, and so would have seen the node return.
     departed_at: BTreeMap<NodeId, Duration>,
     /// On the coordinator: when the lease or the announced restart of each absent node expires.
@@ -62,11 +63,11 @@ impl Expiry {
         for (node, departure) in &view.departed {
             self.departed_at.insert(*node, now);
             if *departure == Departure::Lost {
-                self.lost.insert(*node);
+                self.vanished.insert(*node);
             }
         }
 
-        self.lost.retain(|node| !view.members.contains(node));
+        self.vanished.retain(|node| !view.members.contains(node));
         self.departed_at.retain(|node, _| view.quorate && !view.members.contains(node));
     }
 
@@ -112,18 +113,19 @@ impl Expiry {
 
         let now = cx.now.mono;
         for (node, wait) in waits {
-            // The wait should count from when the view is established. But members that cannot write to their disks
-            // may send nothing, so that may never happen. The timer therefore starts at once with an extra margin, and
-            // is shortened when the view is established. `min` keeps later calls from postponing it.
             let is_established = self.is_view_established(cx);
+
+            // The wait should count from when the view is established. That may never happen, because members that
+            // cannot write to their disks may send nothing. So the timer starts at once, with an extra margin.
             let expires_at = self.timers.entry(node).or_insert(now + wait + UNCERTAINTY);
             if is_established {
+                // Drop the margin. `min` keeps later calls from postponing the expiry.
                 *expires_at = (*expires_at).min(now + wait);
             }
 
             if now >= *expires_at {
                 // The message is repeated in case a view change drops it.
-                *expires_at = now + UNCERTAINTY;
+                *expires_at = now + REPEAT_INTERVAL;
                 out.send(Body::LeaseOver(LeaseOver { ring: cx.wire_ring(), node: node.0 }));
             }
         }
@@ -140,11 +142,12 @@ impl Expiry {
 
     /// How long the coordinator waits for a node that has announced a restart; none while its daemon still works.
     fn wait_for_restart(&self, cx: &Context, node: NodeId) -> Option<Duration> {
-        if self.lost.contains(&node) && cx.is_fencing_enabled() {
-            return Some(announced_restart(cx, node)?.min(LOST_RESTART));
+        if self.vanished.contains(&node) && cx.is_fencing_enabled() {
+            return Some(announced_restart(cx, node)?.min(VANISHED_RESTART));
         }
-        // While its daemon is still a member, the node finishes its operations and monitors its resources.
-        if !cx.membership.is_silent(node) && cx.membership.is_active(node) {
+        // The restart has not begun: the old daemon still finishes its operations and monitors its resources.
+        let is_daemon_working = !cx.membership.is_silent(node) && cx.membership.is_active(node);
+        if is_daemon_working {
             return None;
         }
 
@@ -154,7 +157,8 @@ impl Expiry {
         } else {
             Duration::ZERO
         };
-        // Every view restarts the timers. That must not postpone the fencing of the node.
+        // Every view restarts the timers. With fencing, that must not postpone the fencing, so the time since the
+        // departure is deducted. Without fencing, the whole wait begins again, which errs on the safe side.
         let elapsed = match self.departed_at.get(&node) {
             Some(departed_at) if cx.is_fencing_enabled() => {
                 cx.now.mono.saturating_sub(*departed_at)
@@ -175,10 +179,10 @@ fn wait_for_lease(cx: &Context, node: NodeId) -> Option<Duration> {
     if !cx.is_member(node) && cx.ignores_quorum() {
         return Some(Duration::ZERO);
     }
-    if !cx.membership.is_active(node) {
-        return Some(stopped_within(cx, [&node]));
+    if cx.membership.is_active(node) {
+        return None;
     }
-    None
+    Some(stopped_within(cx, [&node]))
 }
 
 /// The time that a restarting node has announced. If that is unknown, it never expires.
@@ -204,8 +208,8 @@ pub fn stopped_within<'a>(cx: &Context, nodes: impl IntoIterator<Item = &'a Node
     longest + MARGIN
 }
 
-/// The longest lease of these nodes. The property `quorum-lease` has no effect where an operator has to confirm every
-/// loss.
+/// The longest lease of these nodes. The property `quorum-lease` applies only where the expiry of a lease starts a
+/// recovery. With fencing, or where an operator has to confirm every loss, this is the default lease.
 pub fn longest_lease<'a>(cx: &Context, nodes: impl IntoIterator<Item = &'a NodeId>) -> Duration {
     let is_property_used = cx.relies_on_leases() && !cx.needs_confirmation();
     if !is_property_used {
@@ -245,15 +249,19 @@ fn may_lease_expire(cx: &Context, node: NodeId, name: &str) -> bool {
 }
 
 fn mark_lost(cx: &mut StatusWriter<'_>, node: NodeId, name: &str, out: &mut Outbox) {
-    // All members must write the same status, and release 0.1 neither erases the history nor knows holds.
-    let erases_history = cx.all_support(Capability::UniformStatus);
-    let uses_holds = cx.all_support(Capability::Release02) && cx.relies_on_leases();
+    // Compatibility: all members must write the same status, and release 0.1 neither erases the history nor knows
+    // holds. Both are true unless such a member is present.
+    let all_erase_history = cx.all_support(Capability::UniformStatus);
+    let all_know_holds = cx.all_support(Capability::Release02);
+
+    // With fencing, the node is fenced next, which ends whatever it has failed to stop.
+    let needs_holds = cx.relies_on_leases();
     cx.update(|status| {
         status.set_standing(node, name, Standing::Lost);
-        if uses_holds {
+        if needs_holds && all_know_holds {
             holds::hold_failed_stops(status, node);
         }
-        if erases_history {
+        if all_erase_history {
             // If the node returns with a daemon that hangs, its old history must not count beside the new copies.
             status.node(node, name).erase_history();
         }
@@ -265,24 +273,56 @@ fn mark_lost(cx: &mut StatusWriter<'_>, node: NodeId, name: &str, out: &mut Outb
     }
 }
 
-/// Releases the holds of a member that is off, unless it may keep running in spite of its fencing. That is possible if
-/// the fence device relies on the node to reset itself, and the node has no armed watchdog.
+/// A node has been fenced. Releases its holds, if the fencing proves that the held resources have stopped.
 pub fn on_fenced(cx: &mut StatusWriter<'_>, target: &FencedNode, out: &mut Outbox) {
     let Some(node) = target.member() else { return };
-    // The target is off if it is confirmed as down, or was fenced before the ring has noticed its loss.
-    let is_down = target.confirmed_down.is_some();
-    if !is_down && !target.is_off_in_view {
+
+    match fencing_result(cx, node, target) {
+        FencingResult::NotOff => {}
+        FencingResult::HoldsMayRun => {
+            out.replan("resources are held on a node that has no armed watchdog");
+        }
+        FencingResult::Off => release_holds(cx, node, out),
+    }
+}
+
+/// What a fencing proves about the resources that are held on its target.
+enum FencingResult {
+    /// Nothing: the target is not known to be off, for example because it has returned since.
+    NotOff,
+    /// The device relies on the target to reset itself, but the target has no armed watchdog. Its holds stay.
+    HoldsMayRun,
+    /// No held resource runs on the target.
+    Off,
+}
+
+fn fencing_result(cx: &Context, node: NodeId, target: &FencedNode) -> FencingResult {
+    let has_left_view = target.confirmed_down.is_some();
+    if has_left_view {
+        let has_holds = status::holds::on_member(cx.document(), node).next().is_some();
+        if has_holds && target.may_keep_running {
+            FencingResult::HoldsMayRun
+        } else {
+            FencingResult::Off
+        }
+    } else if target.is_off_in_view {
+        // The device has powered the target off before the ring has noticed its loss.
+        FencingResult::Off
+    } else {
+        FencingResult::NotOff
+    }
+}
+
+/// Removes the entry with a node's lease and holds.
+fn release_holds(cx: &mut StatusWriter<'_>, node: NodeId, out: &mut Outbox) {
+    // Compatibility: release 0.1 has no holds, and all members must write the same status.
+    if !cx.all_support(Capability::Release02) {
         return;
     }
 
-    let has_holds = status::holds::on_member(cx.document(), node).next().is_some();
-    if has_holds && is_down && target.may_keep_running {
-        out.replan("resources are held on a node that has no armed watchdog");
-    } else if cx.all_support(Capability::Release02) {
-        let is_changed = cx.update(|status| holds::put(status, node, None));
-        if is_changed {
-            cx.persist(out);
-        }
+    let is_changed = cx.update(|status| holds::put(status, node, None));
+    if is_changed {
+        cx.persist(out);
     }
 }
 
@@ -293,12 +333,17 @@ pub fn clean_up_holds(
     out: &mut Outbox,
 ) -> Vec<(NodeId, String)> {
     let mut cleaned = Vec::new();
-    // The cleanups that the cluster makes by itself have no request number. Release 0.1 has no holds.
-    let is_from_operator = forget.request != 0;
-    if !is_from_operator || !cx.all_support(Capability::Release02) {
+    // The cleanups that the cluster makes by itself have no request number.
+    let is_automatic = forget.request == 0;
+    if is_automatic {
+        return cleaned;
+    }
+    // Compatibility: release 0.1 has no holds.
+    if !cx.all_support(Capability::Release02) {
         return cleaned;
     }
 
+    // An empty name selects all nodes.
     let nodes: Vec<NodeId> = cx
         .nodes()
         .iter()
@@ -318,7 +363,8 @@ pub fn clean_up_holds(
     cleaned
 }
 
-/// Whether a cleanup is for this resource: for all resources, for this instance, or for all instances of its ID.
+/// Whether a cleanup is for this resource. An empty name selects all resources, and a name without an instance number
+/// selects all instances.
 fn selects(forget: &Forget, resource: &str) -> bool {
     let mut selected = std::iter::once(&forget.resource).chain(&forget.others);
     selected.any(|name| name.is_empty() || name == resource || name == base(resource))

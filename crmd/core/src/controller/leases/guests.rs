@@ -43,7 +43,7 @@ impl Guests {
     }
 
     /// Whether a resource is a machine whose stop has to wait.
-    pub(super) fn is_awaited(&self, resource: &str) -> bool {
+    pub(super) fn delays_stop_of(&self, resource: &str) -> bool {
         self.waits.contains_key(resource)
     }
 
@@ -57,7 +57,10 @@ impl Guests {
 
         let cib = cx.document();
         let now = cx.now.mono;
-        for guest in remote_state::all(cib).filter(|node| cx.holder_of(*node) == Some(cx.local())) {
+        let connected_here =
+            remote_state::all(cib).filter(|node| cx.holder_of(*node) == Some(cx.local()));
+        for guest in connected_here {
+            // A remote node that is not a guest has no machine.
             let Some(machine) = guest.container() else { continue };
             // Recurring monitors do not count.
             if history::pending(cib, guest.name()).any(|(_, op)| op.is_pending_once()) {

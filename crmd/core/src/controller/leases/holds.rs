@@ -20,14 +20,14 @@ use crm_core::rules::Moment;
 use crm_core::scheduler;
 use crm_messaging::group::NodeId;
 
-/// The lease of an entry. A lease that cannot be read is assumed to be the longest possible.
-fn lease_in(entry: &Lease) -> Duration {
+/// The duration of an entry's lease. One that cannot be read is assumed to be the longest possible.
+fn duration_of(entry: &Lease) -> Duration {
     entry.duration().map_or(lease::MAX, |duration| duration.min(lease::MAX))
 }
 
 /// Whether an entry has the default lease and no holds.
 pub(super) fn is_default(entry: &Lease) -> bool {
-    lease_in(entry) == lease::DEFAULT && !entry.has_holds()
+    duration_of(entry) == lease::DEFAULT && !entry.has_holds()
 }
 
 /// Replaces or removes the entry of a node. A default entry is not stored.
@@ -43,7 +43,7 @@ pub(super) fn configured_lease(cib: &Element) -> Duration {
 /// The lease to wait for: the longer of the published and the configured one. An unreachable node does not know that
 /// the property has been lowered.
 pub(super) fn lease_of(cib: &Element, node: NodeId) -> Duration {
-    let published = holds::lease(cib, node).as_ref().map_or(lease::DEFAULT, lease_in);
+    let published = holds::lease(cib, node).as_ref().map_or(lease::DEFAULT, duration_of);
     published.max(configured_lease(cib))
 }
 
@@ -79,7 +79,8 @@ pub(in crate::controller) fn hold_failed_stops(status: &mut StatusMut<'_>, node:
         // A step is one operation of one resource in the stop order. These cannot run before the failed stop succeeds.
         let blocked_steps = order.waiting_for([step(base(cause), "stop").as_str()]);
         for (&resource, &(agent, Activity { is_promoted, .. })) in &active {
-            if resource == cause || blocked_steps.contains(step(base(resource), "stop").as_str()) {
+            let is_blocked = blocked_steps.contains(step(base(resource), "stop").as_str());
+            if resource == cause || is_blocked {
                 entry.push(Hold { resource, agent, is_promoted, failed_stop: Some(cause) });
             }
         }
@@ -110,7 +111,8 @@ fn ignores_failed_stop(cib: &Element, resource: &str) -> bool {
         .any(|op| op.attr("name") == Some("stop") && op.attr("on-fail") == Some("ignore"))
 }
 
-/// Removes the holds that failed stops of the selected resources cause on a node. Returns those resources.
+/// Removes the holds on a node that are caused by the failed stop of a selected resource. Returns the selected
+/// resources that had caused any.
 pub(super) fn clean_up(
     status: &mut StatusMut<'_>,
     node: NodeId,
@@ -126,6 +128,7 @@ pub(super) fn clean_up(
         }
         _ => true,
     });
+    // One failed stop can cause several holds, which `hold_failed_stops` has stored next to each other.
     cleaned.dedup();
 
     put(status, node, Some(entry));

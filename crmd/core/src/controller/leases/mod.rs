@@ -1,27 +1,24 @@
 //! Leases: without fencing, a node that loses quorum stops its resources within a known time, its *lease*. The other
 //! nodes recover them after that time.
 //!
-//! This file has the side that loses quorum. The coordinator of that partition gets a short time to direct the stops,
-//! and then each node stops its remaining resources by itself. If the daemon exits or hangs, its *supervisor* stops
-//! them, as the daemon has instructed it.
+//! This file has the side that loses quorum, and [`expiry`] has the side that waits. After a loss of quorum:
 //!
-//! [`terms`] decides which resources have to stop, and [`expiry`] has the side that waits.
-//!
-//! After a loss of quorum:
-//!
-//! 1. [`Leases::on_quorum`] starts the lease and cancels the running starts.
-//! 2. After [`TAKE_OVER`], [`Leases::enforce`] puts all resources that this node *owes* a stop into a [`Sequence`],
-//!    which stops them in the configured order. Unmanaged resources that the others know of are exempt.
+//! 1. [`Leases::on_quorum`] starts the lease and cancels the running starts. The coordinator of this partition gets
+//!    [`COORDINATOR_TIME`] to direct the stops.
+//! 2. Then [`Leases::enforce`] stops the remaining resources locally, in the configured order. Unmanaged resources are
+//!    exempt if this node has published them in its [`terms`], so that the others do not recover them.
 //! 3. A resource that still runs when the lease expires has *overrun* it. It is reported, and its stop is retried.
 //!
-//! The lease also starts if the other members exclude this one, or if a new daemon has *inherited* running resources
-//! from the previous one and gains no quorum in time. A node's *terms* are what it publishes for the other side: its
-//! lease, and its unmanaged resources. During an *announced restart* of the daemon, the others leave its resources
-//! alone.
+//! The lease also starts if the other members exclude this one, or if a new daemon has inherited running resources
+//! from the previous one and gains no quorum in time.
+//!
+//! If the daemon exits or hangs, its parent process, the *supervisor*, stops the resources.
+//! [`Leases::instruct_supervisor`] sends it the conditions in advance.
 
 mod expiry;
 mod guests;
 pub(crate) mod holds;
+mod received;
 mod terms;
 
 use std::collections::BTreeSet;
@@ -48,9 +45,9 @@ pub use expiry::{
 };
 
 /// How long the coordinator of a partition without quorum has to stop the resources. Then each node stops its own.
-const TAKE_OVER: Duration = Duration::from_millis(500);
+const COORDINATOR_TIME: Duration = Duration::from_millis(500);
 /// How long resources keep running after their daemon has exited, unless the failure timeout is awaited.
-const UNSUPERVISED: Duration = Duration::from_millis(500);
+const UNSUPERVISED_TIME: Duration = Duration::from_millis(500);
 /// If a daemon does not return from its restart, its resources are stopped this long before the announced time.
 const RESTART_MARGIN: Duration = Duration::from_secs(1);
 
@@ -63,7 +60,8 @@ enum OnExit {
     Stop,
     /// They are stopped, but after a crash the next daemon may take over until the failure timeout expires.
     AwaitTimeout,
-    /// They keep running for the time of an announced restart. The instruction is repeated when the daemon has left.
+    /// They keep running during a restart that the daemon has announced to the other members. `has_left` only makes
+    /// the value change when the daemon leaves the cluster, so that the instruction is sent again.
     AwaitRestart { has_left: bool },
 }
 
@@ -71,7 +69,7 @@ enum OnExit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Instructed {
     on_exit: OnExit,
-    stops_due: Option<Duration>,
+    hang_deadline: Option<Duration>,
 }
 
 /// This node's lease, and on the coordinator the leases of lost nodes.
@@ -79,15 +77,16 @@ struct Instructed {
 pub struct Leases {
     /// A daemon that has inherited running resources must have quorum by then.
     join_by: Option<Duration>,
-    /// Quorum was lost: everything has to be stopped, as fast as possible.
+    /// The lease has started, so everything has to be stopped. This stays set after its expiry, until quorum returns.
     must_stop: bool,
     /// When this node begins to stop its resources without a coordinator.
-    take_over_at: Option<Duration>,
-    /// When the lease expires; none unless it is running.
+    local_stops_at: Option<Duration>,
+    /// When the lease expires; none before it starts and after it has expired.
     expires_at: Option<Duration>,
-    /// When the stops must begin: `join_by`, or else `take_over_at`. Unlike those, it is kept when it has passed. The
-    /// supervisor kills a daemon that hangs at that time, and stops the resources itself.
-    stops_due: Option<Duration>,
+    /// If the daemon hangs at this time, the supervisor kills it and stops the resources itself. It is the time at
+    /// which the local stops have to begin: `join_by`, or else `local_stops_at`. Unlike those, it is kept when it has
+    /// passed.
+    hang_deadline: Option<Duration>,
     /// The resources that this node is stopping by itself.
     sequence: Sequence,
     /// The virtual machines whose stop waits for the services in them.
@@ -96,7 +95,7 @@ pub struct Leases {
     overrun: BTreeSet<String>,
     terms: terms::Terms,
     /// The terms of other members for which this one still owes a receipt.
-    unconfirmed: terms::Unconfirmed,
+    unconfirmed: received::Unconfirmed,
     instructed: Option<Instructed>,
     /// When the supervisor stops the resources during an announced restart.
     restart_deadline: Option<Duration>,
@@ -104,18 +103,18 @@ pub struct Leases {
 }
 
 impl Leases {
-    /// Takes over the time that the previous daemon had `left` before its resources had to stop. The monotonic clock
-    /// begins with this daemon, so that is also the deadline.
+    /// Continues the previous daemon's countdown: it had `left` before its resources had to stop. The monotonic clock
+    /// is zero when this daemon starts, so that duration is also the deadline.
     pub fn inherit(&mut self, left: Duration, execution: &Execution) {
         self.join_by = if execution.running().is_empty() { None } else { Some(left) };
-        self.stops_due = self.join_by;
+        self.hang_deadline = self.join_by;
     }
 
-    /// Takes over the stop rules of the previous daemon. An older release has saved none. All running resources then
-    /// count as adopted, so that the unmanaged ones are exempt from stopping at once.
+    /// Restores the stop order and the exemptions that the previous daemon has saved.
     pub fn restore_stop_rules(&mut self, saved: Option<&Saved>, execution: &Execution) {
         match saved.and_then(|saved| StopRules::parse(&saved.text)) {
             Some(rules) => self.terms.restore(rules),
+            // Nothing was saved, as by an older release. Adopting a resource exempts it at once if it is unmanaged.
             None => {
                 for resource in execution.running().keys() {
                     self.terms.adopt(resource);
@@ -131,11 +130,11 @@ impl Leases {
 
     /// How `execution` has to treat the results of operations while the lease runs.
     pub fn stop_policy(&self) -> StopPolicy<'_> {
-        StopPolicy { awaits_plan: self.take_over_at.is_some(), retried: &self.overrun }
+        StopPolicy { awaits_plan: self.local_stops_at.is_some(), retried: &self.overrun }
     }
 
     pub fn wake_at(&self) -> Option<Duration> {
-        let own = [self.join_by, self.take_over_at, self.expires_at, self.guests.wake_at()];
+        let own = [self.join_by, self.local_stops_at, self.expires_at, self.guests.wake_at()];
         let parts = [self.sequence.wake_at(), self.terms.wake_at(), self.expiry.wake_at()];
         own.into_iter().chain(parts).flatten().min()
     }
@@ -186,15 +185,15 @@ impl Leases {
         if has_quorum {
             self.must_stop = false;
             self.join_by = None;
-            self.take_over_at = None;
+            self.local_stops_at = None;
             self.expires_at = None;
-            self.stops_due = None;
+            self.hang_deadline = None;
 
             // Other nodes may already run a resource that has outlasted the lease, so it is still stopped. The
             // coordinator decides on the rest again.
             self.sequence.retain(|resource| self.overrun.contains(resource));
         } else if had_quorum && !self.must_stop && cx.relies_on_leases() {
-            self.start(cx, execution, TAKE_OVER, out);
+            self.start(cx, execution, COORDINATOR_TIME, out);
         }
     }
 
@@ -202,24 +201,25 @@ impl Leases {
     fn start(&mut self, cx: &Context, execution: &Execution, delay: Duration, out: &mut Outbox) {
         self.join_by = None;
         self.must_stop = true;
-        self.take_over_at = Some(cx.now.mono + delay);
+        self.local_stops_at = Some(cx.now.mono + delay);
         self.expires_at = Some(cx.now.mono + holds::configured_lease(cx.document()));
-        self.stops_due = self.stops_due.or(self.take_over_at);
+        self.hang_deadline = self.hang_deadline.or(self.local_stops_at);
 
         out.raise(Event::LeaseStarted);
         self.cancel_starts(execution, out);
     }
 
     /// Kills the operations in progress except stops, demotions and notifications, because a resource that is starting
-    /// would have to be stopped again. A killed probe counts as a failure, so this is skipped if only probes of
-    /// unmanaged resources are running.
+    /// would have to be stopped again.
     fn cancel_starts(&self, execution: &Execution, out: &mut Outbox) {
-        let is_unmanaged_probe = |order: &Order| {
+        // A killed probe counts as a failure. The probe of an unmanaged resource is no reason to cause one.
+        let may_finish = |order: &Order| {
             order.operation == "monitor" && self.terms.is_unmanaged(&order.resource)
         };
-        if !execution.in_progress().all(is_unmanaged_probe) {
-            out.push(Effect::EndStarts);
+        if execution.in_progress().all(may_finish) {
+            return;
         }
+        out.push(Effect::EndStarts);
     }
 
     /// The resources that this node must stop if it has no quorum.
@@ -248,9 +248,9 @@ impl Leases {
 
         let now = cx.now.mono;
         let has_expired = take_if_passed(&mut self.expires_at, now);
-        let must_take_over = take_if_passed(&mut self.take_over_at, now);
-        if must_take_over || has_expired {
-            // A probe that has been repeated and still runs would delay the stop of its resource.
+        let must_stop_locally = take_if_passed(&mut self.local_stops_at, now);
+        if must_stop_locally || has_expired {
+            // Cancel again: a probe may have been repeated since the lease started, and would delay the stop.
             self.cancel_starts(execution, out);
             self.sequence.extend(self.owed_stops(execution));
         }
@@ -258,7 +258,8 @@ impl Leases {
             self.note_overrun(cx, out);
         }
 
-        self.guests.update(cx, self.expires_at.is_some());
+        let is_lease_running = self.expires_at.is_some();
+        self.guests.update(cx, is_lease_running);
         self.continue_stopping(cx, execution, out);
     }
 
@@ -270,7 +271,8 @@ impl Leases {
             if is_recovered_after_lease(cx) {
                 self.start(cx, execution, Duration::ZERO, out);
             } else {
-                self.stops_due = None;
+                // No other node starts these resources on its own, so they keep running.
+                self.hang_deadline = None;
             }
         }
 
@@ -295,7 +297,7 @@ impl Leases {
         out.record(Entry { active, ..Entry::new(Code::LeaseOverrun, &cx.local_name(), text) });
     }
 
-    /// Drops the stops that this node no longer owes, and begins those that are next in the stop order.
+    /// Drops the resources that no longer have to be stopped locally, and begins those that are next in the stop order.
     fn continue_stopping(&mut self, cx: &Context, execution: &Execution, out: &mut Outbox) {
         if self.sequence.remaining().next().is_none() {
             return;
@@ -303,17 +305,23 @@ impl Leases {
 
         let running = execution.running();
         let rules = self.terms.rules();
-        // Once quorum is back, a stop stays owed only until the coordinator knows of the resource.
         let is_owed = |id: &str| {
-            let is_covered = running.get(id).is_some_and(|service| rules.covers(id, service));
-            is_covered && (self.must_stop || !is_up_to_coordinator(cx, id))
+            let Some(service) = running.get(id) else { return false };
+            if !rules.covers(id, service) {
+                return false;
+            }
+            if self.must_stop {
+                return true;
+            }
+            // Quorum is back, and the resource has overrun the lease. It is stopped until the coordinator knows of it.
+            !is_up_to_coordinator(cx, id)
         };
         self.sequence.retain(is_owed);
         self.overrun.retain(|id| is_owed(id));
 
         let busy: BTreeSet<&str> =
             execution.in_progress().map(|order| order.resource.as_str()).collect();
-        let is_busy = |id: &str| busy.contains(id) || self.guests.is_awaited(id);
+        let is_busy = |id: &str| busy.contains(id) || self.guests.delays_stop_of(id);
         for operation in self.sequence.ready(&rules.order, running, is_busy, cx.now.mono) {
             out.raise(Event::StopDue(Box::new(operation)));
         }
@@ -332,11 +340,13 @@ impl Leases {
         }
 
         let on_exit = on_exit(cx, lifecycle);
-        let owes_stops = self.stops_due.is_some()
-            && on_exit != OnExit::KeepRunning
-            && !self.owed_stops(execution).is_empty();
-        let stops_due = if owes_stops { self.stops_due } else { None };
-        let instructed = Some(Instructed { on_exit, stops_due });
+        // A hung daemon matters only if it has resources to stop, and the supervisor would stop them.
+        let hang_deadline = match self.hang_deadline {
+            Some(_) if on_exit == OnExit::KeepRunning => None,
+            Some(_) if self.owed_stops(execution).is_empty() => None,
+            deadline => deadline,
+        };
+        let instructed = Some(Instructed { on_exit, hang_deadline });
         if self.instructed == instructed {
             return;
         }
@@ -345,7 +355,7 @@ impl Leases {
         let now = cx.now.mono;
         let stop_after = match on_exit {
             OnExit::KeepRunning => None,
-            OnExit::Stop | OnExit::AwaitTimeout => Some(UNSUPERVISED),
+            OnExit::Stop | OnExit::AwaitTimeout => Some(UNSUPERVISED_TIME),
             OnExit::AwaitRestart { .. } => {
                 let announced = lifecycle.restart_timeout().unwrap_or_default();
                 let timeout = announced.saturating_sub(RESTART_MARGIN);
@@ -357,7 +367,7 @@ impl Leases {
         out.push(Effect::Guard(Instruction {
             stop_after,
             awaits_timeout: on_exit == OnExit::AwaitTimeout,
-            lease: stops_due.map(|due| due.saturating_sub(now)),
+            lease: hang_deadline.map(|due| due.saturating_sub(now)),
         }));
     }
 
@@ -404,7 +414,7 @@ impl Leases {
     }
 }
 
-/// Whether other nodes start the resources of this one after its lease, without a confirmation.
+/// Whether other nodes start the resources of this one after its lease, without an operator's confirmation.
 fn is_recovered_after_lease(cx: &Context) -> bool {
     cx.relies_on_leases() && !cx.needs_confirmation() && cx.nodes().len() > 1
 }
@@ -429,9 +439,12 @@ fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
 
     let has_left = lifecycle.has_left();
     if lifecycle.is_restart_announced() {
-        // The resources may keep running only if the others keep quorum without this node, and any quorum of theirs
-        // has a member that has stored the announcement.
-        if is_needed_for_quorum(cx) || lifecycle.may_be_forgotten(cx) {
+        // The others would lose quorum when this daemon leaves.
+        if is_needed_for_quorum(cx) {
+            return OnExit::Stop;
+        }
+        // The others could form a quorum that knows nothing of the restart, and would recover the resources.
+        if lifecycle.may_be_forgotten(cx) {
             return OnExit::Stop;
         }
         return OnExit::AwaitRestart { has_left };
@@ -441,17 +454,20 @@ fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
         return OnExit::KeepRunning;
     }
 
-    // The daemon would have crashed. The others begin its lease only after its failure timeout, which gives the next
-    // daemon time to take over. A coordinator older than release 0.3 does not await the timeout:
-    // it begins the lease when it excludes a node.
-    if cx.has_quorum() && cx.all_support(Capability::Release03) {
-        OnExit::AwaitTimeout
-    } else {
-        OnExit::Stop
+    // Any other exit is a crash. Without quorum, the resources have to stop anyway.
+    if !cx.has_quorum() {
+        return OnExit::Stop;
     }
+    // Compatibility: a coordinator older than release 0.3 begins the lease as soon as it excludes a node.
+    if !cx.all_support(Capability::Release03) {
+        return OnExit::Stop;
+    }
+    // The others begin the lease only after this node's failure timeout, which gives the next daemon time to start.
+    OnExit::AwaitTimeout
 }
 
-/// Whether no quorum remains without this node. A device with votes is assumed to work, unlike ping nodes.
+/// Whether no quorum remains without this node. A configured quorum device is assumed to give its votes; ping nodes are
+/// not counted on.
 fn is_needed_for_quorum(cx: &Context) -> bool {
     let conf = &cx.settings().conf;
     let members = cx.members();

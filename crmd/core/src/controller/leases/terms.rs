@@ -15,11 +15,11 @@
 //! 3. With receipts from a majority, A adds `db` to the exemptions in its [`StopRules`]. If A loses quorum from here
 //!    on, it leaves `db` running, and the others *hold* `db`: they do not start it elsewhere.
 //!
-//! [`Terms`] is A's side of this, and [`Unconfirmed`] is B's. The *lease* is the time within which a node without
-//! quorum stops its resources. The stop rules are saved in a file, for the next daemon and for the supervisor, which
-//! stops the resources if the daemon dies.
+//! This file is A's side of this, and [`received`](super::received) is B's. The *lease* is the time within which a node
+//! without quorum stops its resources. The stop rules are saved in a file, for the next daemon and for the supervisor,
+//! which stops the resources if the daemon dies.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crm_core::cib::{Element, Version};
@@ -29,19 +29,19 @@ use crm_core::model::status::history::base;
 use crm_core::model::status::holds::{Hold, Lease};
 use crm_core::model::status::{self, StatusMut};
 use crm_core::scheduler;
-use crm_messaging::group::{NodeId, RingId};
+use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{LeaseTerms, Receipt};
 
 use super::holds;
 use crate::controller::Effect;
 use crate::controller::cib::calls;
-use crate::controller::context::{Context, StatusWriter};
+use crate::controller::context::Context;
 use crate::controller::execution::Execution;
 use crate::controller::lifecycle::Lifecycle;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
-use crate::controller::receipts::{self, Receipts};
+use crate::controller::receipts::Receipts;
 use crate::controller::replica::Chain;
 use crate::stops::{self, StopRules};
 
@@ -61,7 +61,7 @@ pub(super) struct Terms {
     /// When an analysis that had to wait is due.
     deferred: Option<Duration>,
     /// The terms have to be chosen again: the analysis is new, or a resource has started, stopped or changed its role.
-    has_changed: bool,
+    must_choose: bool,
     /// Resources that a probe has found running since the terms were last chosen. This daemon did not start them, so
     /// no other node relies on it to stop them.
     adopted: BTreeSet<String>,
@@ -77,6 +77,14 @@ struct ReplicaState {
     version: Version,
     /// Identifies the configuration.
     chain: Chain,
+}
+
+/// What has changed in the CIB since it was last examined.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CibChange {
+    Nothing,
+    StatusOnly,
+    Configuration,
 }
 
 /// Terms that await acknowledgement.
@@ -128,7 +136,7 @@ impl Terms {
     }
 
     pub(super) fn note_change(&mut self) {
-        self.has_changed = true;
+        self.must_choose = true;
     }
 
     pub(super) fn adopt(&mut self, resource: &str) {
@@ -154,7 +162,8 @@ impl Terms {
         }
     }
 
-    /// Keeps the stop rules and the published terms up to date.
+    /// Keeps the stop rules and the published terms up to date. `is_reset_assumed` is true if other nodes would assume
+    /// that this node resets itself when they lose it.
     pub(super) fn update(
         &mut self,
         cx: &Context,
@@ -163,13 +172,15 @@ impl Terms {
         is_reset_assumed: bool,
         out: &mut Outbox,
     ) {
-        // With fencing, terms matter only when this node leaves cleanly with unmanaged resources still running, so they
-        // are normally published when it begins to stop. With SBD or a watchdog, they are published all the time:
-        // leaving disarms the watchdog, and a node that has stopped before this one must not later assume a reset.
+        // Terms are needed whenever the others may take this node's resources for stopped without powering it off:
+        // - without fencing, after its lease;
+        // - when it leaves cleanly, which it may do with unmanaged resources still running;
+        // - with SBD or a watchdog, where they assume a reset. Terms are published all the time there: leaving
+        //   disarms the watchdog, and a node that has stopped before this one must not later assume a reset.
         let is_needed = cx.relies_on_leases() || is_reset_assumed || lifecycle.is_stopping();
         self.refresh_analysis(cx, is_needed);
 
-        if std::mem::take(&mut self.has_changed) {
+        if std::mem::take(&mut self.must_choose) {
             self.choose(cx, execution);
         }
         self.publish(cx, lifecycle, out);
@@ -187,22 +198,19 @@ impl Terms {
         let now = cx.now.mono;
         let is_expired = self.analysis.is_expired(cx);
         let is_missing = is_needed && self.analysis.input.is_none();
-        let is_due = is_expired || is_missing || self.deferred.is_some_and(|at| now >= at);
+        let is_deferral_over = self.deferred.is_some_and(|at| now >= at);
+        // These call for an analysis even if the CIB has not changed.
+        let is_due = is_expired || is_missing || is_deferral_over;
 
-        let current = ReplicaState { version: cx.replica().version(), chain: cx.replica().chain() };
-        let previous = self.examined.replace(current);
-        // Nothing in the CIB has changed.
-        if previous == Some(current) && !is_due {
+        let change = self.examine_cib(cx);
+        if change == CibChange::Nothing && !is_due {
             return;
         }
         if !is_needed {
             return self.reset();
         }
-
-        let is_same_configuration =
-            previous.is_some_and(|previous| previous.chain == current.chain);
-        // Only the status has changed, of which only the `maintenance` attribute matters.
-        if is_same_configuration && self.analysis.has_same_maintenance(cx) && !is_due {
+        // Of the status, only the `maintenance` attribute matters.
+        if change == CibChange::StatusOnly && self.analysis.has_same_maintenance(cx) && !is_due {
             return;
         }
 
@@ -217,6 +225,16 @@ impl Terms {
         // The configuration may have changed only in parts that do not matter, such as node attributes.
         if self.analysis.input.as_ref() != Some(&document) || is_expired {
             self.analyse(cx, document, name);
+        }
+    }
+
+    /// Returns what has changed in the CIB since the last call.
+    fn examine_cib(&mut self, cx: &Context) -> CibChange {
+        let current = ReplicaState { version: cx.replica().version(), chain: cx.replica().chain() };
+        match self.examined.replace(current) {
+            Some(previous) if previous == current => CibChange::Nothing,
+            Some(previous) if previous.chain == current.chain => CibChange::StatusOnly,
+            _ => CibChange::Configuration,
         }
     }
 
@@ -259,7 +277,7 @@ impl Terms {
             self.rules.order = order;
             self.is_unsaved = true;
         }
-        self.has_changed = true;
+        self.must_choose = true;
     }
 
     /// Chooses the terms for the resources that run here.
@@ -281,10 +299,12 @@ impl Terms {
             }
         }
 
+        // Without an analysis, this node needs no terms (see `update`).
         let needs_entry = self.analysis.input.is_some() && !holds::is_default(&entry);
         self.wanted = needs_entry.then_some(entry);
 
-        // Resources that are managed again lose their exemption at once. Adopted resources get theirs without an offer.
+        // Adopted resources become exempt without an offer. `set_exemptions` drops the resources that are managed
+        // again, so they lose their exemption before terms without them are published.
         let mut candidates = std::mem::take(&mut self.adopted);
         candidates.extend(self.rules.exempt.iter().cloned());
         self.set_exemptions(&candidates);
@@ -292,9 +312,8 @@ impl Terms {
 
     /// Concludes the open offer, and makes a new one if the terms or the exemptions are not as they should be.
     fn publish(&mut self, cx: &Context, lifecycle: &Lifecycle, out: &mut Outbox) {
-        // Release 0.1 does not know terms.
-        let can_publish =
-            cx.is_in_sync() && cx.has_quorum() && cx.all_support(Capability::Release02);
+        let all_know_terms = cx.all_support(Capability::Release02);
+        let can_publish = cx.is_in_sync() && cx.has_quorum() && all_know_terms;
 
         // Receipts count only in the ring of their offer. A dropped offer is made again below.
         if let Some(offer) = &self.offer
@@ -320,7 +339,8 @@ impl Terms {
             self.offer = None;
         }
 
-        // Only unmanaged resources are exempt, so equal counts mean that all of them are.
+        // Even terms that the status already has are offered again while an exemption is missing, because only receipts
+        // grant it. The exempt resources are a subset of the unmanaged ones, so comparing the counts is enough.
         let are_all_exempt = self.rules.exempt.len() == self.unmanaged.len();
         if published != self.wanted || !are_all_exempt {
             self.send_offer(cx, out);
@@ -348,63 +368,6 @@ impl Terms {
             self.rules.exempt = exempt;
             self.is_unsaved = true;
         }
-    }
-}
-
-/// The offers of other members that this one has not confirmed yet. Their holds have to survive a power loss here, so a
-/// receipt waits for the disk.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Unconfirmed(BTreeMap<NodeId, ReceivedOffer>);
-
-#[derive(Clone, Copy, Debug)]
-struct ReceivedOffer {
-    /// The ring in which the offer was delivered. It is not confirmed in any other.
-    ring: RingId,
-    request: u64,
-}
-
-impl Unconfirmed {
-    /// Records the terms that a member has published.
-    pub(super) fn on_terms(
-        &mut self,
-        cx: &mut StatusWriter<'_>,
-        from: NodeId,
-        message: &LeaseTerms,
-        out: &mut Outbox,
-    ) {
-        if !cx.all_support(Capability::Release02) {
-            return;
-        }
-
-        let entry = Lease::parse(&message.terms).filter(|entry| entry.member() == Some(from.0));
-        let is_changed = cx.update(|status| holds::put(status, from, entry));
-        let must_store = is_changed || !cx.cib.has_stored_lease(from);
-        if must_store {
-            cx.persist(out);
-        }
-
-        // The receipt waits for the disk, except for this node's own terms and those that are already stored.
-        if must_store && from != cx.local() {
-            self.0.insert(from, ReceivedOffer { ring: cx.ring(), request: message.request });
-        } else {
-            self.0.remove(&from);
-            receipts::confirm(cx, from, message.request, out);
-        }
-    }
-
-    /// A write to the disk has ended. Confirms the offers that are stored, and drops those of earlier rings.
-    pub(super) fn on_written(&mut self, cx: &Context, out: &mut Outbox) {
-        self.0.retain(|&from, offer| {
-            if offer.ring != cx.ring() {
-                return false;
-            }
-
-            let is_stored = cx.cib.has_stored_lease(from);
-            if is_stored {
-                receipts::confirm(cx, from, offer.request, out);
-            }
-            !is_stored
-        });
     }
 }
 

@@ -31,7 +31,8 @@ impl Related {
         }
 
         let mut to_visit: Vec<&str> = resources.iter().map(String::as_str).collect();
-        if to_visit.iter().any(|id| !ties_of.contains_key(id)) {
+        let has_unknown_id = to_visit.iter().any(|id| !ties_of.contains_key(id));
+        if has_unknown_id {
             // An unknown ID may belong to any bundle: their containers and addresses are not in the configuration.
             let bundles = entries(cib, "resources").filter(|entry| entry.name() == "bundle");
             to_visit.extend(bundles.filter_map(Element::id));

@@ -53,7 +53,7 @@ impl Device {
     /// A pseudo device with which `executor` waits until the target's own watchdog must have reset the target.
     fn watchdog(wait: Duration, executor: NodeId) -> Device {
         let time = format!("{}ms", wait.as_millis());
-        // The first is the wait itself. The coordinator derives its timeout for the step from the other two.
+        // `WAIT_PARAM` is the wait itself. The coordinator derives its timeout for the step from the two timeouts.
         let timeout_params = [WAIT_PARAM, "pcmk_off_timeout", "pcmk_reboot_timeout"];
         Device {
             id: WATCHDOG.to_string(),
@@ -155,9 +155,10 @@ pub struct FenceRequest<'a> {
     pub unfencing: &'a Unfencing,
     /// All members that may run a device.
     pub members: &'a BTreeMap<NodeId, String>,
-    /// This node.
+    /// This node, which is the coordinator. It is preferred among otherwise equal executors.
     pub local: NodeId,
-    /// This side wins a fence race: the target is not on another side with a lower node number than all members.
+    /// This side wins a fence race, and so gets the shorter [`delay`]. It loses if the target is on another side of a
+    /// split cluster, and has a lower node number than all members.
     pub is_first: bool,
     /// The time for which rules with dates are evaluated.
     pub now: Moment,
@@ -179,9 +180,8 @@ const WAIT_PARAM: &str = "wait";
 /// The attempts that may fence a node, in order. Each is a list of steps that must all succeed, except for the optional
 /// ones at its end.
 ///
-/// They are the target's levels if it has a topology, and otherwise each device by itself. Unfencing uses every device
-/// that unfences, whatever the levels, because one that is omitted would keep the node cut off. The executing node asks
-/// the device whether it knows the target.
+/// They are those of [`attempted_devices`], followed by the wait for the target's watchdog. A device that does not
+/// cover the target is not filtered out here: its executor checks that before it runs the device.
 pub fn attempts(cib: &Element, request: &FenceRequest<'_>) -> Vec<Vec<Step>> {
     let mut attempts = attempted_devices(cib, request);
 
@@ -240,8 +240,7 @@ pub fn wait_of(kind: &str, params: &Params) -> Option<Duration> {
 /// The steps with which the devices of one attempt carry out an action.
 ///
 /// A reboot by several devices is `off` by all of them, then `on`, because two outlets that feed one host must be off
-/// at the same time. The fencing has then succeeded, so a failed `on` does not fail it (as in Pacemaker 2.1). Devices
-/// that are configured to only power off get no `on`, and those that unfence do so when the node is back.
+/// at the same time. The fencing has then succeeded, so a failed `on` does not fail it (as in Pacemaker 2.1).
 fn steps(devices: Vec<Device>, action: &str) -> Vec<Step> {
     if action != "reboot" || devices.len() < 2 {
         return devices.into_iter().map(|device| Step::required(device, action)).collect();
@@ -249,7 +248,7 @@ fn steps(devices: Vec<Device>, action: &str) -> Vec<Step> {
 
     let on_steps: Vec<Step> = devices
         .iter()
-        .filter(|device| !device.unfences && word(&device.params, "reboot") != "off")
+        .filter(|device| powers_on_in_reboot(device))
         .map(|device| Device { delay: Duration::ZERO, ..device.clone() })
         .map(|device| Step { device, action: "on".to_string(), optional: true })
         .collect();
@@ -257,8 +256,19 @@ fn steps(devices: Vec<Device>, action: &str) -> Vec<Step> {
     off_steps.chain(on_steps).collect()
 }
 
-/// The attempts to fence a node, in order, each with the devices that all have to succeed. The target's own watchdog is
-/// not among them. `is_first`: the members are the side that wins a fence race.
+/// Whether a device runs `on` in a reboot by several devices.
+fn powers_on_in_reboot(device: &Device) -> bool {
+    // Unfencing is a separate job, for when the node is back.
+    if device.unfences {
+        return false;
+    }
+    // With `pcmk_reboot_action=off`, the target has to stay off.
+    word(&device.params, "reboot") != "off"
+}
+
+/// A simplified [`attempts`], which needs no [`FenceRequest`] and returns only the devices that have to succeed in each
+/// attempt. It assumes that the lowest member coordinates, and that the target has no watchdog. For `is_first`, see
+/// [`FenceRequest::is_first`].
 pub fn fence_levels(
     cib: &Element,
     target: &str,
@@ -286,6 +296,14 @@ fn required_devices(steps: Vec<Step>) -> Vec<Device> {
 }
 
 /// The configured devices of each attempt, without the target's own watchdog.
+///
+/// | case | attempts |
+/// | --- | --- |
+/// | the target has a topology | one for each level |
+/// | unfencing without a topology | a single one |
+/// | otherwise | one for each device |
+///
+/// An attempt to unfence has every device that unfences, because one that is omitted would keep the node cut off.
 pub fn attempted_devices(cib: &Element, request: &FenceRequest<'_>) -> Vec<Vec<Device>> {
     let mut devices = enabled_devices(cib, request);
     let levels = topology(cib, request.target);
@@ -302,9 +320,11 @@ pub fn attempted_devices(cib: &Element, request: &FenceRequest<'_>) -> Vec<Vec<D
     }
 
     // A device that lists the target is tried first, then one that has to be asked, and last one that lists only
-    // others.
+    // others. `false` sorts first.
     devices.sort_by_key(|device| {
-        (is_for_other_nodes(&device.params, request.target), !lists_hosts(&device.params))
+        let excludes_target = is_for_other_nodes(&device.params, request.target);
+        let must_be_asked = !lists_hosts(&device.params);
+        (excludes_target, must_be_asked)
     });
     devices.into_iter().map(|device| vec![device]).collect()
 }
@@ -364,7 +384,7 @@ fn prepare(cib: &Element, device: &devices::Device<'_>, request: &FenceRequest<'
     let delay = match request.action {
         // Unfencing is not a race, so it needs no delay.
         "on" => Duration::ZERO,
-        // The device will decline, and an executor of an earlier release would wait for the delay first.
+        // The device will decline. Compatibility: an executor of an earlier release would wait for the delay first.
         _ if is_for_other_nodes(&params, request.target) => Duration::ZERO,
         _ => delay(&params, request.target, request.is_first),
     };
@@ -421,16 +441,17 @@ fn ranked_executors<'a>(
 /// Whether the member with this name may run a device for the job, apart from location constraints.
 fn may_run(device: &devices::Device<'_>, member: &str, request: &FenceRequest<'_>) -> bool {
     let is_target = request.is_target(member);
-    if request.action != "on" {
-        return request.kind == TargetKind::OnlyMember || !is_target;
+    match request.action {
+        // The agent declares that only the target can run its `on`.
+        "on" if request.unfencing.on_target.iter().any(|id| id == device.id()) => is_target,
+        // Unfencing may run anywhere, and must often run on the target, for example to register it on a shared disk.
+        "on" if provides_unfencing(device, request) => true,
+        // The device powers on a target that may be off.
+        "on" => !is_target,
+        // No other member could fence the target.
+        _ if request.kind == TargetKind::OnlyMember => true,
+        _ => !is_target,
     }
-    if request.unfencing.on_target.iter().any(|id| id == device.id()) {
-        return is_target;
-    }
-
-    // Unfencing must often run on the target itself, for example to register it on a shared disk. Any other device
-    // powers on a target that may be off.
-    !is_target || provides_unfencing(device, request)
 }
 
 /// The parameters of a device on a member.

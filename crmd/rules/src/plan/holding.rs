@@ -15,24 +15,24 @@ use super::{RULES, Rule, Selection, Situation};
 impl Situation<'_> {
     /// The rule that keeps the selected actions out of the plan, or prevents one of them from starting.
     ///
-    /// `unruled` is the scheduler's graph for the unchanged CIB, and `schedule` computes the graph for another input.
-    /// Returns `None` if the actions proceed, or if the scheduler itself does not plan them.
+    /// `plain_graph` is the scheduler's graph for the unchanged CIB, and `schedule` computes the graph for another
+    /// input. Returns `None` if the actions proceed, or if the scheduler itself does not plan them.
     pub fn holding_rule(
         &self,
-        unruled: &Graph,
+        plain_graph: &Graph,
         is_selected: impl Fn(&Action) -> bool,
         schedule: impl Fn(&Element) -> Graph,
     ) -> Option<&'static Rule> {
         let is_planned = |graph: &Graph| graph.included().any(|(_, action)| is_selected(action));
-        if !is_planned(unruled) {
+        if !is_planned(plain_graph) {
             return None;
         }
 
-        // A rule may have changed the input so that the scheduler no longer plans the actions.
         let input = self.scheduler_input();
-        let mut graph = if input == *self.cib { unruled.clone() } else { schedule(&input) };
+        let mut graph = if input == *self.cib { plain_graph.clone() } else { schedule(&input) };
         if !is_planned(&graph) {
-            return self.removing_rule(|input| is_planned(&schedule(input)));
+            // A rule has changed the input so that the scheduler no longer plans the actions.
+            return self.rule_that_prevents_planning(|input| is_planned(&schedule(input)));
         }
 
         // Otherwise a rule may omit them, or something that they wait for.
@@ -47,7 +47,10 @@ impl Situation<'_> {
     }
 
     /// The first rule after whose rewrite of the input `is_planned` is false.
-    fn removing_rule(&self, is_planned: impl Fn(&Element) -> bool) -> Option<&'static Rule> {
+    fn rule_that_prevents_planning(
+        &self,
+        is_planned: impl Fn(&Element) -> bool,
+    ) -> Option<&'static Rule> {
         let mut input = status::published(self.cib);
         for rule in RULES {
             let before = input.clone();

@@ -1,18 +1,18 @@
 //! Rules that hold back stops because of a node in maintenance, or an absent node that is shown as in maintenance.
 //!
-//! The scheduler plans as Pacemaker's does, which is unsafe in three cases:
+//! The scheduler plans as Pacemaker's does, which is unsafe in two areas.
 //!
-//! - After a split brain or a failed migration, a resource may be active on such a node and on another. This
-//!   *duplicate* is unmanaged on both. But the resources that it depends on would still be stopped (against invariant
-//!   R5: constraints hold at every step), and the other node could shut down with the resource running (against
-//!   invariant D6: a node stops or moves its resources before it leaves).
-//! - If the source of a live migration is lost, the resource would be stopped on the target even in maintenance
-//!   (against invariant R6: a resource in maintenance is left alone).
-//! - The stop that concludes a migration would run on its source even in maintenance (also against invariant R6).
+//! **Migrations.** A live migration is `migrate_to` on the *source*, `migrate_from` on the *target*, and a *concluding*
+//! stop on the source. The scheduler plans that stop even on a source in maintenance. If the source is lost, it plans a
+//! stop even on a target in maintenance. Both violate invariant R6: a resource in maintenance is left alone.
 //!
-//! A node is *absent* while it cannot take orders and its resources must not be recovered yet ([`is_left_alone`]). A
-//! live migration is `migrate_to` on the *source*, `migrate_from` on the *target*, and a *concluding* stop on the
-//! source.
+//! **Duplicates.** After a split brain or a failed migration, a resource may be active on a node in maintenance and on
+//! another. This *duplicate* is unmanaged on both, and keeps running. The scheduler would still:
+//!
+//! - stop the resources that it depends on (against invariant R5: constraints hold at every step);
+//! - shut the other node down (against invariant D6: a node stops or moves its resources before it leaves).
+//!
+//! A node is *absent* while it cannot take orders and its resources must not be recovered yet ([`is_left_alone`]).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,10 +31,10 @@ use super::{Selection, Situation, Verdict};
 use crate::leases::is_left_alone;
 use crate::nodes::{self, node_entries};
 
-/// The rule `postponed-source-stop`: skips the stop on a migration source in maintenance that the resource has left.
+/// The rule `postponed-source-stop`: skips the concluding stop on a source in maintenance, if the resource has left it.
 /// The stop becomes a pseudo action, so that it delays neither a recovery nor a further move.
 pub(super) fn waive_on_sources(situation: &Situation<'_>, graph: &mut Graph) -> Verdict {
-    if !may_be_affected(situation, graph, is_stop) {
+    if !may_be_affected(situation, graph, is_stop_or_demote) {
         return Verdict::Complete;
     }
 
@@ -51,13 +51,15 @@ pub(super) fn waive_on_sources(situation: &Situation<'_>, graph: &mut Graph) -> 
     if stops.is_empty() { Verdict::Complete } else { Verdict::Reduced }
 }
 
-/// The rule `migration-in-maintenance`: omits the stop of a migrating resource on a node in maintenance. That is either
-/// a source that still has the resource, or a target, which is probed once the source has been fenced.
+/// The rule `migration-in-maintenance`: omits the stop of a migrating resource on a node in maintenance:
+///
+/// - on a source that still has the resource;
+/// - on a target. The target is probed instead, once the source has been fenced.
 pub(super) fn omit_migration_stops(
     situation: &Situation<'_>,
     selection: &mut Selection,
 ) -> Verdict {
-    if !may_be_affected(situation, &selection.graph, is_stop) {
+    if !may_be_affected(situation, &selection.graph, is_stop_or_demote) {
         return Verdict::Complete;
     }
 
@@ -78,7 +80,7 @@ enum OnSource {
 
 /// If an action is the stop that concludes a migration on a source in maintenance, the state of the resource there.
 fn concluding_stop(cluster: &Cluster, action: &Action) -> Option<OnSource> {
-    if !is_stop(action) {
+    if !is_stop_or_demote(action) {
         return None;
     }
 
@@ -99,7 +101,7 @@ struct MigrationTarget {
     resource: String,
 }
 
-/// The targets of the recorded migrations that are in maintenance.
+/// The recorded migrations whose target node is in maintenance.
 fn targets_in_maintenance(
     situation: &Situation<'_>,
     cluster: &Cluster,
@@ -124,7 +126,7 @@ fn is_stop_on_target(action: &Action, targets: &BTreeSet<MigrationTarget>) -> bo
     let Some(node) = &action.node else { return false };
     let Some(resource) = &action.resource else { return false };
 
-    is_stop(action)
+    is_stop_or_demote(action)
         && targets
             .contains(&MigrationTarget { node: node.name.clone(), resource: resource.id.clone() })
 }
@@ -132,20 +134,20 @@ fn is_stop_on_target(action: &Action, targets: &BTreeSet<MigrationTarget>) -> bo
 /// The rule `duplicate-in-maintenance`: omits the stops, demotions and shutdowns that have to wait for the stop of a
 /// duplicate.
 pub(super) fn omit_for_duplicates(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
-    let is_stop_or_shutdown = |action: &Action| is_stop(action) || is_shutdown(action);
-    if !may_be_affected(situation, &selection.graph, is_stop_or_shutdown) {
+    let is_relevant = |action: &Action| is_stop_or_demote(action) || is_shutdown(action);
+    if !may_be_affected(situation, &selection.graph, is_relevant) {
         return Verdict::Complete;
     }
 
     let Analysis { input, cluster } = situation.analysis();
-    // A duplicate is unmanaged, so its stop will not happen. The nodes that run it must not shut down either, unless a
-    // hold would record that it keeps running there.
+    // A duplicate is unmanaged, so its stop will not happen, and its nodes must not shut down.
     let mut blocked_stops = Vec::new();
     let mut nodes_that_must_stay = BTreeSet::new();
     for duplicate in cluster.resources.iter().filter(|resource| is_duplicate(cluster, resource)) {
         blocked_stops.push(step(&duplicate.xml_id, "stop"));
         for &node in &duplicate.active_on {
             let name = cluster[node].name.to_string();
+            // A hold would record that the duplicate keeps running there, so that node may leave.
             if !would_be_held(situation, &name, &duplicate.xml_id) {
                 nodes_that_must_stay.insert(name);
             }
@@ -156,7 +158,9 @@ pub(super) fn omit_for_duplicates(situation: &Situation<'_>, selection: &mut Sel
     }
 
     // A partition without quorum has to follow `no-quorum-policy` (invariant R4), so its stops do not wait.
-    if !situation.has_quorum && !situation.properties().ignores_quorum() {
+    // Shutdowns still do.
+    let is_under_quorum_policy = !situation.has_quorum && !situation.properties().ignores_quorum();
+    if is_under_quorum_policy {
         blocked_stops.clear();
     }
 
@@ -164,17 +168,13 @@ pub(super) fn omit_for_duplicates(situation: &Situation<'_>, selection: &mut Sel
     let input = Input::new(input, situation.now);
     let order = StopOrder::of(&scheduler::constraints(Arc::clone(cluster), &input));
     let waiting = order.waiting_for(blocked_stops.iter().map(String::as_str));
-    selection.omit(|action| match &action.resource {
-        Some(resource) => {
-            is_stop(action) && waiting.contains(&*step(base(&resource.id), &action.operation))
+    selection.omit(|action| match (&action.resource, &action.node) {
+        (Some(resource), _) => {
+            is_stop_or_demote(action)
+                && waiting.contains(&*step(base(&resource.id), &action.operation))
         }
-        None => {
-            is_shutdown(action)
-                && action
-                    .node
-                    .as_ref()
-                    .is_some_and(|node| nodes_that_must_stay.contains(&node.name))
-        }
+        (None, Some(node)) => is_shutdown(action) && nodes_that_must_stay.contains(&node.name),
+        (None, None) => false,
     })
 }
 
@@ -212,7 +212,7 @@ fn may_be_affected(
 }
 
 /// Whether an action stops or demotes a resource.
-fn is_stop(action: &Action) -> bool {
+fn is_stop_or_demote(action: &Action) -> bool {
     action.kind == ActionKind::RscOp && matches!(action.operation.as_str(), "stop" | "demote")
 }
 

@@ -50,7 +50,8 @@ pub struct Rule {
 /// When a rule applies, and what it changes. The stages run in this order.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// Corrects a copy of the document for every reader, including the status display.
+    /// Corrects a copy of the document for every reader, including the status display. The function gets the real CIB
+    /// and the copy.
     State(fn(&Element, &mut Element)),
     /// Rewrites the scheduler's input.
     Input(Code<Element, ()>),
@@ -107,7 +108,8 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// The verdict of a rule that omits actions until probes have reported.
+    /// The verdict of a rule that omits actions until probes have reported. It stays `Complete` if the rule has omitted
+    /// nothing.
     #[must_use]
     pub fn until_probed(self) -> Verdict {
         if self == Verdict::Complete { self } else { Verdict::AwaitsProbes }

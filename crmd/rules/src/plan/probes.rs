@@ -43,7 +43,7 @@ pub(super) fn before_promoting(graph: &mut Graph) {
 /// waits for. The same applies to a demotion that is followed by a promotion.
 ///
 /// Until those probes have reported, the plan assumes that their resources are stopped. If one is found running, as
-/// after a cleanup, the restart is never carried out.
+/// after a cleanup, the restart may turn out to be unnecessary, and the service has then not been interrupted.
 pub(super) fn before_restarting(graph: &mut Graph) {
     // A probe without inputs cannot be waiting for the stop, so the new order closes no cycle.
     let independent_probes: BTreeSet<ActionIx> = graph

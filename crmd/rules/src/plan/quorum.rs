@@ -26,7 +26,7 @@ use crate::actions::is_fencing;
 use crate::leases::holds_in_force;
 
 /// Whether this is a minority that has to stop or demote its resources, in a cluster with fencing.
-fn must_stop_with_fencing(situation: &Situation<'_>) -> bool {
+fn is_stopping_minority_with_fencing(situation: &Situation<'_>) -> bool {
     let properties = situation.properties();
     let keeps_running =
         matches!(properties.quorum_policy(), QuorumPolicy::Ignore | QuorumPolicy::Freeze);
@@ -55,14 +55,19 @@ pub(super) fn freeze(situation: &Situation<'_>, input: &mut Element) {
 }
 
 /// The rule `outdated-fencing`: a frozen partition that has quorum fences no node, because its configuration may be
-/// outdated. [`freeze`] hides the quorum from the scheduler, which would still fence a member on which a stop has
-/// failed.
+/// outdated. Unfencing is allowed.
+///
+/// [`freeze`] is not enough for that: even without quorum, the scheduler fences a member on which a stop has failed.
 pub(super) fn omit_fencing(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
-    if !(situation.has_quorum && situation.is_frozen) {
-        return Verdict::Complete;
+    if situation.has_quorum && situation.is_frozen {
+        selection.omit(|action| is_fencing(action) && !is_unfencing(action))
+    } else {
+        Verdict::Complete
     }
+}
 
-    selection.omit(|action| is_fencing(action) && action.meta("stonith_action") != Some("on"))
+fn is_unfencing(action: &Action) -> bool {
+    action.meta("stonith_action") == Some("on")
 }
 
 /// The rule `unreachable-resources`: hides the resources on unreachable nodes from a minority that has to stop its own.
@@ -70,7 +75,7 @@ pub(super) fn omit_fencing(situation: &Situation<'_>, selection: &mut Selection)
 /// A minority can neither stop a resource on an unreachable node nor fence that node, so a stop that is ordered after
 /// either would never run. Resources that start without quorum stay visible, so that they are not started again.
 pub(super) fn hide_unreachable_resources(situation: &Situation<'_>, input: &mut Element) {
-    if !must_stop_with_fencing(situation) {
+    if !is_stopping_minority_with_fencing(situation) {
         return;
     }
 
@@ -115,6 +120,7 @@ fn unreachable_nodes(cib: &Element) -> BTreeSet<&str> {
     for state in cluster_node_states(cib) {
         let Some(node) = state.number() else { continue };
         let Some(name) = state.name() else { continue };
+        // The earlier rule `held-resources` shows what runs on a node with holds. That must stay visible.
         if !is_member(cib, node) && holds_in_force(cib, NodeId(node)).is_empty() {
             unreachable.insert(name);
         }
@@ -141,11 +147,11 @@ fn is_member(cib: &Element, node: u32) -> bool {
 
 /// The rule `stop-before-fencing`: the clones of a minority begin to stop without waiting for fencing.
 ///
-/// The scheduler begins to stop a clone only when every node that has one of its instances and has to be fenced is off.
-/// In a minority, that fencing may never succeed, so the other instances must not wait for it. The instances on the
-/// target still count as stopped only after the fencing.
+/// If a node with an instance of a clone has to be fenced, the scheduler orders the stops of all instances after that
+/// fencing. In a minority, the fencing may never succeed, so the instances on other nodes must not wait for it. The
+/// instance on the target still counts as stopped only after the fencing.
 pub(super) fn stop_before_fencing(situation: &Situation<'_>, graph: &mut Graph) -> Verdict {
-    if !must_stop_with_fencing(situation) {
+    if !is_stopping_minority_with_fencing(situation) {
         return Verdict::Complete;
     }
 

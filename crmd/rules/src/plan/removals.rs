@@ -26,11 +26,14 @@ use crm_core::transition::{Action, ActionIx, ActionKind, Graph, Presence};
 use super::dependencies::awaited_by;
 use super::{Selection, Situation, Verdict};
 
-/// The meta attribute that marks a successor that has not been probed, and must not start. The mark is part of the
-/// plan, because the removal may end while the scheduler runs.
+/// The meta attribute that marks a successor that has not been probed, and must not start. The scheduler copies it to
+/// the successor's actions. Later rules read it there, and not from the status, because the removal may have ended
+/// while the scheduler ran.
 const AWAITS_REMOVAL: &str = "crm_awaits_removal";
 /// The value of that attribute for a twin.
 const TWIN: &str = "twin";
+/// Its value for any other successor, which waits only as a precaution.
+const PRECAUTION: &str = "true";
 
 /// The rule `removed-resources`: adds the old definitions, disabled, of the removed resources that may still run.
 pub(super) fn define(situation: &Situation<'_>, input: &mut Element) {
@@ -45,6 +48,7 @@ pub(super) fn define(situation: &Situation<'_>, input: &mut Element) {
                 .filter_map(|id| nodes_by_primitive.get(id))
                 .flatten()
                 .collect();
+            // It has stopped everywhere.
             if nodes.is_empty() {
                 continue;
             }
@@ -69,12 +73,13 @@ fn remaining_nodes(removal: Recorded<'_>) -> BTreeMap<&str, Vec<&str>> {
     nodes
 }
 
-/// Drops from old definitions the primitives that are no longer removed, and renames the groups and clones whose IDs
-/// the current configuration uses.
+/// Makes old definitions fit into the current configuration, in which IDs must be unique. Keeps only the primitives
+/// that are still `removed`, and renames the groups and clones whose IDs are `configured`.
 fn trim(parent: &mut Element, removed: &BTreeSet<&str>, configured: &change::Resources<'_>) {
     parent.retain(|child| {
-        let has_primitives = primitives(child).next().is_some();
-        !has_primitives || primitives(child).any(|id| removed.contains(id))
+        // A child without primitives, such as a set of attributes, belongs to the parent's own definition.
+        let is_own_definition = primitives(child).next().is_none();
+        is_own_definition || primitives(child).any(|id| removed.contains(id))
     });
 
     for child in parent.children_mut() {
@@ -110,7 +115,7 @@ pub(super) fn mark_successors(situation: &Situation<'_>, input: &mut Element) {
             // advance.
             let mark = match wait {
                 Wait::Twin => TWIN,
-                Wait::Precaution if is_progressing => "true",
+                Wait::Precaution if is_progressing => PRECAUTION,
                 Wait::Precaution => continue,
             };
             if let Some(successor) = configuration.child_or_insert("resources").find_id_mut(id) {
@@ -135,7 +140,8 @@ pub(super) fn waive_probes(situation: &Situation<'_>, graph: &mut Graph) {
     }
 }
 
-/// Whether the removals can advance.
+/// Whether the removals can advance. [`mark_successors`] has judged that from the status alone; the rules that run
+/// after the scheduler also know what the plan contains.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Progress {
     /// They are advancing or paused by maintenance mode, or there are none.
@@ -147,6 +153,7 @@ enum Progress {
 /// Whether the removals can advance, judged by the running operations and by this graph.
 fn progress(situation: &Situation<'_>, graph: &Graph) -> Progress {
     let removed: BTreeSet<_> = removals(situation.cib).flat_map(Recorded::resources).collect();
+    // These IDs are still configured, but what ran under them has passed to another ID, and has to stop.
     let replaced: BTreeSet<_> = removals(situation.cib).flat_map(Recorded::replaced).collect();
     if removed.is_empty() && replaced.is_empty() {
         return Progress::Normal;
@@ -158,8 +165,7 @@ fn progress(situation: &Situation<'_>, graph: &Graph) -> Progress {
     if can_advance { Progress::Normal } else { Progress::Stuck }
 }
 
-/// Whether an action operates on a removed resource, or leads to the stop of a replaced one. A `replaced` resource is
-/// still configured, but its old instances have to stop.
+/// Whether an action operates on a removed resource, or leads to the stop of a replaced one.
 fn advances_removal(action: &Action, removed: &BTreeSet<&str>, replaced: &BTreeSet<&str>) -> bool {
     let Some(resource) = operated_resource(action) else { return false };
     let leads_to_stop = action.is_probe() || stopped_resource(action).is_some();
@@ -273,18 +279,20 @@ pub(super) fn omit_followers(situation: &Situation<'_>, selection: &mut Selectio
     let progress = progress(situation, graph);
 
     let mut must_not_stop = BTreeSet::new();
-    let mut awaits_probe = false;
+    let mut has_stop_behind_probe = false;
     for removal in removals(situation.cib) {
         let stopping: BTreeSet<&str> =
             graph.included().filter_map(|(_, action)| stopped_resource(action)).collect();
         // A new daemon has to find a removed resource before it can stop it.
         let unprobed = with_planned_probe(graph, &removal.resources());
 
+        // A resource in an unknown state may need a stop that this plan lacks, so it takes part in the order too.
         let is_unknown = |id: &str| situation.busy.resources.contains(id) || unprobed.contains(id);
-        for (earlier, later) in stop_order(removal, |id| is_unknown(id) || stopping.contains(id)) {
+        let may_stop = |id: &str| is_unknown(id) || stopping.contains(id);
+        for (earlier, later) in stop_order(removal, may_stop) {
             if is_unknown(earlier) {
                 must_not_stop.insert(later);
-                awaits_probe |= unprobed.contains(earlier) && stopping.contains(later);
+                has_stop_behind_probe |= unprobed.contains(earlier) && stopping.contains(later);
             }
         }
     }
@@ -293,7 +301,8 @@ pub(super) fn omit_followers(situation: &Situation<'_>, selection: &mut Selectio
         "start" => awaits_removal(action, progress),
         _ => stopped_resource(action).is_some_and(|id| must_not_stop.contains(id)),
     });
-    if awaits_probe { verdict.until_probed() } else { verdict }
+    // A probe with the expected result triggers no new plan, so the verdict has to request one.
+    if has_stop_behind_probe { verdict.until_probed() } else { verdict }
 }
 
 /// Those of the `resources` for which the graph has a probe.

@@ -18,15 +18,15 @@ use super::dependencies::awaited_by;
 /// The pseudo actions that enclose one kind of operation of a clone.
 struct Phase {
     /// Precedes the notifications before the operations.
-    announce: ActionIx,
+    pre_notify: ActionIx,
     /// Follows those notifications.
-    announced: ActionIx,
+    pre_notified: ActionIx,
     /// Precedes the operations.
     begin: ActionIx,
     /// Follows the operations.
     end: ActionIx,
     /// Follows the notifications after the operations.
-    confirmed: ActionIx,
+    post_notified: ActionIx,
 }
 
 impl Phase {
@@ -40,11 +40,11 @@ impl Phase {
         let step = |prefix, word| pseudo.get(&*format!("{clone}_{prefix}{word}_0")).copied();
 
         Some(Phase {
-            announce: step("pre_notify_", verb)?,
-            announced: step("confirmed-pre_notify_", verb)?,
+            pre_notify: step("pre_notify_", verb)?,
+            pre_notified: step("confirmed-pre_notify_", verb)?,
             begin: step("", verb)?,
             end: step("", participle)?,
-            confirmed: step("confirmed-post_notify_", participle)?,
+            post_notified: step("confirmed-post_notify_", participle)?,
         })
     }
 }
@@ -78,8 +78,10 @@ fn is_on_database(action: &Action, operation: &str) -> bool {
         })
 }
 
-/// The clone of an action's instance, if the role of every instance is known. Only its stop proves that a failed
-/// instance accepts no writes (invariant R1: no more promoted instances than allowed).
+/// The clone of an action's instance, if all its instances are managed, reachable and not failed.
+///
+/// Any other clone keeps the scheduler's order. A failed instance may accept writes until it has stopped, so an earlier
+/// promotion could violate invariant R1: no more promoted instances than allowed.
 fn healthy_clone<'a>(cluster: &'a Cluster, action: &Action) -> Option<&'a str> {
     let instance = cluster.resource(action.owner.as_deref()?)?;
     let clone = &cluster[cluster.top_of(instance)];
@@ -101,27 +103,27 @@ fn reordered(original: &Graph, clone: &str) -> Option<Graph> {
 
     let mut graph = original.clone();
     // The scheduler links the two phases twice: through their notifications, and through their operations.
-    graph.remove_order(stop.confirmed, promote.announce);
+    graph.remove_order(stop.post_notified, promote.pre_notify);
     graph.remove_order(stop.end, promote.begin);
 
     // The promotions still wait for whatever precedes the stops, such as the demotion. The notifications that announce
     // the stops are the exception, because they move with the stops.
-    for input in [original.inputs(stop.announce), original.inputs(stop.begin)].concat() {
-        if input != stop.announced {
+    for input in [original.inputs(stop.pre_notify), original.inputs(stop.begin)].concat() {
+        if input != stop.pre_notified {
             graph.order(input, promote.begin, Presence::Trigger);
         }
     }
 
     // Give up if the promotions still wait for the stops, or for an action that will not run.
-    let mut prerequisites = awaited_by(&graph, promote.confirmed);
-    prerequisites.insert(promote.confirmed);
+    let mut prerequisites = awaited_by(&graph, promote.post_notified);
+    prerequisites.insert(promote.post_notified);
     for ix in prerequisites {
-        if ix == stop.announce || graph.get(ix)?.mark != Mark::Included {
+        if ix == stop.pre_notify || graph.get(ix)?.mark != Mark::Included {
             return None;
         }
     }
 
     // The two phases cannot run in parallel: a plan that is made meanwhile would wait for the running stop.
-    graph.order(promote.confirmed, stop.announce, Presence::Trigger);
+    graph.order(promote.post_notified, stop.pre_notify, Presence::Trigger);
     Some(graph)
 }

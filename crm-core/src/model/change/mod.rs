@@ -64,9 +64,9 @@ pub fn carry_out(status: &mut StatusMut<'_>, old: &Element, stated: &Renames) ->
 
     // With those renames applied to the old configuration, their resources do not appear as removed.
     let old = in_place.applied_to(old);
-    let restarting = renames.iter().filter(|(id, _)| !in_place.contains(id)).collect();
+    let not_in_place = renames.iter().filter(|(id, _)| !in_place.contains(id)).collect();
     if Properties::in_force(status.document()).stops_removed_resources()
-        && let Some(removal) = removal(&old, &new, &restarting)
+        && let Some(removal) = removal(&old, &new, &not_in_place)
     {
         status.begin_removal(&removal);
     }
@@ -98,19 +98,20 @@ fn renames_in_place(cib: &Element, old: &Element, new: &Element, renames: &Renam
     in_place
 }
 
-/// What has to stop because of a change, and what has to wait for that. `None` if nothing has to stop. `restarting` are
-/// the renames that are not in place.
-fn removal(old: &Element, new: &Element, restarting: &Renames) -> Option<Removal> {
+/// What has to stop because of a change, and what has to wait for that. `None` if nothing has to stop. `not_in_place`
+/// are the renames that stop the old resource and start the new one.
+fn removal(old: &Element, new: &Element, not_in_place: &Renames) -> Option<Removal> {
     let before = resources(old);
     let after = resources(new);
     let definitions = definition::of_removed(old, new, &before, &after);
     let removed: BTreeSet<&str> = primitives(&definitions).collect();
 
-    // These IDs stay configured, but what ran under them passes to another ID. That happens in two ways: a resource
-    // is renamed and a different one takes its old ID, or a primitive leaves its thing to another primitive.
-    let old_ids = restarting.iter().map(|(id, _)| id);
+    // A *replaced* ID stays configured, but what ran under it passes to another ID, and has to stop. Either its
+    // resource is renamed, and a different one takes the ID...
+    let old_ids = not_in_place.iter().map(|(id, _)| id);
     let mut replaced: BTreeSet<&str> =
         old_ids.filter(|id| is_redefined(id, &before, &after)).collect();
+    // ...or it leaves its thing to another primitive.
     replaced.extend(thing::handed_over(&before, &after));
 
     if removed.is_empty() && replaced.is_empty() {
@@ -119,7 +120,7 @@ fn removal(old: &Element, new: &Element, restarting: &Renames) -> Option<Removal
 
     let leaving: BTreeSet<&str> = removed.union(&replaced).copied().collect();
     Some(Removal {
-        successors: successors::of(old, new, &leaving, restarting),
+        successors: successors::of(old, new, &leaving, not_in_place),
         order: order::around(old, &before, &removed),
         replaced: replaced.into_iter().map(String::from).collect(),
         definitions,

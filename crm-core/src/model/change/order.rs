@@ -96,7 +96,7 @@ pub(super) fn edges(configuration: &Element, resources: &Resources<'_>) -> Vec<E
         for adjacent in steps(constraint).windows(2) {
             let Some((first, then)) = in_start_order(&adjacent[0], &adjacent[1]) else { continue };
 
-            // The number of edges so far serves as a number that no earlier junction with edges has.
+            // The name is unique, because the list has grown with every junction that is in it.
             let junction = format!("{JUNCTION_PREFIX}{}", edges.len());
             for primitive in first.primitives(configuration, resources) {
                 edges.push(Edge::new(primitive, &junction));

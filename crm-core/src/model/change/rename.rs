@@ -95,6 +95,7 @@ impl Renames {
             return;
         }
 
+        // A constraint's ID comes first, while `rsc` still has the resource's old ID.
         if let Some(old) = element.attr("rsc")
             && let Some(new) = self.0.get(old)
             && let Some(id) = constraint_id(element, old, new)
@@ -103,8 +104,8 @@ impl Renames {
         }
 
         for attribute in reference_attributes(element) {
-            // The `devices` of a fencing level are a comma-separated list.
             if let Some(old_ids) = element.attr(attribute) {
+                // The `devices` of a fencing level are a comma-separated list. Any other value is a list of one.
                 let new_ids: Vec<&str> = old_ids.split(',').map(|id| self.new_id(id)).collect();
                 element.set_attr(attribute, new_ids.join(","));
             }
@@ -213,28 +214,39 @@ impl Trail {
 
     /// The renames from before the first step to after the last.
     pub fn net(&self) -> Renames {
-        // Maps each ID that a step has touched to the original ID of the resource that has it at this point. `None`
-        // means that the ID is unused, or belongs to a resource that was created after the first step.
-        let mut origins: BTreeMap<&str, Option<&str>> = BTreeMap::new();
+        // For each ID that a step has touched, where the resource that has it at this point comes from.
+        let mut origins: BTreeMap<&str, Origin<'_>> = BTreeMap::new();
 
         for step in &self.0 {
             match step {
                 Step::Deleted(id) => {
-                    origins.insert(id, None);
+                    origins.insert(id, Origin::Vacated);
                 }
                 Step::Renamed(renames) => {
                     // Vacate all old IDs before assigning the new ones, because resources may swap their IDs.
                     let mut moved = Vec::new();
                     for (old, new) in renames.iter() {
-                        let recorded_origin = origins.insert(old, None);
+                        let recorded_origin = origins.insert(old, Origin::Vacated);
                         // An ID that no step has touched is its own origin.
-                        moved.push((new, recorded_origin.unwrap_or(Some(old))));
+                        moved.push((new, recorded_origin.unwrap_or(Origin::Id(old))));
                     }
                     origins.extend(moved);
                 }
             }
         }
 
-        origins.into_iter().filter_map(|(id, origin)| Some((origin?, id))).collect()
+        let renames = origins.into_iter().filter_map(|(id, origin)| match origin {
+            Origin::Id(original_id) => Some((original_id, id)),
+            Origin::Vacated => None,
+        });
+        renames.collect()
     }
+}
+
+/// Where the resource that has an ID comes from.
+enum Origin<'a> {
+    /// It had this ID before the first step.
+    Id(&'a str),
+    /// The ID is unused, or belongs to a resource that was created after the first step.
+    Vacated,
 }

@@ -24,21 +24,21 @@ const MAX_NESTING: usize = 2;
 /// A resource and its ID.
 type Entry<'a> = (&'a str, &'a Element);
 
-/// Two primitives with an equal proof are the same resource.
+/// Two primitives with an equal fingerprint are the same resource.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Proof {
+enum Fingerprint {
     Thing(Thing),
     /// A fence device is fully described by its parameters, and would lose its password as a new resource.
     FenceDevice(Identity),
 }
 
-impl Proof {
-    fn of(primitive: &Element, resources: &Resources<'_>) -> Option<Proof> {
+impl Fingerprint {
+    fn of(primitive: &Element, resources: &Resources<'_>) -> Option<Fingerprint> {
         let identity = Identity::of(primitive, resources)?;
         if identity.class == "stonith" {
-            return Some(Proof::FenceDevice(identity));
+            return Some(Fingerprint::FenceDevice(identity));
         }
-        Thing::of(primitive, resources).map(Proof::Thing)
+        Thing::of(primitive, resources).map(Fingerprint::Thing)
     }
 }
 
@@ -47,7 +47,8 @@ impl Proof {
 /// A primitive is renamed if, for its [`Thing`], exactly one primitive is gone and exactly one is added. A group or
 /// clone is renamed if an added one has all its remaining primitives, and no other existing ones.
 ///
-/// In `new`, a `resource_ref` may stand for a member, and an element without content for an unchanged resource.
+/// `new` may be abbreviated: a container may name a member with a `resource_ref`, and an unchanged resource may be an
+/// element without content.
 pub fn resembling(old: &Element, new: &Element) -> Renames {
     let before = resources(old);
     let after = resources(new);
@@ -76,13 +77,13 @@ struct Difference<'a> {
 }
 
 impl<'a> Difference<'a> {
-    /// Pairs a gone primitive with an added one if no other gone or added primitive has their proof.
+    /// Pairs a gone primitive with an added one if no other gone or added primitive has their fingerprint.
     fn renamed_primitives(&self) -> Renames {
-        let added_by_proof = group_by_proof(&self.added, &self.after);
+        let added_by_fingerprint = group_by_fingerprint(&self.added, &self.after);
 
         let mut renames = Renames::default();
-        for (proof, gone_ids) in group_by_proof(&self.gone, &self.before) {
-            let Some(added_ids) = added_by_proof.get(&proof) else { continue };
+        for (fingerprint, gone_ids) in group_by_fingerprint(&self.gone, &self.before) {
+            let Some(added_ids) = added_by_fingerprint.get(&fingerprint) else { continue };
             if let ([old_id], [new_id]) = (gone_ids.as_slice(), added_ids.as_slice()) {
                 renames.insert(old_id, new_id);
             }
@@ -106,7 +107,7 @@ impl<'a> Difference<'a> {
             }
 
             let existing_primitives = self
-                .new_primitives_of(id, MAX_NESTING)
+                .primitives_after(id, MAX_NESTING)
                 .into_iter()
                 .map(|primitive| old_ids.of(primitive))
                 .filter(|old_id| self.before.contains_key(old_id))
@@ -132,29 +133,29 @@ impl<'a> Difference<'a> {
     }
 
     /// The primitives that a resource of the new configuration is or contains, at most `depth` levels down.
-    fn new_primitives_of(&self, id: &'a str, depth: usize) -> Vec<&'a str> {
+    fn primitives_after(&self, id: &'a str, depth: usize) -> Vec<&'a str> {
         // The new configuration may leave out the content of an unchanged container. The old one then has its members.
         let mut definitions = [self.after.get(id), self.before.get(id)].into_iter().flatten();
         let container = definitions.find(|resource| members(resource).next().is_some());
 
         match container {
             Some(container) if depth > 0 => members(container)
-                .flat_map(|member| self.new_primitives_of(member, depth - 1))
+                .flat_map(|member| self.primitives_after(member, depth - 1))
                 .collect(),
             _ => vec![id],
         }
     }
 }
 
-/// Groups the IDs of primitives by their proof. Those without a proof are left out.
-fn group_by_proof<'a>(
+/// Groups the IDs of primitives by their fingerprint. Those without a fingerprint are left out.
+fn group_by_fingerprint<'a>(
     entries: &[Entry<'a>],
     resources: &Resources<'_>,
-) -> BTreeMap<Proof, Vec<&'a str>> {
-    let mut ids: BTreeMap<Proof, Vec<&str>> = BTreeMap::new();
+) -> BTreeMap<Fingerprint, Vec<&'a str>> {
+    let mut ids: BTreeMap<Fingerprint, Vec<&str>> = BTreeMap::new();
     for (id, resource) in entries {
-        if let Some(proof) = Proof::of(resource, resources) {
-            ids.entry(proof).or_default().push(id);
+        if let Some(fingerprint) = Fingerprint::of(resource, resources) {
+            ids.entry(fingerprint).or_default().push(id);
         }
     }
     ids
@@ -172,7 +173,7 @@ pub fn with_resembling(stated: &Renames, old: &Element, new: &Element) -> Rename
     renames
 }
 
-/// A removed primitive and an added one with the same agent, which the author may have meant as a rename. A pair with
+/// A gone primitive and an added one with the same agent, which the author may have meant as a rename. A pair with
 /// equal parameters is preferred. The known `renames` are left out.
 pub fn possible_rename<'a>(
     old: &'a Element,
@@ -191,9 +192,9 @@ pub fn possible_rename<'a>(
     }
 
     for (identity, &id) in &gone {
-        // The same agent is no hint if the thing is known. `resembling` has already paired the primitives with equal
-        // things, so the added ones manage other things: two IPaddr2 with different addresses are two resources.
-        // A systemd unit always has a known thing, which is the unit itself.
+        // If the thing is known, `resembling` would have paired this primitive with an added one for the same thing.
+        // The same agent is then no hint: two IPaddr2 with different addresses are two resources. The thing of a
+        // systemd unit is always known: it is the unit itself.
         if Thing::of(before[id], &before).is_some() {
             continue;
         }

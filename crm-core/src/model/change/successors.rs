@@ -62,6 +62,7 @@ pub(super) fn of(
 
         let old_id = old_ids.of(id);
         let mut twins = leaving.with_same_thing(primitive, &after);
+        // What was renamed to this primitive is its twin too.
         if leaving_ids.contains(old_id) {
             twins.insert(old_id);
         }
@@ -76,6 +77,7 @@ pub(super) fn of(
             Vec::new()
         };
 
+        // A primitive with a twin continues what existed, even if nothing else connects it to the old configuration.
         let is_new_service = twins.is_empty() && !existing_services.contains(service);
         if let Some(awaited) = awaited(&twins, &related, is_new_service) {
             let renamed_from = is_renamed.then(|| old_id.into());
@@ -85,7 +87,8 @@ pub(super) fn of(
     successors
 }
 
-/// What a primitive with these twins and related primitives waits for. `None` if it can start at once.
+/// What a primitive with these twins and related primitives waits for, by the table above. `None` if it can start at
+/// once.
 fn awaited(twins: &BTreeSet<&str>, related: &[&str], is_new_service: bool) -> Option<Awaited> {
     if is_new_service || related.len() > MAX_NAMED {
         return Some(Awaited::All { has_twin: !twins.is_empty() });
@@ -94,7 +97,10 @@ fn awaited(twins: &BTreeSet<&str>, related: &[&str], is_new_service: bool) -> Op
         return None;
     }
 
-    let named = related.iter().chain(twins).map(|&id| (id.into(), twins.contains(id)));
+    let named = related.iter().chain(twins).map(|&id| {
+        let is_twin = twins.contains(id);
+        (id.into(), is_twin)
+    });
     Some(Awaited::Named(named.collect()))
 }
 
@@ -166,7 +172,8 @@ impl Services {
             unvisited.entry(then).or_default().push(first);
         }
 
-        // Each component is named after its smallest vertex, which the search reaches again through a neighbour.
+        // Each component is named after its smallest vertex. That vertex gets its own entry in `names` too: it is a
+        // neighbour of its neighbours, so the search returns to it.
         let mut names = BTreeMap::new();
         while let Some((name, mut to_visit)) = unvisited.pop_first() {
             while let Some(vertex) = to_visit.pop() {
@@ -185,7 +192,8 @@ impl Services {
     }
 }
 
-/// Appends `side` to the name of a junction, because both configurations number their junctions from zero.
+/// Appends `side` to the name of a junction, an auxiliary vertex of the [`order`] graph, because both configurations
+/// number their junctions from zero.
 fn unique_vertex(vertex: String, side: &str) -> String {
     if vertex.starts_with(JUNCTION_PREFIX) { format!("{vertex}{side}") } else { vertex }
 }

@@ -62,14 +62,19 @@ fn id_use(primitive: &Element, resources: &Resources<'_>) -> IdUse {
 /// no operation of it in progress. No node may run anything under the new ID.
 pub(super) fn is_at_rest(cib: &Element, old_id: &str, new_id: &str) -> bool {
     for node in status::node_states(cib) {
+        // A remote or guest node has no number.
         let is_member = node.number().is_some() && node.standing() == Some(Standing::Member);
 
         // `may_run`: the instance needs a stop, or has an operation in progress. `base` drops its instance number.
         for history in node.resources().filter(|history| changes::may_run(*history)) {
             let id = base(history.id());
-            let prevents_rename =
-                if id == old_id { !is_member || history.is_busy() } else { id == new_id };
-            if prevents_rename {
+            if id == old_id {
+                let can_follow = is_member && !history.is_busy();
+                if !can_follow {
+                    return false;
+                }
+            } else if id == new_id {
+                // The histories of two resources would be mixed.
                 return false;
             }
         }

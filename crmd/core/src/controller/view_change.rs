@@ -5,7 +5,7 @@
 //! [`Controller::on_exchange`] come in between.
 //!
 //! - A *view* is the set of members of one ring. A member is *in sync* once it has the same replica of the CIB as the
-//!   others. Until then, [`membership`] *holds* the ordered messages: it queues them.
+//!   others. Until then, [`membership`] queues the ordered messages.
 //! - Each member reports its replica in a `Hello`. In the *exchange*, the *holders* of the winning replica send it, and
 //!   the others adopt it. A losing replica whose commits are merged into the winning one is a *branch*.
 //! - The members continue without an *excluded* member: one that is *silent* (it has not synchronized in time), or has
@@ -13,8 +13,7 @@
 //! - An *era* is a period in which one view may commit, like a term in Raft. See [`cib`].
 //! - Without fencing, a node that loses quorum stops its resources within its [*lease*](super::leases).
 //! - The [`facts`] are the parts of the status that safety depends on and that no probe can rebuild.
-//! - The coordinator's `hold_*` methods are unrelated to held messages: they decide whether planning has to wait for
-//!   absent nodes.
+//! - A *pause* is a period in which the coordinator plans nothing, because it waits for absent nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +22,8 @@ use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{HandOver, Hello};
 
-use super::membership::{self, Agreement, Exchange, Held, Introduction, Next};
+use super::context::Context;
+use super::membership::{self, Agreement, Exchange, Introduction, Next, Queued};
 use super::replica::Replica;
 use super::roster::removed;
 use super::{Controller, Listing, changes, cib, coordinator, facts, lifecycle, remotes};
@@ -36,16 +36,19 @@ impl Controller {
         self.note_membership_changes(&view);
 
         let next = self.context.membership.next_step(&view, self.context.local());
-        for held in self.context.membership.close_view(&view) {
-            self.apply_held(held);
+        for queued in self.context.membership.close_view(&view) {
+            self.apply_queued(queued);
         }
 
-        // The held messages have had events of their own. What follows belongs to the view again.
+        // Applying a message makes it the cause of the next history events. From here on, the view is the cause again.
         self.begin_view_events(view.ring);
         self.prepare_components_for(&view);
+
         if !view.quorate {
-            // The lease does not wait for synchronization, because a member may hang.
-            self.update_lease(self.context.has_quorum(), view.quorate);
+            let had_quorum = self.context.has_quorum();
+            // A loss of quorum starts the lease at once, because a hung member may delay the synchronization. Regained
+            // quorum ends it only in `enter_sync`.
+            self.update_lease(had_quorum, view.quorate);
         }
 
         let (membership, env) = self.context.membership_mut();
@@ -57,6 +60,7 @@ impl Controller {
             }
             // A silent member is readmitted by its `Hello`, which has to name the new ring.
             Next::StayExcluded if membership.is_silent(env.roster.local()) => self.send_hello(),
+            // Any other exclusion lasts until the next synchronization.
             Next::StayExcluded => {}
             Next::Synchronize => {
                 membership.collect_hellos(env);
@@ -72,16 +76,19 @@ impl Controller {
         let out = &mut self.out;
 
         membership::log_view(cx, view, self.notices.external_timeout, out);
-        // A node without a carrier lets the other side fence first, unless a suspected node has been reported as off.
+
+        // A node whose links have no carrier probably cannot serve clients, so it lets the other side fence first.
+        // There is no point in that if a fence device has reported the lost node as off.
         if self.notices.is_unplugged && !self.suspicions.has_proof() {
             self.fencing.yield_to_lost_nodes(cx, view, out);
         }
         self.node_troubles.begin_view(view, out);
         self.observations.begin_view(cx.local(), view, out);
 
-        // The ring may have dropped these nodes before their failure timeout, which their leases still have to await.
-        let early_exclusions = self.suspicions.begin_view(cx, view);
-        cx.membership.note_early_exclusions(view, early_exclusions);
+        // The ring drops a node before its failure timeout if a fence device reports it as off. The wait for its lease
+        // still has to include the rest of that timeout.
+        let dropped_early = self.suspicions.begin_view(cx, view);
+        cx.membership.note_early_exclusions(view, dropped_early);
 
         for (node, _) in &view.departed {
             cx.cib.forget_disk_of(*node);
@@ -103,8 +110,10 @@ impl Controller {
 
         cx.cib.end_era(&view.members, &view.joined);
         for (node, departure) in &view.departed {
-            // A node that has left cleanly cannot have newer commits, unless it has restarted and is back already.
-            if *departure == Departure::Left && !view.members.contains(node) {
+            // A node that has restarted can depart and join in the same view.
+            let is_back = view.members.contains(node);
+            if *departure == Departure::Left && !is_back {
+                // It has left cleanly, so it cannot have newer commits than the members.
                 cx.cib.rule_out(cx.now.mono, *node, DownEvidence::LeftOrFenced, out);
             }
         }
@@ -127,7 +136,7 @@ impl Controller {
         self.out.recorder.begin_shared(format_args!("view {} {}", ring.seq, ring.representative));
     }
 
-    /// Applies a message at once, or holds it until this member is in sync.
+    /// Applies a message at once, or queues it until this member is in sync.
     pub(super) fn on_message(&mut self, from: NodeId, body: Body) {
         let is_from_peer = from != self.context.local();
         match body {
@@ -145,13 +154,14 @@ impl Controller {
             Body::NodeTroubles(message) => {
                 self.node_troubles.on_message(&self.context, from, &message);
             }
-            body => self.apply_or_hold(from, body),
+            body => self.apply_or_queue(from, body),
         }
     }
 
-    /// Passes a message through the membership, which consumes it, holds it, or returns it to be applied.
-    fn apply_or_hold(&mut self, from: NodeId, body: Body) {
+    /// Passes a message through the membership, which consumes it, queues it, or returns it to be applied.
+    fn apply_or_queue(&mut self, from: NodeId, body: Body) {
         if !self.context.is_in_sync() {
+            // Only synchronization messages are handled in this phase, and their events belong to the view.
             self.begin_view_events(self.context.ring());
         }
 
@@ -166,16 +176,16 @@ impl Controller {
     /// Handles the ring's report that this member has missed messages.
     pub(super) fn on_gap(&mut self) {
         if self.context.is_in_sync() {
-            self.apply_held(Held::Gap);
+            self.apply_queued(Queued::Gap);
         } else {
-            self.context.membership.hold_gap();
+            self.context.membership.queue_gap();
         }
     }
 
-    fn apply_held(&mut self, held: Held) {
-        match held {
-            Held::Message(from, body) => self.route_message(from, *body),
-            Held::Gap => {
+    fn apply_queued(&mut self, queued: Queued) {
+        match queued {
+            Queued::Message(from, body) => self.route_message(from, *body),
+            Queued::Gap => {
                 let cx = &mut self.context;
                 cx.cib.note_gap();
                 cx.membership.note_gap(cx.roster.local());
@@ -224,6 +234,7 @@ impl Controller {
             let text = Trouble::Forked { node: name.clone() }.to_string();
             self.out.log_failure("membership", &name, "", text);
         }
+        // At this stage, the resolution excludes only forked members.
         if resolution.excluded.contains(&cx.local()) {
             cx.authority.note_fork(&mut self.out);
             cx.membership.exclude_self(resolution.coordinator);
@@ -263,7 +274,8 @@ impl Controller {
 
         let cx = &mut self.context;
         let local = cx.local();
-        // This node's configuration is known to be the newest if that of any member was.
+        // All members have the winning replica, so if any of them knew that no absent node has a newer configuration,
+        // this node knows it too.
         cx.authority.note_synchronized(local, &exchange.hellos, |node| cx.cib.is_listed(node));
 
         // A node that has been removed from the node list stays known, without a vote, while it may run resources.
@@ -312,15 +324,13 @@ impl Controller {
     }
 
     /// Completes a view change, once all members have the same replica: writes the view into the status, starts a new
-    /// coordinator, and applies the held messages.
+    /// coordinator, and applies the queued messages.
     fn enter_sync(&mut self, agreement: &Agreement) {
         let Some(view) = self.context.view().cloned() else { return };
         let cx = &mut self.context;
         let had_quorum = cx.has_quorum();
-        // This daemon has not had quorum yet, and its node was the only member of its last era. Such a node gains
-        // quorum only from a witness or an administrator. The coordinator treats that as a cold start, like a view in
-        // which no daemon has had quorum.
-        let is_resumed = cx.membership.last_quorate() == 0 && cx.replica().mark().is_last();
+        // Read before `Membership::enter_sync` records the quorum of this view.
+        let is_resuming_alone = is_resuming_alone(cx);
 
         let left = membership::write_node_states(&mut cx.status(), &view, agreement);
         cx.membership.enter_sync(&cx.roster, &view, agreement.coordinator, &mut self.out);
@@ -329,7 +339,7 @@ impl Controller {
 
         let (cib, env) = self.context.cib_mut();
         cib.begin_era(env, &view, agreement.is_adopted, &mut self.out);
-        // A partition is stale if an absent node may have newer commits, which is known only after `begin_era`.
+        // A partition is *stale* if an absent node may have newer commits. `begin_era` has just decided that.
         self.coordination.pause_if_stale(&self.context, had_quorum);
         // A partition that cannot commit abandons the resource restarts that are in progress.
         super::housekeeping::abandon_if_read_only(&mut self.context.status());
@@ -342,14 +352,15 @@ impl Controller {
         });
         self.attributes.on_sync();
 
-        // Every member calls the two `take_over` methods, but only the coordinator takes over.
         let view_events = self.out.recorder.end_view_change();
-        let is_cold_start = agreement.is_cold_start || is_resumed;
+        // In a cold start, no member has had quorum since its daemon started. The coordinator treats both cases alike.
+        let is_cold_start = agreement.is_cold_start || is_resuming_alone;
+        // Every member calls the two `take_over` methods, but only the coordinator takes over.
         self.coordination.take_over_after_view(&self.context, is_cold_start, view_events);
         self.fencing.take_over(&self.context, &self.watchdogs, &mut self.out);
 
-        for held in self.context.membership.take_held() {
-            self.apply_held(held);
+        for queued in self.context.membership.take_queued() {
+            self.apply_queued(queued);
         }
 
         // Repeat what a member that has just joined, or a new coordinator, does not know yet.
@@ -389,4 +400,11 @@ impl Controller {
         self.fencing.step_down();
         self.leases.step_down();
     }
+}
+
+/// Whether this daemon has not had quorum yet, and its node was the only member of its last era. Unless other nodes
+/// join, it gains quorum only from a witness or an administrator.
+fn is_resuming_alone(cx: &Context) -> bool {
+    let has_had_quorum = cx.membership.last_quorate() != 0;
+    !has_had_quorum && cx.replica().mark().is_last()
 }

@@ -38,15 +38,16 @@ pub enum Capability {
     Release02,
     /// Feature level 2: orders, results and states of remote and guest nodes.
     RemoteNodes,
-    /// Feature level 3: what came after release 0.2.
+    /// Feature level 3: what release 0.3 added.
     Release03,
-    /// Feature level 4: what came after release 0.3.
+    /// Feature level 4: what release 0.4 added.
     Release04,
-    /// Feature level 5: what came after release 0.4.
+    /// Feature level 5: what release 0.5 added.
     Release05,
 }
 
-/// Whether a member supports [`Capability::Release03`], for decisions that precede the comparison of the `Hello`s.
+/// Whether the sender of a `Hello` supports [`Capability::Release03`]. This and the next two serve the comparison of
+/// the `Hello`s, during which [`Capabilities`] still describes the previous synchronization.
 pub(super) fn is_release_03(hello: &Hello) -> bool {
     hello.feature_level >= RELEASE_03
 }
@@ -106,16 +107,15 @@ pub struct Capabilities {
 
 impl Capabilities {
     pub fn all_support(&self, capability: Capability) -> bool {
-        // Before the first synchronization there is no level, and `None` is less than any `Some`.
         match capability {
             Capability::Eras => self.eras,
             Capability::MergedCommits => self.merged_commits,
             Capability::UniformStatus => self.uniform_status,
-            Capability::Release02 => self.lowest_level() >= Some(RELEASE_02),
-            Capability::RemoteNodes => self.lowest_level() >= Some(REMOTE_NODES),
-            Capability::Release03 => self.lowest_level() >= Some(RELEASE_03),
-            Capability::Release04 => self.lowest_level() >= Some(RELEASE_04),
-            Capability::Release05 => self.lowest_level() >= Some(RELEASE_05),
+            Capability::Release02 => self.all_have_level(RELEASE_02),
+            Capability::RemoteNodes => self.all_have_level(REMOTE_NODES),
+            Capability::Release03 => self.all_have_level(RELEASE_03),
+            Capability::Release04 => self.all_have_level(RELEASE_04),
+            Capability::Release05 => self.all_have_level(RELEASE_05),
         }
     }
 
@@ -124,9 +124,10 @@ impl Capabilities {
         self.peers.get(&node).is_some_and(|peer| peer.level < RELEASE_04)
     }
 
-    /// The feature level of the oldest member; none before the first synchronization.
-    fn lowest_level(&self) -> Option<u32> {
-        self.present().map(|(_, peer)| peer.level).min()
+    /// Whether every member has at least this feature level. False before the first synchronization.
+    fn all_have_level(&self, level: u32) -> bool {
+        let lowest = self.present().map(|(_, peer)| peer.level).min();
+        lowest.is_some_and(|lowest| lowest >= level)
     }
 
     /// The release that a member runs; empty if it has not synchronized.

@@ -63,6 +63,7 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
             .map(|(ring, applied)| Position { ring: Some(ring_to_wire(ring)), applied }),
         last_quorate: cx.claimed_quorum(),
         links: replica.links_to_wire(),
+        // On the wire, 0 stands for no coordinator.
         coordinator: membership.coordinator.map_or(0, |node| node.0),
         left: membership.left.iter().map(|node| node.0).collect(),
         storage_ok: cx.cib.disk_error().is_none(),
@@ -72,22 +73,24 @@ pub fn hello(cx: &Context, introduction: Introduction) -> Hello {
         // This release supports `Capability::MergedCommits`.
         merges: true,
         feature_set: DAEMON_FEATURE_SET.into(),
-        // The mark ranks this replica against the others: it has its latest term and newest acknowledged commit.
+        // The mark ranks this replica against the others: it has its latest era (Raft's term) and newest
+        // acknowledged commit.
         copy: Some(mark_to_wire(&replica.mark())),
         num_updates: Some(replica.version().num_updates),
         away,
         memory: introduction.memory,
+        // The members that this one does not wait for, because they did not synchronize in time.
         without: membership.silent_members().iter().map(|node| node.0).collect(),
         list_ring: node_list_id.ring,
         list_step: node_list_id.step,
         feature_level: capabilities::LEVEL,
-        // This node's configuration is known to be the newest.
+        // Whether this node's configuration is known to be the newest.
         current: Some(cx.authority.is_current()),
-        // Absent nodes that cannot have newer commits. These are not the excluded members of the view.
+        // Despite its name, this field has the absent nodes that cannot have newer commits.
         excluded: cx.cib.ruled_out().iter().map(|node| node.0).collect(),
         effective_list: cx.roster.changed_list().map(Into::into),
         tie_breaker: cx.tie_breaker().into(),
-        // This node has not been in a partition that may act since it booted or stopped cleanly.
+        // Whether this node has not been in a partition that may act since it booted or stopped cleanly.
         is_newcomer: cx.authority.is_newcomer(),
         uptime_ms: uptime_ms(cx),
         activity: Some(activity_to_wire(introduction.activity)),

@@ -1,14 +1,14 @@
 //! Membership and state transfer: the view, whether this member is in sync with it, and which member coordinates.
 //!
 //! After a node has joined, the members pass through the [`Phase`]s in `sync.rs`. Ordered messages that arrive
-//! meanwhile are held, and applied once all members have the same replica.
+//! meanwhile are queued, and applied once all members have the same replica.
 //!
 //! - A *view* is the set of members of one ring.
 //! - A member is *in sync* if it has the same replica of the CIB as the others, and applies messages on delivery.
 //! - A *position* is a ring and the number of messages applied in it. Equal positions mean equal replicas.
-//! - An *excluded* member is in the view, but the others continue without it and ignore its messages. It is
-//!   *silent* (it has not synchronized in time), or the state cannot be transferred to it, or its history has *forked*
-//!   (it has commits that the others lack, and that an older release cannot merge).
+//! - An *excluded* member is in the view, but the others continue without it and ignore its messages. Either it is
+//!   *silent* (it has not synchronized in time), or the state is too large to transfer to it, or its history has
+//!   *forked* (it has commits that the others lack, and that an older release cannot merge).
 //! - An *active* member is one that is not excluded.
 //!
 //! [`view_change`](super::view_change) drives this component. For each view it calls:
@@ -53,7 +53,7 @@ pub use sync::{Branch, Exchange};
 pub use transfer::{Sizes, WINDOW};
 pub use warnings::warnings;
 
-/// The low bits of a position's count, which hold the number of applied messages. See [`Membership::note_gap`].
+/// The low bits of a position's count, which have the number of applied messages. See [`Membership::note_gap`].
 const MESSAGE_COUNT_BITS: u32 = 31;
 /// Set in a position's count after this member has missed messages.
 const GAP_FLAG: u64 = 1 << 63;
@@ -74,7 +74,7 @@ enum Phase {
     Starting,
     /// This member is collecting the `Hello` of every member.
     Hellos(BTreeMap<NodeId, Hello>),
-    /// The replicas differ. This member waits for the winning replica, and for the node states of the receivers.
+    /// The replicas differ. This member waits for the winning replica, and for the node states of those that adopt it.
     Exchange(Box<Exchange>),
     InSync,
     /// The others continue without this member: it was silent, it cannot receive the state, or an older release cannot
@@ -84,7 +84,7 @@ enum Phase {
 
 /// What the ring has delivered and this member cannot apply yet.
 #[derive(Clone, Debug)]
-pub enum Held {
+pub enum Queued {
     Message(NodeId, Box<Body>),
     /// Messages are missing from here on.
     Gap,
@@ -110,8 +110,8 @@ pub struct Agreement {
     pub is_adopted: bool,
     /// Nodes that have left cleanly.
     left: BTreeSet<NodeId>,
-    /// Nodes whose daemon has not been replaced. If such a node has announced a restart, that is still to come.
-    same_daemon: BTreeSet<NodeId>,
+    /// Nodes that have not restarted yet, if they have announced a restart. It is read for no other node.
+    not_yet_restarted: BTreeSet<NodeId>,
     /// Members with a forked history whose daemon has had quorum, so that they may run resources.
     active_forks: BTreeSet<NodeId>,
 }
@@ -121,8 +121,8 @@ pub struct Agreement {
 pub struct Membership {
     view: Option<View>,
     phase: Phase,
-    /// What has been delivered during the current synchronization, in order.
-    held: Vec<Held>,
+    /// What has been delivered during the current synchronization, and is applied after it, in order.
+    queue: Vec<Queued>,
     /// The ring in which this member was last in sync, and the number of messages applied since.
     position: Option<(RingId, u64)>,
     /// Whether the ring of `position` has quorum.
@@ -208,8 +208,8 @@ impl Membership {
         self.position
     }
 
-    /// The position without the mark that [`Self::note_gap`] adds, so that members which have applied the same
-    /// messages agree on it.
+    /// The position without the flag and node ID that [`Self::note_gap`] adds, so that it is equal on all members that
+    /// have applied the same number of messages.
     pub fn shared_position(&self) -> Option<(RingId, u64)> {
         let count_mask = (1 << MESSAGE_COUNT_BITS) - 1;
         self.position.map(|(ring, applied)| (ring, applied & count_mask))
@@ -263,20 +263,23 @@ impl Membership {
 
     /// What a view that is about to be installed requires.
     pub fn next_step(&self, view: &View, local: NodeId) -> Next {
-        let nobody_joined = view.joined.iter().all(|node| *node == local);
-        // If only excluded members remain, there is no cluster left to be excluded from, so they synchronize.
-        let has_active_member = || !view.members.is_subset(&self.excluded);
+        let has_peer_joined = view.joined.iter().any(|node| *node != local);
+        if has_peer_joined {
+            return Next::Synchronize;
+        }
+
         match self.phase {
-            Phase::InSync if nobody_joined => Next::StayInSync,
-            Phase::Excluded if nobody_joined && has_active_member() => Next::StayExcluded,
-            _ => Next::Synchronize,
+            Phase::InSync => Next::StayInSync,
+            // Only excluded members remain, so there is no cluster left to be excluded from.
+            Phase::Excluded if view.members.is_subset(&self.excluded) => Next::Synchronize,
+            Phase::Excluded => Next::StayExcluded,
+            // This is the first view, or it interrupts a synchronization, which starts again.
+            Phase::Starting | Phase::Hellos(_) | Phase::Exchange(_) => Next::Synchronize,
         }
     }
 
-    /// Ends the previous view. If that interrupts a synchronization, returns the messages that were held. The
-    /// caller applies them to the replica that this member has, so that its next position includes them. A daemon that
-    /// has never been in sync has no position, and drops them.
-    pub fn close_view(&mut self, next: &View) -> Vec<Held> {
+    /// Ends the previous view, and returns the queued messages that the caller still has to apply.
+    pub fn close_view(&mut self, next: &View) -> Vec<Queued> {
         for (node, departure) in &next.departed {
             match departure {
                 Departure::Left => self.left.insert(*node),
@@ -284,10 +287,16 @@ impl Membership {
             };
         }
 
-        let held = self.take_held();
-        let is_interrupted =
-            !self.is_in_sync() && !self.is_self_excluded() && self.position.is_some();
-        if is_interrupted { held } else { Vec::new() }
+        let queued = self.take_queued();
+        match self.phase {
+            // A member in sync has queued nothing, and an excluded one applies nothing.
+            Phase::InSync | Phase::Excluded => Vec::new(),
+            // A daemon that has never been in sync has no position that the messages could advance.
+            _ if self.position.is_none() => Vec::new(),
+            // The view interrupts a synchronization. The messages are applied to the replica that this member has, so
+            // that the position in its next `Hello` includes them.
+            Phase::Starting | Phase::Hellos(_) | Phase::Exchange(_) => queued,
+        }
     }
 
     /// Cancels all transfers, and forgets the releases of the nodes that are not in the next view.
@@ -303,6 +312,7 @@ impl Membership {
     /// The agreement for a view that no node has joined: the coordinator stays, or else the best candidate follows.
     pub fn agree_without_exchange(&mut self, env: Env<'_>) -> Agreement {
         let incumbent = self.coordinator.filter(|node| self.members().contains(node));
+        // If no member is fit to coordinate, one has to do so anyway.
         let coordinator = incumbent
             .or_else(|| self.best_candidate(env.cib))
             .or_else(|| self.active_members().next());
@@ -312,8 +322,8 @@ impl Membership {
             is_cold_start: false,
             is_adopted: false,
             left: std::mem::take(&mut self.left),
-            // A new daemon would have had to join, so no daemon has been replaced.
-            same_daemon: env.roster.settings().nodes.keys().copied().collect(),
+            // A restarted daemon would have had to join, so this is true of every node.
+            not_yet_restarted: env.roster.settings().nodes.keys().copied().collect(),
             active_forks: BTreeSet::new(),
         }
     }
@@ -338,9 +348,9 @@ impl Membership {
         }
         self.coordinator = coordinator;
 
-        // No position in a ring is used twice, so equal positions mean equal replicas. A ring synchronizes a second
-        // time when a silent member is readmitted, and its count then continues.
         let applied = match self.position {
+            // The same ring has synchronized again, to readmit a silent member. That may have changed the replica, so
+            // it counts as one message: one position must never stand for two different replicas.
             Some((ring, applied)) if ring == view.ring => applied + 1,
             _ => 0,
         };
@@ -373,22 +383,24 @@ impl Membership {
         }
     }
 
-    /// Records, at its place among the held messages, that this member has missed messages of the ring.
-    pub fn hold_gap(&mut self) {
-        self.held.push(Held::Gap);
+    /// Records, at its place among the queued messages, that this member has missed messages of the ring.
+    pub fn queue_gap(&mut self) {
+        self.queue.push(Queued::Gap);
     }
 
-    /// Gives this member a position that no other node has, by putting a flag and its node ID above the message count.
+    /// Gives this member, which has missed messages, a position that no other node has.
     ///
-    /// What follows a missed message differs between partitions, so the count alone no longer identifies a replica.
+    /// Another member with the same count may have applied different messages, and must not pass for having the same
+    /// replica. The count therefore becomes [`GAP_FLAG`] in bit 63, the node ID in bits 31 to 62, and the number of
+    /// messages below them.
     pub fn note_gap(&mut self, local: NodeId) {
         if let Some((_, applied)) = &mut self.position {
             *applied |= GAP_FLAG | (u64::from(local.0) << MESSAGE_COUNT_BITS);
         }
     }
 
-    pub fn take_held(&mut self) -> Vec<Held> {
-        std::mem::take(&mut self.held)
+    pub fn take_queued(&mut self) -> Vec<Queued> {
+        std::mem::take(&mut self.queue)
     }
 
     #[cfg(test)]

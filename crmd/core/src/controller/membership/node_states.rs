@@ -46,6 +46,7 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
         }
 
         for (node, reported) in &exchange.node_states {
+            // A fresh daemon has nothing to report, and its state has been reset above.
             if is_fresh(node) {
                 continue;
             }
@@ -57,6 +58,7 @@ pub fn merge_node_states(cx: &mut StatusWriter<'_>, exchange: &Exchange) {
             let mut state = status.node(node, &names[node]);
             match reported {
                 Some(reported) => state.adopt_contents(NodeState::from_xml(reported)),
+                // Its state was too large to transfer, or it had none. Without a history, the node is probed.
                 None => state.erase_contents(),
             }
         }
@@ -99,8 +101,8 @@ pub fn write_node_states(
 
 /// The nodes whose standing is written, with their names.
 fn nodes_to_write(cx: &Context) -> BTreeMap<NodeId, String> {
-    // Release 0.1 uses the node list as it is.
     let mut nodes = cx.nodes().clone();
+    // Release 0.1 uses the node list as it is.
     if !cx.all_support(Capability::Release02) {
         return nodes;
     }
@@ -122,6 +124,7 @@ struct NodeBeforeView {
     id: NodeId,
     name: String,
     standing: Option<Standing>,
+    /// It has no operation history. For a `Lost` node, that means that its lease has expired.
     is_lease_expired: bool,
 }
 
@@ -135,6 +138,43 @@ impl NodeBeforeView {
             is_lease_expired: has_outlived_lease(cx, id),
         }
     }
+
+    /// Whether the node, with its `new` standing, must have an operation history even if it has never been probed.
+    /// Without one, its lease would count as expired.
+    fn needs_history(&self, new: Standing, status: &StatusMut<'_>) -> bool {
+        let is_unreachable = matches!(new, Standing::Lost | Standing::Leased);
+        if !is_unreachable {
+            return false;
+        }
+        // It was lost before this view, so a missing history means that its lease really has expired.
+        if self.standing == Some(Standing::Lost) {
+            return false;
+        }
+        // A node is *expected* if it was a member when it departed, and so may run resources.
+        status::is_expected(status.document(), self.id)
+    }
+}
+
+/// The standing of a node that may run resources and takes no orders.
+fn standing_of_unreachable(cx: &Context, view: &View) -> Standing {
+    if !view.quorate {
+        // Only a partition with quorum may recover its resources.
+        Standing::Lost
+    } else if cx.is_fencing_enabled() {
+        // It is recovered when it has been fenced.
+        Standing::Lost
+    } else if cx.lacks_required_fencing() {
+        // Corosync does not end a quorum promptly enough for leases, so that engine requires fencing.
+        Standing::Lost
+    } else {
+        Standing::Leased
+    }
+}
+
+/// Whether time alone proves that a `Leased` node has stopped its resources. It does not with
+/// `no-quorum-policy=ignore`, or in a pair whose nodes can each keep quorum, where an operator has to confirm the loss.
+fn do_leases_expire(cx: &Context) -> bool {
+    cx.relies_on_leases() && !cx.needs_confirmation()
 }
 
 /// The facts about a view from which each node's new standing follows.
@@ -143,10 +183,9 @@ struct StandingRules<'a> {
     agreement: &'a Agreement,
     excluded: BTreeSet<NodeId>,
     silent: BTreeSet<NodeId>,
-    /// All members support [`Capability::UniformStatus`].
-    is_status_uniform: bool,
-    /// The standing of a node that may run resources and takes no orders: `Leased` if it is recovered when its lease
-    /// expires, and otherwise `Lost`.
+    /// No member runs release 0.1 ([`Capability::UniformStatus`]), which lacks the rules that test this.
+    all_after_release_01: bool,
+    /// `Lost` or `Leased`, from [`standing_of_unreachable`].
     unreachable: Standing,
     /// This view regains quorum, which starts the leases of the nodes that were lost without it.
     starts_leases: bool,
@@ -156,24 +195,19 @@ struct StandingRules<'a> {
 
 impl<'a> StandingRules<'a> {
     fn new(cx: &Context, view: &'a View, agreement: &'a Agreement) -> StandingRules<'a> {
-        let is_status_uniform = cx.all_support(Capability::UniformStatus);
-        // Corosync does not end a quorum promptly enough for leases, so that engine requires fencing.
-        let is_leased = view.quorate && !cx.is_fencing_enabled() && !cx.lacks_required_fencing();
-        // In a pair whose nodes can each keep quorum, no lease expires: an operator has to confirm the loss.
-        let do_leases_expire =
-            is_status_uniform && cx.relies_on_leases() && !cx.needs_confirmation();
+        let all_after_release_01 = cx.all_support(Capability::UniformStatus);
+        let do_leases_expire = all_after_release_01 && do_leases_expire(cx);
         // The status still has the quorum of the previous view.
-        let starts_leases =
-            do_leases_expire && view.quorate && status::has_quorum(cx.document()) == Some(false);
+        let regains_quorum = view.quorate && status::has_quorum(cx.document()) == Some(false);
 
         StandingRules {
             view,
             agreement,
             excluded: cx.membership.excluded.clone(),
             silent: cx.membership.silent_members().clone(),
-            is_status_uniform,
-            unreachable: if is_leased { Standing::Leased } else { Standing::Lost },
-            starts_leases,
+            all_after_release_01,
+            unreachable: standing_of_unreachable(cx, view),
+            starts_leases: do_leases_expire && regains_quorum,
             assumes_history: do_leases_expire && cx.all_support(Capability::Release04),
         }
     }
@@ -185,7 +219,7 @@ impl<'a> StandingRules<'a> {
         node: &NodeBeforeView,
     ) -> Option<Standing> {
         let standing = if self.may_run_unknown_resources(node) {
-            // It is recorded as a member first, so that it is treated like a member that has been lost.
+            // Recording it as a member first marks it as expected in the cluster, like any member that is then lost.
             status.set_standing(node.id, &node.name, Standing::Member);
             self.unreachable
         } else if self.excluded.contains(&node.id) {
@@ -195,11 +229,7 @@ impl<'a> StandingRules<'a> {
         };
         status.set_standing(node.id, &node.name, standing);
 
-        let is_newly_unreachable = matches!(standing, Standing::Lost | Standing::Leased)
-            && node.standing != Some(Standing::Lost)
-            && status::is_expected(status.document(), node.id);
-        if self.assumes_history && is_newly_unreachable {
-            // The node may not have been probed yet. Without a history, its lease would count as expired.
+        if self.assumes_history && node.needs_history(standing, status) {
             status.node(node.id, &node.name).assume_history();
         }
         Some(standing)
@@ -209,7 +239,7 @@ impl<'a> StandingRules<'a> {
     fn may_run_unknown_resources(&self, node: &NodeBeforeView) -> bool {
         // It hangs and has no standing, because all daemons that knew what it runs have restarted.
         let is_unknown_and_silent =
-            node.standing.is_none() && self.is_status_uniform && self.silent.contains(&node.id);
+            node.standing.is_none() && self.all_after_release_01 && self.silent.contains(&node.id);
 
         // It counts as running nothing, but has had quorum in a partition of its own since it was last seen.
         let is_active_fork =
@@ -223,11 +253,11 @@ impl<'a> StandingRules<'a> {
     fn standing_if_excluded(&self, node: &NodeBeforeView) -> Option<Standing> {
         match node.standing {
             // Its lease had expired before it reappeared.
-            Some(Standing::Lost) if self.is_status_uniform && node.is_lease_expired => None,
+            Some(Standing::Lost) if self.all_after_release_01 && node.is_lease_expired => None,
             // It takes no orders, so its resources cannot be stopped.
             Some(Standing::Member | Standing::Lost | Standing::Leased) => Some(self.unreachable),
             // Its supervisor keeps its resources running for the announced time.
-            Some(Standing::Away) if self.is_status_uniform => None,
+            Some(Standing::Away) if self.all_after_release_01 => None,
             // It is in the ring, but not synchronized.
             _ => Some(Standing::Pending),
         }
@@ -236,8 +266,8 @@ impl<'a> StandingRules<'a> {
     /// The new standing of an active member or an absent node; none if its state stays as it is.
     fn standing_if_not_excluded(&self, node: &NodeBeforeView) -> Option<Standing> {
         // The daemon that has announced the restart has not been replaced yet, so the node stays `Away`.
-        let is_still_restarting =
-            node.standing == Some(Standing::Away) && self.agreement.same_daemon.contains(&node.id);
+        let is_still_restarting = node.standing == Some(Standing::Away)
+            && self.agreement.not_yet_restarted.contains(&node.id);
         if is_still_restarting {
             return None;
         }

@@ -6,7 +6,8 @@
 //! - Its [lease](crate::controller::leases): without fencing, the time within which a node that has lost quorum stops
 //!   its resources.
 //! - Its [holds](status::holds): the resources that it may run even after it has left or its lease has expired, because
-//!   they are unmanaged or a stop has failed.
+//!   they are unmanaged or a stop has failed. If the node has not left cleanly, they are *in force* only in a cluster
+//!   that relies on leases.
 
 use crm_core::model::status::{self, Standing};
 use crm_messaging::group::NodeId;
@@ -39,20 +40,28 @@ pub fn occupancy(cx: &Context, node: NodeId) -> Occupancy {
             let has_holds = status::holds::on_member(cib, node).next().is_some();
             if has_holds { Occupancy::MayRun } else { Occupancy::Idle }
         }
-        Some(Standing::Lost) => {
-            // A node that has not left cleanly keeps its holds in force only in a cluster that relies on leases. With
-            // fencing, it may run anything until it is fenced.
-            let may_run = !holds_in_force(cib, node).is_empty()
-                || cx.is_fencing_enabled()
-                || !has_outlived_lease(cx, node);
-            if may_run { Occupancy::MayRun } else { Occupancy::Idle }
-        }
+        Some(Standing::Lost) => occupancy_if_lost(cx, node),
         None => {
             // Holds are kept on disk, so they can be known of a node that no running daemon has seen.
             let has_holds = !holds_in_force(cib, node).is_empty();
             if has_holds { Occupancy::MayRun } else { Occupancy::Unknown }
         }
     }
+}
+
+fn occupancy_if_lost(cx: &Context, node: NodeId) -> Occupancy {
+    // With fencing, it may run anything until it is fenced.
+    if cx.is_fencing_enabled() {
+        return Occupancy::MayRun;
+    }
+    // Without fencing, it may run anything until its lease has expired.
+    if !has_outlived_lease(cx, node) {
+        return Occupancy::MayRun;
+    }
+
+    // After that, it runs only the resources in its holds.
+    let has_holds = !holds_in_force(cx.document(), node).is_empty();
+    if has_holds { Occupancy::MayRun } else { Occupancy::Idle }
 }
 
 /// Whether the lease of a lost node has expired.

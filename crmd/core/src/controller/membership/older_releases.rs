@@ -1,4 +1,5 @@
 //! How releases up to 0.4 choose the winning replica. All members use these rules while one runs such a release.
+//! Newer clusters use only [`winner_without_eras`], as long as no member has been in an era.
 //!
 //! Those releases merge only provisional commits, and exclude a member with an acknowledged commit that the winner
 //! lacks. An *era* corresponds to a term in Raft, and a [`Claim`] is what a member reports about its replica.
@@ -45,7 +46,8 @@ pub(super) fn winner(
     };
 
     let newest = best(claims)?;
-    if !hellos.values().all(capabilities::is_release_03) {
+    let all_know_rivals = hellos.values().all(capabilities::is_release_03);
+    if !all_know_rivals {
         return Some(newest);
     }
 
@@ -107,9 +109,7 @@ fn active_rival(claims: &BTreeMap<NodeId, Claim>, newest: NodeId) -> Option<Node
 
 /// Whether `other` has commits that conflict with the winner's history, by the rule from before eras.
 ///
-/// The *tail* is the commits that `other` has after the last common one. If the winner has had quorum, the tail was
-/// never acknowledged, because the winner would have it too. It may then be dropped: at any length if the winner has
-/// nothing after the common commit, and otherwise only if it is a single commit. Anything else is a fork.
+/// The *tail* is the commits that `other` has after the last common one. It is a fork unless it may be dropped.
 pub(super) fn is_forked(winner: &Hello, other: &Hello) -> bool {
     let winner_links: BTreeMap<Version, Chain> = links_from_wire(&winner.links).collect();
     // Newest first.
@@ -124,17 +124,29 @@ pub(super) fn is_forked(winner: &Hello, other: &Hello) -> bool {
     let last_common =
         other_links.iter().position(|(version, chain)| winner_links.get(version) == Some(chain));
     let Some(tail_length) = last_common else {
-        // No common commit is a fork, unless `other` is older than all of the winner's links. That cannot be checked,
-        // and is trusted.
-        return winner_links.first_key_value().is_none_or(|(oldest, _)| other_version >= *oldest);
+        // A `Hello` has only recent links. If `other` is older than all of the winner's, the two cannot be compared,
+        // and it is assumed to be merely behind. Otherwise a common commit would have been found.
+        let is_too_old_to_compare =
+            winner_links.first_key_value().is_some_and(|(oldest, _)| other_version < *oldest);
+        return !is_too_old_to_compare;
     };
     if tail_length == 0 {
         return false;
     }
 
+    // A winner that has had quorum has every acknowledged commit. Without that, the tail may have been acknowledged.
+    let winner_has_had_quorum = winner.last_quorate != 0;
+    if !winner_has_had_quorum {
+        return true;
+    }
+
+    // The tail was never acknowledged. If it only extends the winner's history, it is dropped at any length.
     let (common_version, _) = other_links[tail_length];
     let winner_version = winner_links.last_key_value().map(|(version, _)| *version);
-    let is_tail_droppable = winner_version == Some(common_version) || tail_length == 1;
-    let winner_has_had_quorum = winner.last_quorate != 0;
-    !(winner_has_had_quorum && is_tail_droppable)
+    if winner_version == Some(common_version) {
+        return false;
+    }
+
+    // Both sides have commits of their own. These releases then drop a single commit at most.
+    tail_length > 1
 }

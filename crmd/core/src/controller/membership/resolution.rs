@@ -17,7 +17,7 @@
 //!
 //! | oldest member | the winner is chosen by | a loser with commits that the winner lacks |
 //! | --- | --- | --- |
-//! | 0.5 or later | [`replication::winner`] | is merged, if those commits have to be kept |
+//! | 0.5 or later (today's rule) | [`replication::winner`] | is merged, if those commits have to be kept |
 //! | up to 0.4, with eras | [`older_releases::winner`] | is excluded, or merged if they are provisional |
 //! | without eras | [`older_releases::winner`] | is excluded, unless they can be dropped |
 
@@ -70,7 +70,8 @@ pub fn claims(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Claim> {
         let Some(wire_mark) = &hello.copy else { continue };
         let mut mark = mark_from_wire(wire_mark);
         if !all_know_provisional_commits {
-            // Provisional commits came with release 0.4. An older member cannot see them, so no member considers them.
+            // Provisional commits came with release 0.4. An older member cannot see them, so all members ignore the two
+            // fields that describe them: the commit from which they branch off, and the newest of them.
             mark = Mark { branch: None, provisional: None, ..mark };
         }
 
@@ -78,6 +79,7 @@ pub fn claims(hellos: &BTreeMap<NodeId, Hello>) -> BTreeMap<NodeId, Claim> {
             mark,
             log: links_from_wire(&hello.links).map(head).collect(),
             preference: hello.last_quorate,
+            // Absent nodes that cannot have newer commits. They are unrelated to `Resolution::excluded`.
             excluded: hello.excluded.iter().map(|&id| NodeId(id)).collect(),
             activity: activity_of(hello),
         };
@@ -102,6 +104,7 @@ pub fn resolve(hellos: &BTreeMap<NodeId, Hello>) -> Resolution {
     let Some(winner_hello) = hellos.get(&winner) else { return resolution };
 
     for (&node, hello) in hellos {
+        // A daemon that has just started has no position, so the winner may not even match itself.
         if node == winner || same_position(winner_hello.position.as_ref(), hello.position.as_ref())
         {
             resolution.holders.insert(node);
@@ -162,6 +165,7 @@ impl<'a> Comparison<'a> {
     /// The member whose replica wins.
     fn winner(&self) -> Option<NodeId> {
         match &self.claims {
+            // Today's rule compares eras, so it needs a member that has been in one.
             Some(claims) if self.all_release_05 && older_releases::has_era(claims) => {
                 replication::winner(claims)
             }
@@ -171,19 +175,14 @@ impl<'a> Comparison<'a> {
 
     /// What happens to the replica of `node`, which differs from that of `winner`.
     fn treatment(&self, winner: NodeId, node: NodeId) -> Treatment {
-        let Some(claims) = &self.claims else {
-            let is_forked = older_releases::is_forked(&self.hellos[&winner], &self.hellos[&node]);
-            return if is_forked { Treatment::Exclude } else { Treatment::Replace };
-        };
-
-        let must_merge = if self.all_release_05 {
-            replication::has_to_merge(claims, winner, node)
-        } else if claims[&winner].lacks_acknowledged_entry_of(&claims[&node]) {
-            return Treatment::Exclude;
-        } else {
-            claims[&winner].must_merge(&claims[&node])
-        };
-        if must_merge { Treatment::Merge } else { Treatment::Replace }
+        match &self.claims {
+            Some(claims) if self.all_release_05 => {
+                let must_merge = replication::has_to_merge(claims, winner, node);
+                if must_merge { Treatment::Merge } else { Treatment::Replace }
+            }
+            Some(claims) => treatment_up_to_release_04(&claims[&winner], &claims[&node]),
+            None => treatment_without_eras(&self.hellos[&winner], &self.hellos[&node]),
+        }
     }
 
     /// The `incumbent` stays if it is a holder and can coordinate. Otherwise the first member that can coordinate
@@ -208,6 +207,22 @@ impl<'a> Comparison<'a> {
         self.all_release_05
             && self.hellos.values().any(|hello| hello.fence_targets.contains(&node.0))
     }
+}
+
+/// Releases up to 0.4 can merge only provisional commits.
+fn treatment_up_to_release_04(winner: &Claim, loser: &Claim) -> Treatment {
+    if winner.lacks_acknowledged_entry_of(loser) {
+        Treatment::Exclude
+    } else if winner.must_merge(loser) {
+        Treatment::Merge
+    } else {
+        Treatment::Replace
+    }
+}
+
+/// Releases without eras can merge nothing.
+fn treatment_without_eras(winner: &Hello, loser: &Hello) -> Treatment {
+    if older_releases::is_forked(winner, loser) { Treatment::Exclude } else { Treatment::Replace }
 }
 
 /// Whether both positions are known and equal.

@@ -101,7 +101,11 @@ impl Membership {
         self.silence.deadline = Some(env.now + RETRY);
 
         // A member whose own message has not been delivered yet is late itself, and excludes no other.
-        if !missing.contains(&env.roster.local()) && self.can_continue_without(env, &missing) {
+        if missing.contains(&env.roster.local()) {
+            return;
+        }
+
+        if self.can_continue_without(env, &missing) {
             out.send(Body::Silent(Silent {
                 ring: Some(ring_to_wire(self.ring())),
                 nodes: missing.iter().map(|node| node.0).collect(),
@@ -110,7 +114,7 @@ impl Membership {
         }
     }
 
-    /// Whether the other members may act for the cluster, and all of them understand [`Silent`].
+    /// Whether the members that have answered may exclude the `missing` ones, and act for the cluster.
     fn can_continue_without(&self, env: Env<'_>, missing: &BTreeSet<NodeId>) -> bool {
         let hellos = match &self.phase {
             Phase::Hellos(hellos) => hellos,
@@ -118,15 +122,24 @@ impl Membership {
             _ => return false,
         };
 
-        let votes = env.roster.votes(hellos.keys().filter(|node| !missing.contains(node)));
-        // The view's quorum includes the votes of the silent members, so the rest need a majority of their own. With
-        // `two_node`, one node is enough.
-        let has_enough_votes =
-            env.roster.is_two_node(self.view()) || votes > env.cib.total_votes() / 2;
         let is_quorate = self.view().is_some_and(|view| view.quorate);
-        // Every release that sends `copy` (the mark of its replica) also handles `Silent`.
-        let all_understand_silent = hellos.values().all(|hello| hello.copy.is_some());
-        is_quorate && has_enough_votes && all_understand_silent
+        if !is_quorate {
+            return false;
+        }
+
+        // Compatibility: `Silent` is understood by every release whose `Hello` has the field `copy`.
+        if hellos.values().any(|hello| hello.copy.is_none()) {
+            return false;
+        }
+
+        // With `two_node`, either node has quorum alone.
+        if env.roster.is_two_node(self.view()) {
+            return true;
+        }
+
+        // The view's quorum includes the votes of the missing members, so the rest need a majority of their own.
+        let votes = env.roster.votes(hellos.keys().filter(|node| !missing.contains(node)));
+        votes > env.cib.total_votes() / 2
     }
 
     /// Handles the expiry of some member's timeout: excludes the nodes that it lists, if they are still silent.
@@ -151,12 +164,12 @@ impl Membership {
 
         if still_silent.contains(&env.roster.local()) {
             // The others continue without this member. A new `Hello` gets it readmitted.
-            self.held.clear();
+            self.queue.clear();
             self.excluded.insert(env.roster.local());
             self.phase = Phase::Excluded;
             out.raise(Event::HelloDue);
         } else if silent.exchanging {
-            // The silent members may be holders or receivers, so the resolution is computed again without them.
+            // A silent member may be the one whose replica had won, so the `Hello`s are compared again without them.
             hellos.retain(|node, _| !still_silent.contains(node));
             out.raise(Event::HellosComplete(hellos));
         } else {
@@ -165,12 +178,13 @@ impl Membership {
     }
 
     /// Synchronizes again, because a member that was excluded for its silence has sent a `Hello`. All members see that
-    /// at the same position, the sender included.
+    /// at the same point in the message order, the sender included.
     pub(super) fn readmit(&mut self, env: Env<'_>, from: NodeId, hello: Hello, out: &mut Outbox) {
         self.silence.nodes.remove(&from);
         out.raise(Event::Readmitted(from));
 
         self.enter_phase(env, Phase::Hellos(BTreeMap::from([(from, hello)])));
+        // The sender's `Hello` is the first of the new synchronization. Every other member still has to send its own.
         if from != env.roster.local() {
             out.raise(Event::HelloDue);
         }

@@ -4,7 +4,8 @@
 //!    winning replica, and the *receivers* adopt it.
 //! 2. Each receiver broadcasts a [`Rejoin`] with what only it knows. If its commits have to be merged, that includes
 //!    its configuration, which is called a *branch*.
-//! 3. The first holder broadcasts the winning replica as a [`State`]: at once, or after it has merged all branches.
+//! 3. The *first holder*, the one with the lowest node ID, broadcasts the winning replica as a [`State`]: at once, or
+//!    after it has merged all branches.
 //!
 //! The members compute and apply all this at the same points in the ring's message order. When a phase is complete,
 //! this file raises an event, and [`view_change`](crate::controller::view_change) makes the next call:
@@ -15,7 +16,6 @@
 //!
 //! Terms from other files:
 //!
-//! - The *first holder* is the holder with the lowest node ID.
 //! - A *position* is a ring and the number of messages applied in it. Equal positions mean equal replicas.
 //! - A large message is [sent in parts](super::transfer). Its *trailer* follows them, and states only their length.
 //! - The members continue without an *excluded* member. That is one that is [*silent*](super::silence) (it has sent
@@ -25,20 +25,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_core::cib::{Element, parse};
 use crm_core::model::status::{self, NodeState};
-use crm_messaging::group::NodeId;
+use crm_messaging::group::{NodeId, RingId};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Hello, Part, Rejoin, Secret, State};
 
 use super::resolution::{Resolution, resolve};
 use super::transfer::Sending;
-use super::{Agreement, Capability, Env, Held, Membership, Phase};
+use super::{Agreement, Capability, Env, Membership, Phase, Queued};
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::replica::Replica;
 use crate::controller::wire::ring_from_wire;
 
-/// The most messages that are held during a synchronization. With more, something is wrong with the other members.
-const MAX_HELD: usize = 100_000;
+/// The most messages that are queued during a synchronization. With more, something is wrong with the other members.
+const MAX_QUEUED: usize = 100_000;
 
 /// What the members have sent during one synchronization.
 #[derive(Clone, Debug)]
@@ -49,7 +49,7 @@ pub struct Exchange {
     pub state: Option<State>,
     /// The length of `state` if it was sent in parts, and otherwise 0.
     parts_bytes: u64,
-    /// The `node_state` that each receiver has sent for itself.
+    /// An entry for each receiver whose `Rejoin` has arrived: its own `node_state`, if it has sent one.
     pub(super) node_states: BTreeMap<NodeId, Option<Element>>,
     /// The secrets that the receivers have sent.
     secrets: Vec<Secret>,
@@ -93,7 +93,11 @@ impl Exchange {
 
     /// Whether every member whose commits have to be merged has sent its `Rejoin`.
     fn has_all_branches(&self) -> bool {
-        self.resolution.branches.iter().all(|node| self.node_states.contains_key(node))
+        self.resolution.branches.iter().all(|node| self.has_rejoin_of(*node))
+    }
+
+    fn has_rejoin_of(&self, node: NodeId) -> bool {
+        self.node_states.contains_key(&node)
     }
 
     /// Members that have not sent what the others need.
@@ -105,7 +109,7 @@ impl Exchange {
         }
 
         let mut missing = receivers.clone();
-        missing.retain(|node| !self.node_states.contains_key(node));
+        missing.retain(|node| !self.has_rejoin_of(*node));
 
         // The first holder cannot send its replica before it has all branches.
         let is_state_due = self.state.is_none() && self.has_all_branches();
@@ -122,10 +126,13 @@ impl Exchange {
         self.node_states.insert(from, node_state.clone());
         self.secrets.extend(rejoin.secrets);
 
-        if !self.resolution.is_first_holder(local) || !self.resolution.branches.contains(&from) {
+        let merges_this_branch =
+            self.resolution.is_first_holder(local) && self.resolution.branches.contains(&from);
+        if !merges_this_branch {
             return;
         }
 
+        // The branch is missing if the `Rejoin` was too large to transfer, so that only its trailer has arrived.
         if let Some(replica) = rejoin.branch {
             // Every receiver has sent a `Hello`, so the default is never used.
             let memory =
@@ -148,8 +155,7 @@ impl Membership {
         self.enter_phase(env, Phase::Hellos(BTreeMap::new()));
     }
 
-    /// Takes a message from the ring. Returns it if it is for another component and can be applied now. A
-    /// synchronization message is handled here, or dropped if it was sent for an earlier ring.
+    /// Takes a message from the ring, and returns it if the caller has to apply it now.
     pub fn receive(
         &mut self,
         env: Env<'_>,
@@ -157,29 +163,21 @@ impl Membership {
         body: Body,
         out: &mut Outbox,
     ) -> Option<Body> {
-        let ring = match &body {
-            Body::Hello(hello) => hello.ring,
-            Body::State(state) => state.ring,
-            Body::Rejoin(rejoin) => rejoin.ring,
-            Body::Part(part) => part.ring,
-            Body::Silent(silent) => silent.ring,
-            _ if self.is_in_sync() => return Some(body),
-            _ => {
-                self.hold_message(from, body);
-                return None;
-            }
-        };
-
-        if ring_from_wire(ring.as_ref()) == self.ring() {
-            self.on_sync_message(env, from, body, out);
+        match ring_of_sync_message(&body) {
+            Some(ring) if ring == self.ring() => self.on_sync_message(env, from, body, out),
+            // It belongs to the synchronization of an earlier ring.
+            Some(_) => {}
+            // It is for another component.
+            None if self.is_in_sync() => return Some(body),
+            None => self.queue_message(from, body),
         }
         None
     }
 
     /// Keeps a message until this member is in sync. An excluded member drops it.
-    fn hold_message(&mut self, from: NodeId, body: Body) {
-        if !self.is_self_excluded() && self.held.len() < MAX_HELD {
-            self.held.push(Held::Message(from, Box::new(body)));
+    fn queue_message(&mut self, from: NodeId, body: Body) {
+        if !self.is_self_excluded() && self.queue.len() < MAX_QUEUED {
+            self.queue.push(Queued::Message(from, Box::new(body)));
         }
     }
 
@@ -212,8 +210,9 @@ impl Membership {
             return;
         }
 
-        // If nothing can be assembled, the message is kept as it is: a whole state, or a trailer without a CIB.
         exchange.parts_bytes = state.parts_bytes;
+        // There is nothing to assemble if the state came whole, or if this member has not collected its parts (see
+        // `on_part`). The message is then kept as it is.
         exchange.state = Some(self.transfer.assemble(from, state.parts_bytes).unwrap_or(state));
         self.check_exchange(local, out);
     }
@@ -264,7 +263,7 @@ impl Membership {
 
     /// Cancels what this member is sending, before it sends another `Hello`.
     pub fn cancel_transfer(&mut self) {
-        self.transfer.cancel();
+        self.transfer.cancel_outgoing();
     }
 
     /// Decides whose replica wins, and which members are excluded.
@@ -272,6 +271,7 @@ impl Membership {
         let resolution = resolve(hellos);
         self.transfer.begin();
 
+        // The `Hello`s are complete, so a member without one has been excluded for its silence.
         self.silence.nodes =
             self.members().iter().filter(|node| !hellos.contains_key(node)).copied().collect();
         self.excluded = resolution.excluded.union(&self.silence.nodes).copied().collect();
@@ -326,7 +326,7 @@ impl Membership {
     }
 
     fn sending(&self) -> Sending {
-        Sending { ring: self.ring(), single_message: self.needs_single_message() }
+        Sending { ring: self.ring(), has_older_member: self.needs_single_message() }
     }
 
     /// Ends the exchange if nothing is missing: raises [`Event::ExchangeComplete`], or excludes this member.
@@ -336,7 +336,8 @@ impl Membership {
         if !is_complete {
             return;
         }
-        // This leaves `Phase::Starting` behind, until the exclusion or the event below sets the next phase.
+        // Moving the exchange out leaves the default phase as a placeholder. Both endings below replace it:
+        // `exclude_self`, and the event, which leads to `enter_sync`.
         let Phase::Exchange(mut exchange) = std::mem::take(&mut self.phase) else { return };
 
         let resolution = &mut exchange.resolution;
@@ -356,7 +357,7 @@ impl Membership {
     pub fn finish_exchange(&mut self, exchange: &Exchange, is_adopted: bool) -> Agreement {
         self.capabilities.finish_exchange(&exchange.hellos);
 
-        // If a member of this ring was readmitted, the count of the ring's messages continues.
+        // All holders have the same position. `enter_sync` continues its count if it is in the current ring.
         let position = exchange.holders().next().and_then(|holder| holder.position.as_ref());
         self.position =
             position.map(|position| (ring_from_wire(position.ring.as_ref()), position.applied));
@@ -364,17 +365,18 @@ impl Membership {
             self.last_quorate = self.last_quorate.max(holder.last_quorate);
         }
 
-        // The holders' record of clean departures replaces this member's own.
+        // The nodes that have left cleanly must match the winning replica, so the holders' list replaces this member's.
         self.left.clear();
         let left = exchange.holders().flat_map(|holder| &holder.left).map(|&id| NodeId(id));
 
+        // These `Hello`s come from daemons that are still exiting, so their announced restart is yet to come.
         let restarting = exchange.hellos.iter().filter(|(_, hello)| is_about_to_restart(hello));
         Agreement {
             coordinator: exchange.resolution.coordinator,
             is_cold_start: exchange.resolution.is_cold_start,
             is_adopted,
             left: left.collect(),
-            same_daemon: restarting.map(|(&node, _)| node).collect(),
+            not_yet_restarted: restarting.map(|(&node, _)| node).collect(),
             active_forks: self.active_forks(exchange),
         }
     }
@@ -389,9 +391,24 @@ impl Membership {
 
         let has_had_quorum =
             |node: &NodeId| exchange.hellos.get(node).is_some_and(|hello| hello.last_quorate > 0);
+        // The resolution excludes a member either for a failed transfer or for a fork.
         let excluded = exchange.resolution.excluded.iter().copied();
-        excluded.filter(|node| !self.has_failed_transfer(*node) && has_had_quorum(node)).collect()
+        let forks = excluded.filter(|node| !self.has_failed_transfer(*node));
+        forks.filter(has_had_quorum).collect()
     }
+}
+
+/// The ring for which a synchronization message was sent; none for any other message.
+fn ring_of_sync_message(body: &Body) -> Option<RingId> {
+    let ring = match body {
+        Body::Hello(hello) => hello.ring,
+        Body::State(state) => state.ring,
+        Body::Rejoin(rejoin) => rejoin.ring,
+        Body::Part(part) => part.ring,
+        Body::Silent(silent) => silent.ring,
+        _ => return None,
+    };
+    Some(ring_from_wire(ring.as_ref()))
 }
 
 /// Whether the sender is exiting in order to restart. That is assumed if its release does not report the reason.

@@ -14,7 +14,7 @@ fn only_a_join_requires_synchronization() {
 }
 
 #[test]
-fn messages_are_held_and_a_silent_member_is_excluded_after_the_timeout() {
+fn messages_are_queued_and_a_silent_member_is_excluded_after_the_timeout() {
     let mut cx = context(&[]);
     let own = hello(&cx, Introduction::default());
     let (membership, env) = cx.membership_mut();
@@ -30,7 +30,7 @@ fn messages_are_held_and_a_silent_member_is_excluded_after_the_timeout() {
     let events = output(|out| membership.receive(env, N1, silent, out)).events;
     assert!(matches!(&events[..], [Event::HellosComplete(hellos)] if hellos.len() == 2));
     assert!(membership.is_silent(N3));
-    assert_eq!(membership.take_held().len(), 1);
+    assert_eq!(membership.take_queued().len(), 1);
 }
 
 /// n4 hangs as a member, and only some of the others have a node list with it. All of them have the same CIB.

@@ -67,12 +67,12 @@ struct Outgoing {
     trailer: Body,
 }
 
-/// The ring on which a message is sent, and whether it may be sent in parts.
+/// The ring on which a message is sent, and what its members can receive.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sending {
     pub(super) ring: RingId,
-    /// Some member cannot receive parts.
-    pub(super) single_message: bool,
+    /// Some member runs release 0.1, which cannot receive parts.
+    pub(super) has_older_member: bool,
 }
 
 /// The transfers of the current view.
@@ -92,20 +92,19 @@ impl Transfer {
         Transfer { sizes, ..Transfer::default() }
     }
 
-    /// Cancels what this member is sending.
-    pub(super) fn cancel(&mut self) {
+    pub(super) fn cancel_outgoing(&mut self) {
         self.outgoing = None;
     }
 
     /// Cancels all transfers, because a new view begins.
     pub(super) fn cancel_all(&mut self) {
-        self.cancel();
+        self.cancel_outgoing();
         self.incoming.clear();
     }
 
     /// Prepares for a new exchange.
     pub(super) fn begin(&mut self) {
-        self.cancel();
+        self.cancel_outgoing();
         self.unreached.clear();
     }
 
@@ -156,10 +155,15 @@ impl Transfer {
         resolution: &mut Resolution,
         parts_bytes: u64,
     ) {
+        // A single message reaches every member.
+        if parts_bytes == 0 {
+            return;
+        }
+
+        // All members that stay must agree on who is excluded. An older holder stays, and does not know this rule, so
+        // no member applies it.
         let older_members = capabilities.without_parts();
-        // An older holder would not exclude them, and all must agree on who is a member.
-        let has_older_holder = !resolution.holders.is_disjoint(&older_members);
-        if parts_bytes == 0 || has_older_holder {
+        if !resolution.holders.is_disjoint(&older_members) {
             return;
         }
 
@@ -186,8 +190,9 @@ impl Transfer {
         out: &mut Outbox,
     ) {
         let cib = replica.cib().to_string();
-        // Revisions are earlier configurations. They are left out as far as a single message requires.
-        let room_for_revisions = if sending.single_message {
+        // Revisions are earlier configurations. For an older member, as many are left out as it takes to make the state
+        // fit into a single message.
+        let room_for_revisions = if sending.has_older_member {
             let room_for_secrets = self.sizes.single / 8;
             (self.sizes.single - room_for_secrets).saturating_sub(cib.len())
         } else {
@@ -229,18 +234,20 @@ impl Transfer {
         }
 
         let trailer = Body::Rejoin(Rejoin { ring, parts_bytes: bytes as u64, ..Rejoin::default() });
-        if sending.single_message {
-            // An older member would miss the parts, and then write another status than the rest. So no member gets
-            // the contents. This node is left without an operation history, and its resources are probed again.
+        if sending.has_older_member {
+            // Unlike the `State`, a `Rejoin` is applied by every member. An older one would miss the parts, and then
+            // write another status than the rest. So only the trailer is sent. This node is left without an operation
+            // history, and its resources are probed again.
             out.send(trailer);
         } else {
             self.send_in_parts(sending.ring, &rejoin, trailer, out);
         }
     }
 
-    /// The size up to which a message is sent whole.
+    /// The size up to which a message is sent whole: normally one part, but with an older member all that the ring
+    /// can carry.
     fn largest_single(&self, sending: Sending) -> usize {
-        if sending.single_message { self.sizes.single } else { self.sizes.part }
+        if sending.has_older_member { self.sizes.single } else { self.sizes.part }
     }
 
     /// Sends the first parts of a message. Of one that is too large even for that, only the trailer is sent.

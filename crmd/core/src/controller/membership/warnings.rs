@@ -45,6 +45,7 @@ pub fn warnings(cx: &Context) -> Vec<Trouble> {
 fn local_exclusion_warning(cx: &Context) -> Option<Trouble> {
     let local = cx.local();
     if !cx.membership.is_self_excluded() {
+        // A failed transfer stays on record, and is still reported, while the next synchronization collects `Hello`s.
         return failed_transfer_warning(cx, local);
     }
     if cx.membership.is_silent(local) {

@@ -10,7 +10,6 @@
 //!
 //! - An *order* is an action that the coordinator sends to a node.
 //! - A [*receipt*](super::receipts) is a member's confirmation that it has received a change of the status.
-//! - A member *holds* a remote node if the connection to that node runs on it.
 //! - The *supervisor* is the process that starts this daemon. Without fencing, it stops the resources if the daemon
 //!   dies, as [`leases`](super::leases) has instructed it.
 
@@ -55,10 +54,12 @@ impl Controller {
                 }
             }
             Input::Gap => self.on_gap(),
-            // The ring has heard a new daemon on `node`, so the next view drops the old one. Planning waits for that.
+            // The ring has heard a new daemon on `node`, so the next view drops the old one. Planning pauses until
+            // then, so that the node is not fenced early.
             Input::Silence(Silence::Restarted { node, remaining }) => {
                 self.coordination.pause_for_new_daemon(cx, node, remaining);
             }
+            // The ring has not heard from a member for a while, or has heard from it again.
             Input::Silence(silence) => {
                 self.fencing.on_silence(cx, silence);
                 self.suspicions.on_silence(cx, silence, out);
@@ -175,16 +176,16 @@ impl Controller {
                 record.attributes = self.coordination.unfencing_attributes(cx, &record.target);
                 out.send(Body::Fenced(*record));
             }
-            // This node has to stop its resources, so planning must no longer wait for absent nodes.
+            // This node has to stop its resources, so a pause in which planning waits for absent nodes must end.
             Event::LeaseStarted => self.coordination.end_pause(),
             Event::StopDue(operation) => self.execution.execute_unordered(cx, *operation, out),
         }
     }
 
-    /// Runs an order on this node, or on a remote node that it holds.
+    /// Runs an order on this node, or on a remote node whose connection runs here.
     fn execute_order(&mut self, order: Order) {
-        // Messages arrive until the ring has let this node go, but the other members then assume that nothing runs
-        // here.
+        // Orders can still arrive after this daemon has begun to leave the ring. It must not run them, because the
+        // other members take a clean departure to mean that nothing runs here.
         if self.lifecycle.has_left() {
             return;
         }
@@ -203,7 +204,7 @@ impl Controller {
 
         if node == Host::Member(cx.local()) {
             self.execution.cancel_recurring(&resource, out);
-            // The resource has been deleted, and the cleanup has ended the wait for its stop. It is left running.
+            // If the resource was deleted and could not be stopped yet, a cleanup abandons it: it is left running.
             if changes::is_released(cx, &resource) {
                 self.execution.release(&resource, out);
             }
@@ -228,7 +229,6 @@ impl Controller {
 
     /// Passes the request of a local client to its component, unless it exceeds a limit.
     fn route_request(&mut self, client: RequestId, request: Request) {
-        // The requests that wait in components other than `commits`.
         let other_requests = self.pending_beside_commits();
         let cx = &self.context;
         let out = &mut self.out;
@@ -324,12 +324,13 @@ impl Controller {
         self.commits.submit(cx, client, request, other_requests, out);
     }
 
-    /// How many requests of local clients are waiting for the cluster, apart from commits and tickets.
+    /// How many requests of local clients are waiting for the cluster, apart from commits. Ticket changes are not
+    /// counted: their component has a limit of its own.
     fn pending_beside_commits(&self) -> usize {
         self.requests.pending() + self.attributes.pending() + self.secrets.pending()
     }
 
-    /// Answers the clients whose commits have become durable.
+    /// Answers the clients whose commits have become *durable*: enough disks have them.
     fn acknowledge_commits(&mut self) {
         let (cib, env) = self.context.cib_mut();
         if let Some(durable) = cib.acknowledge(env) {

@@ -45,12 +45,19 @@ impl DroppedVersions {
         let shown = before.version().configuration();
         let current = cx.replica().version().configuration();
 
-        // If the adopted version is higher, it exceeds all that were shown, and nothing has to be skipped.
-        let has_dropped = shown >= current && before.chain() != cx.replica().chain();
+        // The adopted version exceeds all that were shown.
+        if shown < current {
+            return None;
+        }
+        // Both replicas have the same commits, so none was dropped.
+        if before.chain() == cx.replica().chain() {
+            return None;
+        }
         // An empty commit raises only `epoch`, so it cannot catch up with a higher `admin_epoch`.
-        let can_skip = shown.admin_epoch == current.admin_epoch
-            && shown.epoch < current.epoch.saturating_add(MAX_SKIPPED);
-        if !has_dropped || !can_skip {
+        if shown.admin_epoch != current.admin_epoch {
+            return None;
+        }
+        if shown.epoch >= current.epoch.saturating_add(MAX_SKIPPED) {
             return None;
         }
 

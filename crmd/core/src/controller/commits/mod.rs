@@ -13,15 +13,13 @@
 //! - The [pipeline] predicts the result of the local commits in flight, so that the next one can build on them.
 //! - [Dropped versions](dropped) are those that this node has shown to clients for commits that the cluster has not
 //!   kept. They are skipped with empty commits, so that no version has two meanings.
-//! - The [size] limit refuses requests that would make the CIB too large. It counts the bytes of all local requests in
-//!   flight, and resets that count when there are none. Several functions therefore take `other_requests`, the number
-//!   of local requests that wait in other components.
+//! - The [size] limit refuses requests that would make the CIB too large.
 //!
 //! Terms:
 //!
 //! - The *replica* is this member's copy of the CIB. A [`Link`] identifies one of its commits by the version and the
 //!   *chain*, a digest of all commits so far.
-//! - An *era* is a period in which one view [may acknowledge commits](crate::replication), like a term in Raft.
+//! - `other_requests` is the number of local requests that wait in other components. See [`Commits::is_quiet`].
 //! - The *metadata* of a commit are its author, command and so on: a [`Commit`] without its base and patch.
 
 mod dropped;
@@ -136,12 +134,13 @@ impl Commits {
 
     /// Sends a change of the current configuration for which no client waits.
     pub fn send_own(&mut self, cx: &Context, patch: &Patch, metadata: Commit, out: &mut Outbox) {
-        // The pipeline has not predicted this commit, so its prediction no longer holds.
+        // The pipeline has not predicted this commit, so its prediction is void.
         self.pipeline.clear();
         out.send(Body::Commit(build(cx, cx.replica(), patch, metadata)));
     }
 
-    /// Whether no request of a local client is in flight. The size limit then resets its count of bytes in flight.
+    /// Whether no request of a local client is in flight, here or in another component. The size limit estimates the
+    /// bytes of all such requests, and resets that estimate when there are none.
     fn is_quiet(&self, other_requests: usize) -> bool {
         other_requests == 0 && self.pending.is_empty()
     }
@@ -169,9 +168,8 @@ impl Commits {
         }
 
         match outcome {
-            // The commit arrived while its view was ending, and was not applied. The ring delivers the copy in the next
-            // view, so a further retry takes a further view change, and needs no limit. The client's timeout keeps
-            // running.
+            // The commit arrived while its view was ending, and was not applied, so it is sent again. That needs no
+            // retry limit: it is delivered in the next view, and can be too late again only if that view ends too.
             Err(Rejection::TooLate) => out.send(Body::Commit(commit)),
             Err(Rejection::ReadOnly) if self.may_become_provisional(cx, &commit) => {
                 out.send(Body::Commit(Commit { provisional: true, ..commit }));
@@ -180,7 +178,7 @@ impl Commits {
         }
     }
 
-    /// Whether a regular commit, which was rejected because this partition has lost its era since it was sent, may be
+    /// Whether a regular commit, which was rejected because this partition can no longer acknowledge commits, may be
     /// sent again as a provisional one. That happens at most once, and only while its client still waits.
     fn may_become_provisional(&self, cx: &Context, commit: &Commit) -> bool {
         let pending = self.pending.get(&commit.request);
@@ -198,6 +196,7 @@ impl Commits {
     ) {
         // No client waits for the cluster's own commits, or after its timeout.
         let Some(pending) = self.pending.remove(&commit.request) else { return };
+        // A client whose commit is on its way is always in this stage.
         let Stage::Sent { intent, tries } = pending.stage else { return };
         let client = pending.client;
 
@@ -213,15 +212,17 @@ impl Commits {
                 out.raise(Event::DurabilityAwaited);
             }
             Err(Rejection::Refused(stale @ CommitError::Stale { .. })) => {
-                // Another commit came first. The change is rebuilt on the new version, unless it is pinned.
                 let retry = Attempt { client, tries: tries + 1, other_requests };
+                let may_retry = tries < MAX_TRIES;
+                // Another commit came first, so the change is rebuilt on the new version.
                 match intent {
-                    Intent::Configuration(request) if tries < MAX_TRIES => {
+                    Intent::Configuration(request) if may_retry => {
                         self.try_configuration(cx, retry, request, out)
                     }
-                    Intent::Attribute(update) if tries < MAX_TRIES => {
+                    Intent::Attribute(update) if may_retry => {
                         self.try_attribute(cx, retry, update, out)
                     }
+                    // The client has named the base, or the change has lost too often.
                     _ => out.refuse(client, Refusal::Stale, stale.to_string()),
                 }
             }
@@ -300,6 +301,7 @@ impl Commits {
         self.skip_dropped_versions(cx, lifecycle, out);
     }
 
+    /// Gives up on the clients whose timeout has expired, and on no others.
     fn time_out_clients(&mut self, cx: &Context, out: &mut Outbox) {
         self.give_up(cx, |_| false, out);
     }
@@ -370,7 +372,7 @@ impl Commits {
     }
 }
 
-/// The reply to a client whose change has been committed.
+/// The reply to a client whose change has been committed. The reply to an attribute update has no version.
 fn success(version: Version, is_attribute: bool) -> Reply {
     if is_attribute { Reply::Done } else { Reply::Committed(version) }
 }

@@ -19,7 +19,11 @@ use crate::controller::outbox::Outbox;
 impl Commits {
     /// While commits cannot be acknowledged, answers the clients whose commits are stored provisionally.
     pub(super) fn answer_provisional(&mut self, cx: &Context, out: &mut Outbox) {
-        if self.pending.is_empty() || cx.check_writable().is_ok() {
+        if self.pending.is_empty() {
+            return;
+        }
+        // A partition that can acknowledge commits answers its clients in the regular way.
+        if cx.check_writable().is_ok() {
             return;
         }
 
@@ -42,15 +46,18 @@ fn advance_provisionally(
 ) -> Option<Reply> {
     let Stage::Applied { link, is_attribute, is_provisional } = pending.stage else { return None };
     // The replica lacks the commit if it has since been replaced by another member's.
-    if !cx.replica().has(link) || !pending.is_accepted_provisionally(cx) {
+    if !cx.replica().has(link) {
+        return None;
+    }
+    if !pending.is_accepted_provisionally(cx) {
         return None;
     }
 
     if !is_provisional {
         // The commit was applied as a regular one just before a node or a disk failed. A provisional commit preserves
         // those before it too, so an empty one is sent under the same request number, and the client waits for that.
-        // `Pinned` keeps it from being rebuilt.
         send_empty_provisional(cx, request, out);
+        // `Pinned` keeps the empty commit from being rebuilt.
         pending.stage = Stage::Sent { intent: Intent::Pinned, tries: 0 };
         return None;
     }

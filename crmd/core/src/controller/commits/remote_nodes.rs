@@ -3,8 +3,7 @@
 //! Such a node is defined by a resource. That resource must not be cloned, the node must not have a member's name, and
 //! the node must not be deleted while it may still have to be fenced.
 //!
-//! That resource is the node's *connection*. The member that runs it *holds* the connection, and passes orders on to
-//! the node. The node's *history* is the record of its resource operations in the status section.
+//! That resource is the node's *connection*. The member that runs it passes orders on to the node.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +21,7 @@ pub(super) fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
 
     let unclean = remote_state::all(current).filter(|state| is_unclean(cx, *state));
     let name = unclean.map(RemoteState::name).find(is_deleted)?;
-    // With fencing disabled, the node would never be fenced, so its deletion is not held up.
+    // With fencing disabled, the node would never be fenced, so its deletion need not wait.
     if !cx.is_fencing_enabled() {
         return None;
     }
@@ -33,13 +32,18 @@ pub(super) fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
     ))
 }
 
-/// Whether a remote node may run resources that its history lacks, and no member holds its connection. A node of which
-/// nothing is known (`None`) does not count.
+/// Whether a remote node may run resources, and no member is connected to it that could stop them.
 fn is_unclean(cx: &Context, state: RemoteState<'_>) -> bool {
-    state.phase().is_accounted_for() == Some(false) && cx.holder_of(state).is_none()
+    match state.phase().is_accounted_for() {
+        // It has been stopped or fenced.
+        Some(true) => false,
+        // No member has ever seen it.
+        None => false,
+        Some(false) => cx.holder_of(state).is_none(),
+    }
 }
 
-/// Why the change from `before` to `new` is refused. Faults that exist already do not hold up other changes.
+/// Why the change from `before` to `new` is refused. Faults that exist already do not block other changes.
 pub(super) fn obstacle(before: &Element, new: &Element, members: &[String]) -> Option<String> {
     const RESOURCES: &[&str] = &["configuration", "resources"];
     if before.at(RESOURCES) == new.at(RESOURCES) {

@@ -44,7 +44,7 @@ pub(super) struct SizeLimit {
     /// When a CIB that is being warned about may be measured again.
     recheck_at: Duration,
     /// A lower limit, for tests.
-    limit: Option<usize>,
+    test_limit: Option<usize>,
 }
 
 /// The length of the CIB as XML, at one version.
@@ -87,7 +87,7 @@ fn mebibytes(bytes: usize) -> usize {
 impl SizeLimit {
     #[cfg(test)]
     pub(super) fn of(bytes: usize) -> SizeLimit {
-        SizeLimit { limit: Some(bytes), ..SizeLimit::default() }
+        SizeLimit { test_limit: Some(bytes), ..SizeLimit::default() }
     }
 
     /// The size at the last measurement, or 0 before the first one.
@@ -103,7 +103,7 @@ impl SizeLimit {
 
     fn limit(&self, cx: &Context) -> usize {
         let default = if cx.membership.needs_single_message() { MAX_CIB_MIXED } else { MAX_CIB };
-        self.limit.unwrap_or(default)
+        self.test_limit.unwrap_or(default)
     }
 
     /// Counts the bytes of the CIB, unless that was done for this version.
@@ -138,7 +138,8 @@ impl SizeLimit {
     /// Accepts a change that may add `bytes` to the CIB and counts them as in flight, or gives the reason for refusing
     /// it.
     fn admit(&mut self, cx: &Context, is_quiet: bool, bytes: usize) -> Result<(), String> {
-        // An admitted request is not always delivered, or not with the length that was counted. This resets the error.
+        // `in_flight` drifts, because an admitted request is not always delivered, or not with the length that was
+        // counted. With no other request in flight, its true value is 0.
         if is_quiet {
             self.in_flight = 0;
         }
@@ -231,7 +232,8 @@ impl SizeLimit {
 
     /// Measures a CIB that is being warned about, so that the warning ends when it has been made smaller.
     pub(super) fn recheck(&mut self, cx: &Context) {
-        if self.delivered > 0 && cx.now.mono >= self.recheck_at && self.is_near_limit(cx) {
+        let may_have_changed = self.delivered > 0;
+        if may_have_changed && cx.now.mono >= self.recheck_at && self.is_near_limit(cx) {
             self.recheck_at = cx.now.mono + RECHECK_INTERVAL;
             self.measure(cx);
         }

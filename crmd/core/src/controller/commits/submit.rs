@@ -9,7 +9,7 @@
 //! - A change is *pinned* if its client has named the base. It fails if another commit comes first; any other change is
 //!   then rebuilt in a further [`Attempt`].
 //! - An [`Edit`] classifies a change. A partition that cannot acknowledge commits accepts only some kinds, and those
-//!   [provisionally](super::provisional).
+//!   [provisionally](super::provisional). One kind is a *record*: a resource agent's note about its resource's data.
 //! - `other_requests` is the number of local requests that wait in other components. Only the [size limit](super::size)
 //!   needs it, to know when nothing is in flight.
 
@@ -29,8 +29,8 @@ use crate::controller::context::Context;
 use crate::controller::events::Event;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
-use crate::controller::replica::{CommitError, too_new, with_feature_set};
-use crate::controller::roster::removed::deletion_obstacle;
+use crate::controller::replica::{CommitError, Replica, too_new, with_feature_set};
+use crate::controller::roster::removed;
 use crate::controller::{Refusal, RequestId};
 
 /// A document that is to be committed.
@@ -139,7 +139,7 @@ impl Commits {
         self.check_named_base(cx, &request)?;
 
         let is_pinned = request.base.is_some();
-        let base = if is_pinned { cx.replica() } else { self.pipeline.tip(cx) };
+        let base = self.base(cx, is_pinned);
         let new = changed_document(base.cib(), &request).map_err(Refused::invalid)?;
         // The feature set selects the scheduler's rules. A member older than release 0.3 would plan by other rules than
         // the rest, so the feature set stays as it is until all are upgraded.
@@ -152,6 +152,11 @@ impl Commits {
         let even_if_empty = request.always;
         let intent = if is_pinned { Intent::Pinned } else { Intent::Configuration(request) };
         Ok(Proposal { new, edit, metadata, even_if_empty, intent })
+    }
+
+    /// The replica to which a change is applied. [`Self::check_named_base`] ensures that a pinned one names it.
+    fn base<'a>(&'a self, cx: &'a Context, is_pinned: bool) -> &'a Replica {
+        if is_pinned { cx.replica() } else { self.pipeline.tip(cx) }
     }
 
     /// Refuses a pinned request as stale in two cases:
@@ -193,7 +198,7 @@ impl Commits {
         }
 
         let metadata = metadata_of_attribute(&update);
-        // Whatever a resource agent writes counts as a record about its resource's data.
+        // Whatever a resource agent writes counts as a record.
         let edit = if update.by_agent {
             Edit::with_purpose(Purpose::Record)
         } else {
@@ -226,11 +231,11 @@ impl Commits {
         let is_provisional = acceptance == Acceptance::Provisional;
 
         let is_pinned = matches!(intent, Intent::Pinned);
-        let base = if is_pinned { cx.replica() } else { self.pipeline.tip(cx) };
+        let base = self.base(cx, is_pinned);
         let patch = Patch::between(base.cib(), &new);
         if patch.is_empty() && !even_if_empty {
-            // An earlier request made the same change, which may still be in flight or on too few disks. The client
-            // therefore waits for the base to become durable.
+            // The base has this change already, so nothing is sent. The commit that made it may still be in flight or
+            // on too few disks, so the client waits until the base is durable.
             let link = (base.version().configuration(), base.chain());
             let stage =
                 Stage::Applied { link, is_attribute: intent.is_attribute(), is_provisional };
@@ -248,12 +253,13 @@ impl Commits {
         commit.request = out.next_request();
         commit.provisional = is_provisional;
         commit.merge = may_merge(cx, &intent, &patch);
-        // The pipeline can predict only a commit that is applied exactly on its tip. A pinned commit is based on the
-        // real replica, and so ends the prediction. One with the `merge` flag applies to whatever is current on
-        // delivery.
         if is_pinned {
+            // It is based on the real replica instead of the tip, so the prediction is void.
             self.pipeline.clear();
-        } else if !commit.merge {
+        } else if commit.merge {
+            // It applies to whatever is current on delivery, so its result cannot be predicted. Its delivery clears
+            // the pipeline, like that of any unexpected commit.
+        } else {
             self.pipeline.push(cx, &commit);
         }
 
@@ -265,13 +271,16 @@ impl Commits {
 }
 
 /// Whether a commit gets the `merge` flag, with which it is applied even if its base is no longer current.
-///
-/// The absolute value of an attribute is right whatever others commit. That does not hold for an increment, or for a
-/// patch with several changes, which replaces more than that value. All members must know the flag, or some would
-/// reject the commit as stale.
 fn may_merge(cx: &Context, intent: &Intent, patch: &Patch) -> bool {
+    // A member that does not know the flag would reject the commit as stale, while the others apply it.
+    if !cx.all_support(Capability::MergedCommits) {
+        return false;
+    }
+
+    // The absolute value of an attribute is right whatever others commit. The result of an increment is not.
     let sets_value = matches!(intent, Intent::Attribute(update) if update.delta.is_none());
-    cx.all_support(Capability::MergedCommits) && sets_value && patch.changes().len() == 1
+    // A patch with several changes replaces more than that value.
+    sets_value && patch.changes().len() == 1
 }
 
 /// Checks a change from `base` to `new` against the releases of the members and the state of the nodes.
@@ -285,7 +294,7 @@ fn check_configuration(cx: &Context, base: &Element, new: &Element) -> Result<()
         return Err(Refused::invalid(why));
     }
 
-    if let Some(why) = deletion_obstacle(cx, new) {
+    if let Some(why) = removed::deletion_obstacle(cx, new) {
         return Err(Refused::not_now(why));
     }
     if let Some(why) = remote_nodes::deletion_obstacle(cx, new) {
@@ -310,6 +319,7 @@ fn check_remote_entries(cx: &Context, new: &Element) -> Result<(), Refused> {
 
 /// The metadata of the commit for a request. Secrets that `new` declares are concealed in the command.
 fn metadata_of(request: &CommitRequest, new: &Element) -> Commit {
+    // The version of the `commit confirmed` that this commit confirms or reverts.
     let settles = request.settles.map(|version| peer::Link {
         admin_epoch: version.admin_epoch,
         epoch: version.epoch,
@@ -342,12 +352,10 @@ fn metadata_of_attribute(update: &AttributeUpdate) -> Commit {
 }
 
 /// Classifies the change from `base` to `new` that a request asks for.
-///
-/// Whatever a resource agent commits counts as a record about its resource's data. A change *involves confirmation* if
-/// it is a `commit confirmed` (`trial_s`), or confirms or reverts one (`settles`). Such a change is never provisional.
 fn edit_of(request: &CommitRequest, base: &Element, new: &Element) -> Edit {
     let asks_for_empty_commit = request.always && request.change.is_none();
     let mut edit = if request.by_agent {
+        // Whatever a resource agent commits counts as a record.
         Edit::with_purpose(Purpose::Record)
     } else if asks_for_empty_commit {
         Edit::with_purpose(Purpose::Other)
@@ -355,6 +363,9 @@ fn edit_of(request: &CommitRequest, base: &Element, new: &Element) -> Edit {
         Edit::between(base, new)
     };
 
-    edit.involves_confirmation = request.trial_s > 0 || request.settles.is_some();
+    // A `commit confirmed` is never provisional, nor is the commit that confirms or reverts it.
+    let awaits_confirmation = request.trial_s > 0;
+    let confirms_or_reverts = request.settles.is_some();
+    edit.involves_confirmation = awaits_confirmation || confirms_or_reverts;
     edit
 }

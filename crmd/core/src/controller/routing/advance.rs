@@ -46,7 +46,7 @@ impl Controller {
         // A disk that has timed out changes what the next steps record, and which commits can be acknowledged.
         self.step(Self::check_disk);
 
-        // This may end the wait for a peer, on which the next step depends.
+        // This may end a stale partition's wait for its peer, and so let this member act, which the next step records.
         self.step(Self::update_serving);
 
         self.step(|this| {
@@ -64,8 +64,8 @@ impl Controller {
     }
 
     fn update_serving(&mut self) {
-        let awaits_nodes = self.coordination.is_paused(&self.context);
-        self.serving.update(&mut self.context, &self.execution, awaits_nodes, &mut self.out);
+        let is_planning_paused = self.coordination.is_paused(&self.context);
+        self.serving.update(&mut self.context, &self.execution, is_planning_paused, &mut self.out);
     }
 
     /// Records in the runtime directory that this daemon has acted, or that its disk is behind. The next daemon reads
@@ -91,8 +91,9 @@ impl Controller {
             return;
         }
 
-        // Where either half can have quorum, a node whose next daemon would wait for its peer cannot continue alone
-        // with an outdated disk. It may therefore still confirm commits, from memory.
+        // Without a disk, this node can confirm commits only from memory, and a restart would lose them. That is safe
+        // only if its next daemon would wait for its peer, instead of continuing alone with the outdated disk.
+        // `can_alternate`: either half of the cluster can have quorum, as in a pair.
         let waits_for_peer = cx.can_alternate() && !cx.authority.would_resume();
         let (cib, env) = cx.cib_mut();
         cib.report_disk_failure(env, waits_for_peer, &mut self.out);
@@ -136,13 +137,13 @@ impl Controller {
 
         self.remotes.advance(cx, is_being_fenced, &mut self.out);
         if cx.is_in_sync() {
-            // Send the fencing requests that were held back from a new coordinator while their target was being fenced.
+            // Fencing requests are repeated to a new coordinator, but not while their target is being fenced.
+            // This sends those that have had to wait.
             self.requests.repeat_held_back(is_being_fenced, &mut self.out);
         }
     }
 
-    /// Checks whether the waiting fence agents are still needed, and queries the free devices for the power state of
-    /// nodes: of silent ones, to detect a failure early, and of running ones, to learn which devices can be believed.
+    /// Checks whether the waiting fence agents are still needed, and queries the free devices for power states.
     fn check_fence_devices(&mut self) {
         let cx = &self.context;
         let out = &mut self.out;
@@ -151,10 +152,12 @@ impl Controller {
 
         let is_device_busy = |device: &str| self.fencing.uses_device(cx, device);
         let delayed_targets = self.fencing.delayed_targets(cx);
+        // Ask about nodes that the ring has stopped hearing from, to detect a failure early.
         self.suspicions.query_devices(cx, &delayed_targets, is_device_busy, out);
 
         let is_fencing_ordered = self.fencing.ordered_targets().next().is_some();
         let is_calm = !is_fencing_ordered && !self.lifecycle.is_exiting();
+        // Ask about running nodes, to learn which devices report correctly.
         self.suspicions.check_devices(cx, is_calm, self.notices.external_timeout, out);
     }
 
@@ -179,8 +182,8 @@ impl Controller {
     fn run_housekeeping(&mut self) {
         self.housekeeping.refresh(&self.context);
 
-        let is_idle = self.housekeeping.awaits_idle() && self.is_idle();
-        self.housekeeping.run(&self.context, &self.observations, is_idle, &mut self.out);
+        let has_become_idle = self.housekeeping.awaits_idle() && self.is_idle();
+        self.housekeeping.run(&self.context, &self.observations, has_become_idle, &mut self.out);
     }
 
     /// The steps that run on the coordinator only.
@@ -193,8 +196,8 @@ impl Controller {
         self.step(|this| this.leases.announce_expired(&this.context, &mut this.out));
         self.step(|this| this.coordination.check_timers(&this.context, &mut this.out));
 
-        // Fencing is on the path of a failover. It comes before the search for overdue results, which reads every
-        // history.
+        // A failover waits for fencing, so that is requested before the slow search for overdue results, which reads
+        // every operation history.
         self.step(Self::fence_ahead_of_plan);
         self.step(|this| this.coordination.check_overdue(&this.context, &mut this.out));
         self.step(|this| this.fencing.run_jobs(&this.context, &this.watchdogs, &mut this.out));

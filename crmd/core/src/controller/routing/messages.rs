@@ -49,7 +49,7 @@ impl Controller {
         self.remotes.observe(&self.context, from, &body, &mut self.out);
         self.step(|this| this.apply_message(from, body));
 
-        // Any message may have changed the status from which these two are derived.
+        // Any message may have changed the status, from which the facts and the tracked changes are derived.
         self.step(|this| facts::follow(&mut this.context.status(), &mut this.out));
         self.step(Self::follow_changes);
     }
@@ -117,7 +117,7 @@ impl Controller {
                 self.reconfiguration.on_list(&mut cx.lists(), &message, out);
             }
             Body::HandOver(order) => self.on_hand_over(from, &order),
-            // These are consumed before they get here.
+            // `on_message` and the membership consume these, so they never get here.
             Body::Hello(_)
             | Body::State(_)
             | Body::Rejoin(_)
@@ -153,8 +153,9 @@ impl Controller {
             forget.others.clear();
         }
 
-        let released = leases::clean_up_holds(&mut cx.status(), &forget, out);
-        operations::on_cleanup(&mut cx.status(), from, &forget, released, out);
+        // An operator's cleanup of a failed stop also releases the hold for that resource.
+        let released_holds = leases::clean_up_holds(&mut cx.status(), &forget, out);
+        operations::on_cleanup(&mut cx.status(), from, &forget, released_holds, out);
     }
 
     /// Applies or rejects a delivered commit.
@@ -179,7 +180,8 @@ impl Controller {
 
         // A remote node that was added with a disabled connection needs no startup fencing.
         remotes::on_commit(&mut self.context.status(), &before);
-        // The commit may have removed the abandoned requests to restart resources, so that new ones count again.
+        // Requests to restart resources are ignored while the status marks them as abandoned. If this commit has
+        // removed them, the mark is cleared, so that new requests take effect.
         housekeeping::forget_abandoned(&mut self.context.status());
     }
 
@@ -204,7 +206,8 @@ impl Controller {
 
         self.context.cib.on_stored(from, stored);
         if !has_disk_failed {
-            // `away` confirms announced restarts. A restarting daemon waits for that before it leaves.
+            // `away` lists the announced daemon restarts that are on the sender's disk. A restarting daemon waits for
+            // that before it leaves.
             self.lifecycle.on_stored(&self.context, from, &stored.away);
         }
 
@@ -221,14 +224,15 @@ impl Controller {
         let failure = fencing::as_ineffective(&self.context, fenced);
         let fenced = failure.as_ref().unwrap_or(fenced);
 
-        // During a change of the node list, only some members may know the target. All must write the same status, so
-        // all treat it as unknown.
         let recorded = if self.reconfiguration.is_disputed(&self.context, &fenced.target) {
+            // The node list is changing, and only some members may know the target. All must write the same status,
+            // so all treat it as unknown.
             Recorded::UnknownNode
         } else {
             self.fencing.record(&mut self.context.status(), fenced)
         };
         match recorded {
+            // The status has this outcome already, so its consequences must not be drawn twice.
             Recorded::Duplicate => {
                 return self.fencing.on_duplicate(
                     &self.context,
@@ -253,7 +257,8 @@ impl Controller {
         self.remotes.on_fenced(&mut cx.status(), target, fenced.time_ms / 1000, out);
         facts::nodes::on_fenced(&mut cx.status(), target, out);
 
-        // The next two need to know whether this was the last absent node that could have newer commits.
+        // The CIB component comes first: the two calls after it ask it whether any absent node can still have newer
+        // commits.
         cx.cib.on_fenced(cx.now.mono, target, out);
         cx.authority.on_fenced(&cx.cib, cx.membership.has_quorum(), target, out);
         continuation::on_fenced(cx, target, out);

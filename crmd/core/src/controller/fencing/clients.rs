@@ -110,14 +110,16 @@ impl Fencing {
             return refuse(asker, format!("{name} is not fenced, and {warning}"), out);
         }
 
-        // After a short partition, DLM or DRBD on A asks to fence B, and on B asks to fence A. The first request wins:
-        // while B is being fenced, its request to fence another present node is refused.
         let action = if ask.action.is_empty() { "reboot" } else { &ask.action };
         let (origin_node, _) = asker;
         let origin = cx.name_of(origin_node);
+
+        // After a short partition, DLM or DRBD on A asks to fence B, and on B asks to fence A. The first request wins:
+        // while B is being fenced, its request to fence another present node is refused.
         let is_origin_being_fenced =
             self.jobs.iter().any(|job| job.target == origin && job.is_fencing());
-        if is_origin_being_fenced && target.is_present && *name != origin && action != "on" {
+        let fences_present_peer = action != "on" && target.is_present && *name != origin;
+        if is_origin_being_fenced && fences_present_peer {
             let reason = format!(
                 "{name} is not fenced, because {origin}, which has asked for it, is being fenced itself"
             );
@@ -155,6 +157,7 @@ fn find_target(cx: &Context, ask: &AskFence) -> Result<Target, String> {
 
     if cx.is_remote_node(name) {
         let container = remote_state::find(cx.document(), name).and_then(|state| state.container());
+        // A guest node is a remote node that runs in a resource, its container.
         if let Some(container) = container
             && !ask.confirm
         {
@@ -167,6 +170,7 @@ fn find_target(cx: &Context, ask: &AskFence) -> Result<Target, String> {
         return Ok(Target { name: name.clone(), is_present, is_other_host: false });
     }
 
+    // A confirmation is only for nodes: the cluster has no state of another host that it could change.
     if !ask.confirm && may_fence_as_other_host(cx, name) {
         return Ok(Target { name: name.clone(), is_present: false, is_other_host: true });
     }

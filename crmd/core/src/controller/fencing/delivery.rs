@@ -11,14 +11,16 @@
 //!
 //! The target may reboot and rejoin meanwhile. A success *covers* a boot if it proves that this boot has ended
 //! ([`orders`](super::orders)). A record has `returned` set if the target has been back with a boot that may not be
-//! covered.
+//! covered. A job is *outdated* if the plan needs such a later boot fenced.
+
+use std::collections::BTreeSet;
 
 use crm_messaging::group::NodeId;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Fenced};
 use crm_rules::fencing::{WATCHDOG, is_for_other_nodes};
 
-use super::jobs::State;
+use super::jobs::{Job, State};
 use super::records::{self, OPERATOR, Recorded};
 use super::{Fencing, log};
 use crate::controller::FenceVerdict;
@@ -26,6 +28,51 @@ use crate::controller::context::{Context, StatusWriter};
 use crate::controller::events::{Change, Event};
 use crate::controller::outbox::Outbox;
 use crate::controller::watchdogs::Watchdogs;
+
+/// What a delivered record means for one of the coordinator's jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum JobFate {
+    /// The record is for another target or purpose.
+    Unrelated,
+    /// Another job's record has ended an earlier boot, and this job's own order may end the present one.
+    AwaitsOwnOrder,
+    /// The job ends: it has served the plan, or only clients wanted it.
+    Finished,
+    /// The fencing has failed and the plan still needs it, so the job stays for its next round.
+    Retried,
+    /// The job is outdated: it has used its order on an earlier boot. A new job takes its place for the plan.
+    Replaced,
+    /// Another job's record has ended an earlier boot, and the plan needs the present one fenced. The job stays.
+    StillPlanned,
+}
+
+impl JobFate {
+    /// `with_open_order` has the jobs whose orders the record has not closed.
+    fn of(job: &Job, fenced: &Fenced, with_open_order: &BTreeSet<u64>) -> JobFate {
+        if !job.serves(&fenced.target, &fenced.action) {
+            JobFate::Unrelated
+        } else if with_open_order.contains(&job.id) {
+            JobFate::AwaitsOwnOrder
+        } else if !job.is_planned {
+            JobFate::Finished
+        } else if !fenced.success {
+            JobFate::Retried
+        } else if fenced.action == "on" {
+            JobFate::Finished
+        } else if job.is_outdated {
+            JobFate::Replaced
+        } else if fenced.returned && job.id != fenced.job {
+            JobFate::StillPlanned
+        } else {
+            JobFate::Finished
+        }
+    }
+
+    /// Whether the record is the answer for the job's clients.
+    fn answers_clients(self) -> bool {
+        !matches!(self, JobFate::Unrelated | JobFate::AwaitsOwnOrder)
+    }
+}
 
 impl Fencing {
     /// An order to run a device has been delivered. The member that it names runs the device.
@@ -35,7 +82,7 @@ impl Fencing {
         }
 
         self.orders.add(cx, &order);
-        // A device for other nodes declines at once. Logging its order would look like a wiring error.
+        // A device whose host list lacks the target declines at once. Logging its order would look like a wiring error.
         if !is_for_other_nodes(&order.params, &order.target) {
             log::log_order(cx, &order, out);
         }
@@ -81,9 +128,11 @@ impl Fencing {
         out: &mut Outbox,
     ) {
         // If the target has rejoined with a boot that began before the agent started, a success ends that boot too.
-        // Only this member knows when the agent started, so the outcome reports it. `finish` forgets that time.
+        // Only this member knows when the agent started, so it decides that, and reports it in the outcome.
         let agent_start = self.tasks.earliest_start(job, &device);
         let covers_join = agent_start.and_then(|start| self.orders.covered_join(job, start));
+
+        // This discards the task, and with it the start time that was read above.
         let must_report = self.tasks.finish(job, &device, &verdict);
         if !must_report {
             return;
@@ -141,6 +190,7 @@ impl Fencing {
         if is_from_own_job {
             self.runner(cx, watchdogs, out).start_over(fenced.job);
         } else if self.orders.get(fenced.job).is_some_and(|order| order.id == fenced.order) {
+            // No other record will follow for this order, so it is closed here.
             self.orders.remove(fenced.job);
         }
     }
@@ -157,9 +207,10 @@ impl Fencing {
     /// success. That success is for B's earlier boot, so the plan needs a new job.
     pub fn close_jobs(&mut self, cx: &Context, fenced: &Fenced, out: &mut Outbox) {
         let Fenced { target, action, success, .. } = fenced;
-        let continuing_jobs = self.orders.close(cx, fenced);
+        let with_open_order = self.orders.close(cx, fenced);
         if fenced.device == OPERATOR {
-            // The operator may power the target on at any time, and no order would account for a reset after that.
+            // The operator has confirmed that the target is off, and may power it on at any time. An agent that is
+            // still running could then reset it, although the record has closed that agent's order.
             self.tasks.kill(target, out);
         }
         if !self.is_coordinator {
@@ -169,38 +220,22 @@ impl Fencing {
         let mut askers = Vec::new();
         let mut plan_keeps_waiting = false;
         self.jobs.retain_mut(|job| {
-            // In this closure, `true` keeps the job.
-            if !job.serves(target, action) {
-                return true;
-            }
-            // Another job's record has ended an earlier boot, and this job's own order may end the present one.
-            if continuing_jobs.contains(&job.id) {
-                plan_keeps_waiting |= job.is_planned;
-                return true;
+            let fate = JobFate::of(job, fenced, &with_open_order);
+            if fate.answers_clients() {
+                askers.append(&mut job.askers);
             }
 
-            askers.append(&mut job.askers);
-            if !job.is_planned {
-                return false;
+            match fate {
+                JobFate::Unrelated | JobFate::Finished | JobFate::Retried => {}
+                JobFate::AwaitsOwnOrder => plan_keeps_waiting |= job.is_planned,
+                JobFate::StillPlanned => plan_keeps_waiting = true,
+                JobFate::Replaced => {
+                    self.last_job += 1;
+                    *job = job.renewed(self.last_job);
+                    plan_keeps_waiting = true;
+                }
             }
-            // The plan still needs the fencing, so the job stays for its next round.
-            if !success {
-                return true;
-            }
-
-            // The end of an earlier incarnation proves nothing about what runs on the target at present.
-            let is_for_later_boot = job.is_outdated || (fenced.returned && job.id != fenced.job);
-            if action == "on" || !is_for_later_boot {
-                return false;
-            }
-
-            // An outdated job has used its order on the earlier boot, and starts afresh. Any other job just continues.
-            if job.is_outdated {
-                self.last_job += 1;
-                *job = job.renewed(self.last_job);
-            }
-            plan_keeps_waiting = true;
-            true
+            fate != JobFate::Finished
         });
 
         self.answered.answer(askers, *success, &fenced.message, out);
@@ -216,18 +251,18 @@ impl Fencing {
 
 /// The message that reports the verdict of a device.
 fn outcome_of(job: u64, device: String, verdict: FenceVerdict) -> FenceOutcome {
-    let failed = FenceOutcome { job, device, ..FenceOutcome::default() };
+    let base = FenceOutcome { job, device, ..FenceOutcome::default() };
     match verdict {
-        FenceVerdict::Done => FenceOutcome { success: true, ..failed },
-        FenceVerdict::NotMine => FenceOutcome { not_mine: true, ..failed },
-        FenceVerdict::Failed(message) => FenceOutcome { message, ..failed },
+        FenceVerdict::Done => FenceOutcome { success: true, ..base },
+        FenceVerdict::NotMine => FenceOutcome { not_mine: true, ..base },
+        FenceVerdict::Failed(message) => FenceOutcome { message, ..base },
         FenceVerdict::FailedSlowly { reason, may_repeat } => {
-            FenceOutcome { message: reason, slow: true, may_repeat, ..failed }
+            FenceOutcome { message: reason, slow: true, may_repeat, ..base }
         }
-        FenceVerdict::Unusable(message) => FenceOutcome { message, unusable: true, ..failed },
+        FenceVerdict::Unusable(message) => FenceOutcome { message, unusable: true, ..base },
         FenceVerdict::Canceled => {
             let message = crm_api::legacy::FENCING_CANCELED.into();
-            FenceOutcome { message, canceled: true, ..failed }
+            FenceOutcome { message, canceled: true, ..base }
         }
     }
 }

@@ -27,15 +27,15 @@ pub fn watchdog_wait(task: &FenceTask) -> Option<Duration> {
 
 /// The fencing levels whose devices this node queries to learn whether `target` is off; empty if another member does.
 ///
-/// `heard` has the members that are not silent. A single one of them queries all devices, so that it learns if any
-/// device reports "on". It is the member that would fence with the first device, because many devices accept only one
-/// session.
+/// `responsive` has the members that are not silent. A single one of them queries all devices, so that it learns if
+/// any device reports "on". It is the member that would fence with the first device, because many devices accept only
+/// one session.
 pub fn status_levels(
     cx: &Context,
     target: &str,
-    heard: &BTreeSet<NodeId>,
+    responsive: &BTreeSet<NodeId>,
 ) -> Vec<Vec<FenceDevice>> {
-    let mut levels = levels_for_off(cx, target, heard);
+    let mut levels = levels_for_off(cx, target, responsive);
     // A level proves that the target is off only if every one of its devices can be asked.
     levels.retain(|level| level.iter().all(|device| device.reports_power_of(target)));
     levels.retain(|level| level.iter().all(|device| !device.executors.is_empty()));
@@ -82,6 +82,7 @@ fn levels_for_off(cx: &Context, target: &str, members: &BTreeSet<NodeId>) -> Vec
         unfencing: &Unfencing::default(),
         members: &members.iter().map(|node| (*node, cx.name_of(*node))).collect(),
         local,
+        // This only selects the delay before a fencing, which a query does not use.
         is_first: true,
         now: cx.moment(),
         watchdog: None,

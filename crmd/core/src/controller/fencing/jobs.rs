@@ -34,6 +34,8 @@ use crate::controller::watchdogs::Watchdogs;
 
 /// The longest timeout for a device that a client can ask for: a day.
 const MAX_DEVICE_TIMEOUT_MS: u64 = 24 * 3600 * 1000;
+/// In place of a timeout for a device: the cluster's `stonith-timeout` applies.
+const USE_CLUSTER_TIMEOUT: u64 = 0;
 /// The wait after the first failure of a job. It doubles up to the maximum.
 const BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
@@ -60,6 +62,14 @@ fn ends_with_order(attempt: &[Step], order: &Order) -> bool {
     last_required.is_some_and(|step| step.device.id == order.device && step.action == order.action)
 }
 
+/// The device timeout of a job that two clients share: the longer one, unless either leaves it to the cluster.
+fn shared_timeout_ms(first: u64, second: u64) -> u64 {
+    if first == USE_CLUSTER_TIMEOUT || second == USE_CLUSTER_TIMEOUT {
+        return USE_CLUSTER_TIMEOUT;
+    }
+    first.max(second)
+}
+
 /// Fencing or unfencing one node.
 #[derive(Clone, Debug)]
 pub(super) struct Job {
@@ -74,15 +84,16 @@ pub(super) struct Job {
     /// The target has rebooted and rejoined since the order, and the plan needs that later boot fenced. The success of
     /// the running device then does not satisfy the plan.
     pub(super) is_outdated: bool,
-    /// The delay that the plan or the client asks for. None also disables the delays of the devices.
+    /// The delay that the plan or the client asks for, in addition to those of the devices. None disables all delays,
+    /// whereas zero leaves those of the devices in force.
     pub(super) delay: Option<Duration>,
-    /// The next order replaces one that was canceled in a delay, which would have ended at this time.
+    /// When the delay of a canceled order would have ended. The order that replaces it waits no longer than that.
     pub(super) delay_ends: Option<Duration>,
-    /// The longest timeout for a device that the clients ask for; 0 if one of them leaves it to `stonith-timeout`.
+    /// The longest timeout for a device that the clients ask for, or [`USE_CLUSTER_TIMEOUT`].
     device_timeout_ms: u64,
     /// The devices that a client has named for an unfencing.
     unfencing: Unfencing,
-    /// The target is not a node.
+    /// The target is a machine outside the cluster, which a client has named.
     pub(super) is_other_host: bool,
     /// The current round, or the last one.
     pub(super) round: Round,
@@ -91,9 +102,10 @@ pub(super) struct Job {
     /// The round consists of an order that was given before the job was created: see [`Job::adopt`].
     pub(super) is_adopted: bool,
     pub(super) state: State,
-    /// Consecutive rounds in which all attempts have failed.
+    /// The failed rounds since the backoff last started afresh.
     failures: u32,
-    /// A round has failed, so a wait is a backoff and not a postponement. Unlike `failures`, this is never reset.
+    /// Some round has failed, so `Waiting` is a backoff, which a repair may shorten. Before that, `Waiting` gives the
+    /// target time to return. Unlike `failures`, this is never reset.
     has_failed: bool,
 }
 
@@ -115,7 +127,7 @@ impl Job {
             is_outdated: false,
             delay,
             delay_ends: None,
-            device_timeout_ms: 0,
+            device_timeout_ms: USE_CLUSTER_TIMEOUT,
             unfencing: Unfencing::default(),
             is_other_host: false,
             round: Round::default(),
@@ -156,14 +168,11 @@ impl Job {
 
     /// Adds a client's request, which may be a repetition after a view change. A client does not wait for the backoff.
     pub(super) fn add_asker(&mut self, asker: Asker, ask: &AskFence) {
-        // The job gets the longest timeout of its clients. A 0, which stands for `stonith-timeout`, overrides them all.
-        if self.askers.is_empty() {
-            self.device_timeout_ms = ask.device_timeout_ms;
-        } else if self.device_timeout_ms == 0 || ask.device_timeout_ms == 0 {
-            self.device_timeout_ms = 0;
+        self.device_timeout_ms = if self.askers.is_empty() {
+            ask.device_timeout_ms
         } else {
-            self.device_timeout_ms = self.device_timeout_ms.max(ask.device_timeout_ms);
-        }
+            shared_timeout_ms(self.device_timeout_ms, ask.device_timeout_ms)
+        };
 
         let names_devices = !ask.automatic_devices.is_empty() || !ask.on_target_devices.is_empty();
         if self.action == "on" && names_devices {
@@ -211,12 +220,16 @@ impl Job {
 
     /// Whether this partition may run the job. A partition without quorum fences no node outside it.
     pub(super) fn is_permitted(&self, cx: &Context) -> bool {
-        let is_outside = match cx.node_named(&self.target) {
-            Some(node) => !cx.is_member(node),
+        // Unfencing takes no node down.
+        if self.action == "on" || cx.has_quorum() || cx.ignores_quorum() {
+            return true;
+        }
+
+        match cx.node_named(&self.target) {
+            Some(node) => cx.is_member(node),
             // A remote node is inside while a member, its holder, is connected to it.
-            None => cx.holder_of_node(&self.target).is_none(),
-        };
-        cx.has_quorum() || cx.ignores_quorum() || !is_outside || self.action == "on"
+            None => cx.holder_of_node(&self.target).is_some(),
+        }
     }
 
     pub(super) fn wake_at(&self) -> Option<Duration> {
@@ -257,7 +270,8 @@ impl Job {
         })
     }
 
-    /// Continues in a new view. Returns false if no outcome can be expected for the current step.
+    /// Continues in a new view. Returns false if the job has to be dropped, because no outcome can be expected for its
+    /// current step. `order` is the last one that took the target down: those that power it on are not tracked.
     pub(super) fn resume(&mut self, view: &View, order: &Order) -> bool {
         // A member that has rejoined will not report the outcome of an earlier order.
         let stays = |node: &NodeId| view.members.contains(node) && !view.joined.contains(node);
@@ -265,7 +279,7 @@ impl Job {
             return order.outcome == Outcome::Pending && stays(&order.executor);
         }
 
-        // The order may not have reached anyone, and powering on twice does no harm.
+        // The order to power on may not have reached anyone. It is sent again, because powering on twice does no harm.
         self.state = State::Due;
         self.round.retain_executors(stays);
         true
@@ -290,25 +304,29 @@ impl Job {
         let kind = self.target_kind(cx);
         let members: BTreeMap<NodeId, String> =
             cx.membership.active_members().map(|node| (node, cx.name_of(node))).collect();
-        // In a fence race, the side with the lowest node number is first.
+        // In a fence race, this side is first if it has a lower node number than the target. There is no race against a
+        // target that is not a cluster node.
         let has_lowest_node = cx
             .node_named(&self.target)
             .is_none_or(|target| members.keys().any(|node| *node <= target));
 
-        let wanted = FenceRequest {
+        // A side that `priority-fencing-delay` holds back is never first. Otherwise it would wait for that delay while
+        // the other side waits for `pcmk_delay_max`, and the two delays could cancel out.
+        let is_held_back = self.delay.is_some_and(|delay| !delay.is_zero());
+
+        let request = FenceRequest {
             target: &self.target,
             kind,
             action: &self.action,
             unfencing: &self.unfencing,
             members: &members,
             local: cx.local(),
-            // Only the side that is not first waits `pcmk_delay_max`. A side that `priority-fencing-delay` holds back
-            // is never first: otherwise each side would wait for one of the two delays, and they could cancel out.
-            is_first: has_lowest_node && self.delay.is_none_or(|delay| delay.is_zero()),
+            // The side that is first waits only `pcmk_delay_base`.
+            is_first: has_lowest_node && !is_held_back,
             now: cx.moment(),
             watchdog: watchdogs.reset_time(cx, &self.target),
         };
-        attempts(cx.document(), &wanted)
+        attempts(cx.document(), &request)
     }
 
     pub(super) fn begin_round_if_due(&mut self, cx: &Context, watchdogs: &Watchdogs) {
@@ -329,9 +347,9 @@ impl Job {
 
     /// For how long the target may still have quorum, and feed its watchdog.
     ///
-    /// Normally this partition excludes a node after the failure timeout, when the node has lost its quorum too. If a
-    /// device falsely reports the node as off, it is excluded earlier, and keeps its quorum for the rest of that
-    /// timeout.
+    /// Normally that is zero: this partition excludes a node after the failure timeout, and by then the node has lost
+    /// its quorum too. However, a node is excluded earlier if a device reports it as off. Should that report be false,
+    /// the node keeps its quorum for the rest of the failure timeout.
     fn quorum_left(&self, cx: &Context) -> Duration {
         let mut steps = self.round.attempts.iter().flatten();
         let may_be_excluded_early = steps.any(|step| step.device.reports_power_of(&self.target));
@@ -343,14 +361,13 @@ impl Job {
     }
 
     /// The delay before `device` runs. This uses up the job's own delay for the round, and `delay_ends`.
-    ///
-    /// A target that is reported as off cannot race, so it gets no delay. In the second pass of a round, the device has
-    /// had its delay already.
     fn take_delay(&mut self, cx: &Context, device: &Device, is_target_off: bool) -> Duration {
-        let skips_delays = is_target_off || self.round.is_second_pass();
         let delay = match self.delay {
             None => Duration::ZERO,
-            Some(_) if skips_delays => Duration::ZERO,
+            // A target that is reported as off cannot race.
+            Some(_) if is_target_off => Duration::ZERO,
+            // The device is being retried after a slow failure, and had its delay the first time.
+            Some(_) if self.round.is_second_pass() => Duration::ZERO,
             // The job's own delay applies once per round.
             Some(_) if self.round.has_delayed => device.delay,
             Some(job_delay) => device.delay + job_delay,
@@ -365,7 +382,7 @@ impl Job {
 
     fn timeout_ms(&self, cx: &Context) -> u64 {
         // A client must not cut short a device that the plan depends on.
-        if self.device_timeout_ms > 0 && !self.is_planned {
+        if self.device_timeout_ms != USE_CLUSTER_TIMEOUT && !self.is_planned {
             return self.device_timeout_ms.min(MAX_DEVICE_TIMEOUT_MS);
         }
         u64::try_from(cx.properties().fencing_timeout().as_millis()).unwrap_or(u64::MAX)
@@ -403,6 +420,7 @@ impl Job {
             client: self.client.clone(),
             last: self.round.is_last(),
             action,
+            // `spare` is the message's name for a step that only powers on.
             spare: optional,
             device: device.id,
             agent: Some(Agent {
@@ -448,7 +466,12 @@ impl Job {
         let target = &self.target;
         let errors = self.round.errors.join("; ");
 
-        if self.round.has_acted || (self.is_planned && !errors.is_empty()) {
+        if self.round.has_acted {
+            return errors;
+        }
+
+        // No device could be used. The errors get an introduction that states this, unless the job is a plan's.
+        if self.is_planned && !errors.is_empty() {
             errors
         } else if self.is_other_host {
             let details = if errors.is_empty() { errors } else { format!(" ({errors})") };

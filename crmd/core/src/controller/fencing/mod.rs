@@ -9,8 +9,8 @@
 //! transitions, so an abort does not wait for them. A job whose device is running outlives a view change and its
 //! coordinator.
 //!
-//! The action `on` *unfences* a node. A *boot* or *incarnation* of a node lasts from one start of its machine to the
-//! next. An order is for one boot, so its success may prove nothing about a target that has returned; see [`orders`].
+//! The action `on` *unfences* a node. A *boot* of a node lasts from one start of its machine to the next.
+//! An order is for one boot, so its success may prove nothing about a target that has returned; see [`orders`].
 //!
 //! A view change calls, in this order:
 //!
@@ -65,7 +65,7 @@ const GRACE: Duration = Duration::from_secs(2);
 const READMISSION: Duration = Duration::from_secs(5);
 /// The head start of a node with a working link over one without a carrier.
 const HEAD_START: Duration = Duration::from_secs(5);
-/// How many answered requests are remembered. They matter only for a moment.
+/// How many answered requests are remembered.
 const MAX_ANSWERED: usize = 64;
 /// The client of a job that a plan has started.
 const SCHEDULER: &str = "scheduler";
@@ -103,6 +103,7 @@ impl Answered {
 
     /// Answers these requests, and remembers them.
     fn answer(&mut self, askers: Vec<Asker>, success: bool, message: &str, out: &mut Outbox) {
+        // A request matters only while a repetition can be in flight, so the old ones are simply dropped together.
         if self.0.len() >= MAX_ANSWERED {
             self.0.clear();
         }
@@ -136,13 +137,14 @@ pub struct Fencing {
     last_job: u64,
     answered: Answered,
     grace: Option<Grace>,
-    /// Until then, a loss of contact may be the result of this node's own pause or dead link.
+    /// Plans fence no absent node before this time, because the loss of contact may be this node's own fault: it was
+    /// paused, or its links are dead.
     readmission_until: Duration,
 }
 
 impl Fencing {
     /// An outcome identifies its job only by number, so no two daemons may use the same numbers. Each daemon counts
-    /// from a hash of its incarnation.
+    /// from a hash of `incarnation`, the ID of this run of the daemon.
     pub fn new(incarnation: &str) -> Fencing {
         Fencing {
             orders: Orders::default(),
@@ -232,11 +234,12 @@ impl Fencing {
         let absent = cx.nodes().keys().copied().filter(|node| !view.members.contains(node));
 
         if view.quorate && !had_quorum {
+            // `cx` still has the previous view. A node that departs with this one gets no grace period.
             let already_absent = absent.filter(|node| !cx.is_member(*node)).collect();
             self.grace = Some(Grace { until: cx.now.mono + GRACE, absent: already_absent });
         } else if view.quorate && needs_joined_nodes_for_majority(cx, view) {
-            // The previous ring has lost its majority, so this is a new quorum too. A member of that ring may be absent
-            // only because it was slower to admit the joining nodes, and then follows at once.
+            // The previous members have lost their majority, so this is a new quorum too. Here the nodes that depart
+            // get the grace period too: they may only be slower to admit the joining nodes, and then follow at once.
             self.grace = Some(Grace { until: cx.now.mono + GRACE, absent: absent.collect() });
         } else if let Some(grace) = &mut self.grace {
             // A node that has returned and departs again is lost like any other.
@@ -249,8 +252,9 @@ impl Fencing {
         self.tasks.running_targets(cx)
     }
 
-    /// The members of a view have introduced themselves. Two members that are fencing each other both stop: their
-    /// devices may have become reachable together, and no agent would be left to power them on again.
+    /// The members of a view have introduced themselves. Two members that are fencing each other both kill their
+    /// agents. Otherwise both agents could power off at the same moment, when the network returns, and neither would
+    /// be left to power its target on again.
     pub fn on_hellos(&mut self, cx: &Context, hellos: &BTreeMap<NodeId, Hello>, out: &mut Outbox) {
         self.orders.identify_targets(cx, hellos);
 
@@ -288,15 +292,19 @@ impl Fencing {
     /// A member has announced a change of a remote node. A node can be connected while it is being fenced: by a member
     /// that has joined since the order, or by a connection attempt that began before the order.
     pub fn on_remote_change(&mut self, cx: &Context, change: &RemoteChange) {
-        let is_new_link = matches!(change.kind(), Kind::Connected | Kind::Moved);
-        // A connection makes the record state that the node has returned. A member of release 0.3 or older ignores that
-        // for a remote node, and would mark it as off while the others do not.
-        if is_new_link && cx.all_support(Capability::Release04) {
+        // Compatibility: a member before release 0.4 ignores a record's `returned` for a remote node, and would mark
+        // the node as off while the others do not.
+        if !cx.all_support(Capability::Release04) {
+            return;
+        }
+
+        // The record of the fencing will state that the node has returned, so that it does not count as off.
+        if matches!(change.kind(), Kind::Connected | Kind::Moved) {
             self.orders.note_connection(&change.node);
         }
     }
 
-    /// All devices of a level have reported a node as off.
+    /// A power status query has shown that a node is off; see [`power`].
     pub fn on_reported_off(&mut self, cx: &Context, node: NodeId) {
         self.reported_off.insert(node, cx.now.mono);
     }
@@ -305,7 +313,8 @@ impl Fencing {
     pub fn on_silence(&mut self, cx: &Context, silence: Silence) {
         let Silence::Paused { length, timeout, was_alone: false } = silence else { return };
 
-        // The peers count from this node's last packet, which was sent some time before the pause.
+        // The peers count the timeout from this node's last packet, which was sent some time before the pause. A pause
+        // somewhat shorter than the timeout can therefore be enough.
         let may_be_excluded = length >= timeout * 3 / 4;
         if may_be_excluded {
             self.readmission_until = self.readmission_until.max(cx.now.mono + READMISSION);
@@ -352,7 +361,8 @@ impl Fencing {
 
     /// This member stops coordinating, at least until the members are in sync again.
     pub fn step_down(&mut self) {
-        if std::mem::take(&mut self.is_coordinator) {
+        if self.is_coordinator {
+            self.is_coordinator = false;
             self.suspended = std::mem::take(&mut self.jobs);
             self.suspended.retain(|job| matches!(job.state, State::Running(_)));
         }
@@ -421,7 +431,7 @@ impl Fencing {
         self.run_jobs(cx, watchdogs, out);
     }
 
-    /// Whether a job for this purpose has started, but its order may not cover the latest incarnation of the target.
+    /// Whether a job for this purpose has started, but its order may be for an earlier boot of the target.
     fn is_fencing_earlier_boot(&self, target: &str, action: &str) -> bool {
         self.jobs
             .iter()
@@ -462,6 +472,7 @@ impl Fencing {
         client: &str,
         delay: Option<Duration>,
     ) -> &mut Job {
+        // A number is used up even if no job is created. Job numbers need only be unique.
         self.last_job += 1;
         let index = match self.jobs.iter().position(|job| job.serves(target, action)) {
             Some(index) => index,

@@ -5,17 +5,19 @@
 //! broadcasts the *outcome*, and the job ends with a *record* (`Fenced`), which closes its order; see
 //! [`fencing`](super). The action `on` unfences the target.
 //!
-//! An order is for one boot of its target: the boot that the status shows when the order is delivered, which is the
-//! same on all members. A success *covers* a boot if it proves that this boot has ended. It covers the order's boot,
-//! and also a later boot that began before the agent started. If the target has rejoined with a boot that may not be
-//! covered, the order is *superseded*.
+//! An order is for one *boot* of its target, which lasts from one start of the machine to the next. It is the boot that
+//! the status shows when the order is delivered, so all members agree on it. A success *covers* a boot if it proves
+//! that this boot has ended. It covers the order's boot, and also a later boot that began before the agent started. If
+//! the target has rejoined with a boot that may not be covered, the order is *superseded*.
 //!
 //! For example, A is ordered to reboot B, and B rejoins before the outcome arrives. B's `Hello` names its boot:
 //!
-//! - It is the order's boot. The power had not been cut yet, so a success still ends that boot.
-//! - It is a later boot, which began before A started the agent. The order is superseded until A's success reports
-//!   that (`covers_join`).
-//! - It is any other boot. The device may have caused it, so a success proves nothing about what B runs at present.
+//! | B's boot | Does a success cover it? | [`Return`] |
+//! | --- | --- | --- |
+//! | not reported yet | unknown | `Unidentified` |
+//! | the order's boot | yes: the power had not been cut yet | `Covered` |
+//! | later, but begun before A started the agent | yes, but only A knows | `Uncovered`, until A's success reports it |
+//! | any other | no: the device may have caused that boot | `Uncovered` |
 //!
 //! A remote node has no boot. It is present while a member, its *holder*, is connected to it.
 
@@ -68,10 +70,9 @@ enum Return {
     Never,
     /// The target has joined, but has not reported its boot yet.
     Unidentified,
-    /// A boot that is older than the agent. The device had not cut the power when the target joined, so its success
-    /// still ends that boot.
+    /// The target has joined with a boot that began before the agent started, so a success still ends that boot.
     Covered,
-    /// A later boot, or a boot that a success does not cover for another reason. Only the outcome can revise this.
+    /// A success is not known to end the boot that has joined. Only [`Orders::note_outcome`] can revise this.
     Uncovered,
 }
 
@@ -105,20 +106,20 @@ pub(super) struct Order {
     boot: Option<String>,
     returned: Return,
     join: Option<Join>,
-    /// Only a reboot undoes what the device does. False for SBD, whose message a new daemon erases, and for a target
-    /// that has been unfenced.
-    lasts_for_boot: bool,
+    /// The fenced boot cannot recover from what the device does. False for SBD, whose message a new daemon erases, and
+    /// for a target that is being unfenced.
+    is_irreversible: bool,
     /// The device leaves a message on an SBD disk.
     is_sbd: bool,
-    /// No further device has to succeed.
-    is_last: bool,
+    /// No further device of the job has to succeed, so this order's success completes the fencing.
+    completes_job: bool,
     /// The target was a member when the order was delivered.
     was_member: bool,
     /// The target has acknowledged that its watchdog will reset it.
     is_acknowledged: bool,
-    /// No agent may start any more. Since the order, there has been a view without quorum and without the target, and
-    /// the target may be in the majority.
-    is_forbidden: bool,
+    /// Since the order, there has been a view without quorum and without the target. The target may be in the majority,
+    /// so no agent may start any more.
+    has_lost_quorum: bool,
     /// Its agent is being killed, because the target and the executor were fencing each other and have met again.
     is_withdrawn: bool,
     /// The nodes that have joined since, and do not know of the order.
@@ -136,8 +137,8 @@ impl Order {
         self.returned != Return::Never
     }
 
-    /// Whether the device's success may not cover the incarnation of the target that was seen last. That incarnation
-    /// must not count as fenced without a device's confirmation (invariant R3).
+    /// Whether the device's success may not cover the target's latest known boot. That boot must not count as fenced
+    /// without a device's confirmation (invariant R3).
     pub(super) fn is_superseded(&self) -> bool {
         matches!(self.returned, Return::Unidentified | Return::Uncovered)
     }
@@ -153,11 +154,17 @@ impl Order {
 
     /// Whether this order has completed its job, or still can.
     fn is_decisive(&self, cx: &Context) -> bool {
-        // A later boot may already run resources, and waiting for the order would move them away for nothing.
-        let is_awaited = self.is_running(cx)
-            && cx.now.mono < self.deadline
-            && self.returned != Return::Uncovered;
-        self.is_last && (is_awaited || self.outcome == Outcome::Succeeded)
+        if !self.completes_job {
+            return false;
+        }
+        if self.outcome == Outcome::Succeeded {
+            return true;
+        }
+        // The target's new boot may already run resources, and waiting for the order would move them away for nothing.
+        if self.returned == Return::Uncovered {
+            return false;
+        }
+        self.is_running(cx) && cx.now.mono < self.deadline
     }
 
     /// Whether a record of success can still follow: the device is running, or has succeeded with the coordinator's
@@ -165,7 +172,8 @@ impl Order {
     fn will_be_recorded(&self, cx: &Context) -> bool {
         match self.outcome {
             Outcome::Succeeded => !self.is_unknown_to_coordinator(cx),
-            Outcome::Pending | Outcome::Failed => self.is_running(cx),
+            Outcome::Pending => self.is_running(cx),
+            Outcome::Failed => false,
         }
     }
 
@@ -173,12 +181,15 @@ impl Order {
     fn note_join(&mut self, view: &View) {
         self.join = Some(Join { ring: view.ring.seq, booted_by: None });
 
-        // A success that was reported before this join cannot have ended the boot that joins. Nor can a device whose
-        // effect can be undone without a reboot.
-        let may_be_covered = self.returned != Return::Uncovered
-            && self.lasts_for_boot
-            && self.outcome != Outcome::Succeeded;
-        self.returned = if may_be_covered { Return::Unidentified } else { Return::Uncovered };
+        self.returned = match (self.returned, self.outcome) {
+            // The target has already been back with a boot that is not covered, and this one is no older.
+            (Return::Uncovered, _) => Return::Uncovered,
+            // The success came before this join, so it cannot have ended the boot that joins.
+            (_, Outcome::Succeeded) => Return::Uncovered,
+            // Even the order's own boot may have escaped the device.
+            _ if !self.is_irreversible => Return::Uncovered,
+            _ => Return::Unidentified,
+        };
     }
 
     /// The target has reported its boot.
@@ -217,8 +228,8 @@ pub(super) struct Orders(BTreeMap<u64, Order>);
 impl Orders {
     /// Tracks a delivered order, in place of any earlier order of its job.
     pub(super) fn add(&mut self, cx: &Context, order: &FenceOrder) {
-        // A spare order powers the target on again at the end of a reboot. The order that has powered it off stays
-        // tracked, because that one is the proof.
+        // An order marked `spare` only powers the target on again at the end of a reboot. The order that has powered it
+        // off stays tracked, because that one is the proof.
         if order.spare {
             return;
         }
@@ -228,9 +239,9 @@ impl Orders {
 
         let ring = cx.ring();
         let kind = order.agent.as_ref().map_or("", |agent| &agent.kind);
-        let is_unfencing =
+        let is_being_unfenced =
             self.0.values().any(|other| other.target == order.target && other.purpose == "on");
-        // An older coordinator sends neither the purpose nor the client.
+        // Compatibility: an older coordinator sends neither the purpose nor the client.
         let purpose = if order.purpose.is_empty() { &order.action } else { &order.purpose };
         let client = if order.client.is_empty() { "human" } else { &order.client };
 
@@ -248,12 +259,12 @@ impl Orders {
             boot: boot_of(cx, &order.target).map(str::to_string),
             returned: Return::Never,
             join: None,
-            lasts_for_boot: order.purpose != "on" && !is_unfencing && !is_self_fencing(kind),
+            is_irreversible: order.purpose != "on" && !is_being_unfenced && !is_self_fencing(kind),
             is_sbd: is_sbd(kind),
-            is_last: order.last,
+            completes_job: order.last,
             was_member: cx.is_member_named(&order.target),
             is_acknowledged: false,
-            is_forbidden: false,
+            has_lost_quorum: false,
             is_withdrawn: false,
             joined_since: BTreeSet::new(),
         };
@@ -263,7 +274,7 @@ impl Orders {
     /// Unfencing a target undoes the earlier orders for it, without a reboot.
     fn note_unfencing(&mut self, target: &str) {
         for undone in self.0.values_mut().filter(|order| order.target == target) {
-            undone.lasts_for_boot = false;
+            undone.is_irreversible = false;
             if undone.has_returned() {
                 undone.returned = Return::Uncovered;
             }
@@ -281,9 +292,11 @@ impl Orders {
         }
 
         order.outcome = if outcome.success { Outcome::Succeeded } else { Outcome::Failed };
+
+        // The executor has found that the boot of the target's last join began before the agent; see `covered_join`.
         let covers_last_join =
             order.join.is_some_and(|join| outcome.covers_join == Some(join.ring));
-        if outcome.success && covers_last_join && order.lasts_for_boot {
+        if outcome.success && covers_last_join && order.is_irreversible {
             order.returned = Return::Covered;
         }
     }
@@ -293,7 +306,7 @@ impl Orders {
         for order in self.0.values_mut() {
             let target = cx.node_named(&order.target);
             let is_target_member = target.is_some_and(|node| view.members.contains(&node));
-            order.is_forbidden |= !view.quorate && !cx.ignores_quorum() && !is_target_member;
+            order.has_lost_quorum |= !view.quorate && !cx.ignores_quorum() && !is_target_member;
 
             if target.is_some_and(|node| view.joined.contains(&node)) {
                 order.note_join(view);
@@ -302,6 +315,7 @@ impl Orders {
             if order.outcome == Outcome::Pending && view.joined.contains(&order.executor) {
                 order.outcome = Outcome::Failed;
             }
+            // This member tracks the order, so it knows of it even if it is among those that join.
             order.joined_since.extend(view.joined.iter().filter(|node| **node != cx.local()));
         }
     }
@@ -346,21 +360,27 @@ impl Orders {
         // Every record closes the orders for its target, also an operator's confirmation.
         let Some(order) = self.0.get(&job) else { return false };
 
-        // A fencing for a failed stop or for a client is still needed if the same boot returns. A fencing for the loss
-        // of the node is not.
+        if order.has_lost_quorum {
+            return false;
+        }
+
         let is_for_loss = order.client == SCHEDULER && !order.was_member;
-        // Nor is a fencing needed whose target has returned with a boot that the order is not for.
-        let is_resolved =
-            order.returned == Return::Uncovered || (is_for_loss && order.has_returned());
-        !is_resolved && !order.is_forbidden
+        match order.returned {
+            Return::Never => true,
+            // The target has returned with a boot that the order is not for.
+            Return::Uncovered => false,
+            // The return ends the loss of the node, but not a failed stop or the need of a client.
+            Return::Unidentified | Return::Covered => !is_for_loss,
+        }
     }
 
-    /// Forgets the orders for remote nodes that the coordinator does not know of. The coordinator will not record them,
-    /// and no view would show that the target has been connected again.
+    /// Forgets the orders for remote nodes that the coordinator does not know of. The coordinator will not record them.
+    /// An order for a cluster node can stay, because a view shows the return of its target. No view shows that a remote
+    /// node has been connected again.
     pub(super) fn drop_unknown_to_coordinator(&mut self, cx: &Context) {
-        self.0.retain(|_, order| {
-            !(order.is_unknown_to_coordinator(cx) && cx.is_remote_node(&order.target))
-        });
+        let is_never_closed =
+            |order: &Order| order.is_unknown_to_coordinator(cx) && cx.is_remote_node(&order.target);
+        self.0.retain(|_, order| !is_never_closed(order));
     }
 
     /// Forgets the orders that a record answers, and returns the jobs whose orders remain for its target.
@@ -417,13 +437,15 @@ impl Orders {
         self.0.values().filter(|order| order.purpose != "on")
     }
 
+    /// Whether the last device of a job is fencing the node or has done so, and the record has yet to follow.
     pub(super) fn is_being_fenced(&self, cx: &Context, node: &str) -> bool {
         let target = find_node(cx, node).map_or_else(|| node.to_string(), |(_, name)| name);
-        self.takedowns()
-            .any(|order| order.target == target && order.is_last && order.will_be_recorded(cx))
+        self.takedowns().any(|order| {
+            order.target == target && order.completes_job && order.will_be_recorded(cx)
+        })
     }
 
-    /// Whether some member is running a device, or is about to. An order that is still in its delay does not count.
+    /// Whether some member is running this device. An order that is still in its delay does not count.
     pub(super) fn uses_device(&self, cx: &Context, device: &str) -> bool {
         let has_begun = |order: &Order| order.is_running(cx) && cx.now.mono >= order.begins;
         self.0.values().any(|order| order.device == device && has_begun(order))
@@ -468,7 +490,8 @@ impl Orders {
         None
     }
 
-    /// Why a node may not have been reset although its watchdog was waited for; none if it has been.
+    /// Why a node may not have been reset although its watchdog was waited for; none if there is no such doubt, or the
+    /// order is not for the watchdog.
     pub(super) fn doubt_watchdog(&self, cx: &Context, job: u64) -> Option<&'static str> {
         let order = self.get(job).filter(|order| order.device == WATCHDOG)?;
         if cx.is_two_node() {
@@ -486,8 +509,8 @@ impl Orders {
             return Some("its watchdog has not reset it");
         }
 
-        // The wait has counted from the order. A member that never got the order kept feeding its watchdog until it
-        // was lost, which was later, so its watchdog may not have fired yet.
+        // The wait began with the order. A member that never got the order kept feeding its watchdog until it was lost,
+        // some time into the wait, so its watchdog may not have fired yet.
         if order.was_member && !order.is_acknowledged {
             return Some("it was lost before it got the order to reset itself");
         }

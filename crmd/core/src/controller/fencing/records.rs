@@ -1,11 +1,14 @@
 //! The record of a fencing (`Fenced`), and what every member writes into the status for it.
 //!
 //! A record is the result of one fencing, or an operator's confirmation; see [`fencing`](super). It goes into the
-//! fencing history. For a node, it also sets or clears the fence error, and may set the node's *standing* (its
-//! membership state) to `Fenced`. Three things qualify a success:
+//! fencing history. For a node, it also sets or clears the *fence error* (why the last attempt has failed), and may set
+//! the node's *standing* (its membership state) to `Fenced`. The action `on` unfences a node; all others take it down.
 //!
-//! - It is *unnoticed* if the device was faster than the ring, so that the target is off but still a member. The record
-//!   names that ring in `unnoticed_in`, and proves nothing about a member of a later one.
+//! Three things qualify a success:
+//!
+//! - It is *unnoticed* if the device was faster than failure detection, so that the target is off but still a member of
+//!   the *ring*, the current membership. The record names that ring in `unnoticed_in`, and proves nothing about a
+//!   member of a later one.
 //! - The target has *returned* if it has rejoined with a boot that the device may not have ended
 //!   ([`orders`](super::orders)). The node then does not count as down.
 //! - It may be *ineffective* if the device relies on the target to reset itself; see [`as_ineffective`].
@@ -79,15 +82,67 @@ pub(super) fn write(cx: &mut StatusWriter<'_>, orders: &Orders, fenced: &Fenced)
 
 /// Writes the record of a host that is not a node of the cluster.
 fn write_other_host(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
-    // A failure is only reported to the client: most are mistyped names. Members before release 0.3 record nothing for
-    // such a host, and all members must write the same status.
-    if fenced.success
-        && cx.all_support(Capability::Release03)
-        && !is_recorded(cx.document(), &fenced.order)
-    {
+    // A failure is only reported to the client: most are mistyped names.
+    if !fenced.success {
+        return Recorded::UnknownNode;
+    }
+    // Compatibility: members before release 0.3 record nothing for such a host, and all must write the same status.
+    if !cx.all_support(Capability::Release03) {
+        return Recorded::UnknownNode;
+    }
+
+    if !is_recorded(cx.document(), &fenced.order) {
         cx.update(|status| status.record_fencing(attempt(fenced)));
     }
     Recorded::UnknownNode
+}
+
+/// What a record proves about a cluster node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Proof {
+    /// The record is of a failure, or of an unfencing.
+    Nothing,
+    /// The node is off, and the ring has excluded it.
+    OffAndAbsent,
+    /// The node is off, but the ring has not noticed that yet. It must not be fenced again when the ring excludes it.
+    OffButUnnoticed,
+    /// The node was off, but may be running again: it has returned, or is a member of a ring that the record does not
+    /// name.
+    WasOff,
+}
+
+impl Proof {
+    fn of(cx: &Context, fenced: &Fenced, node: NodeId) -> Proof {
+        let names_this_ring = fenced.unnoticed_in.is_some()
+            && ring_from_wire(fenced.unnoticed_in.as_ref()) == cx.ring();
+
+        if !fenced.success || fenced.action == "on" {
+            Proof::Nothing
+        } else if !is_member_or_returned(cx, fenced, node) {
+            Proof::OffAndAbsent
+        } else if names_this_ring {
+            Proof::OffButUnnoticed
+        } else {
+            Proof::WasOff
+        }
+    }
+}
+
+fn is_member_or_returned(cx: &Context, fenced: &Fenced, node: NodeId) -> bool {
+    fenced.returned || cx.is_member(node)
+}
+
+/// Whether a record leaves the node's fence error as it is. Any other record sets the error on failure, and clears it
+/// on success.
+fn keeps_fence_error(cx: &Context, fenced: &Fenced, node: NodeId) -> bool {
+    // Compatibility: in release 0.1, every record replaces the error, and all members must write the same status.
+    if !cx.all_support(Capability::Release02) {
+        return false;
+    }
+
+    // Unfencing an absent node does not show that it can be fenced.
+    let is_unfenced = fenced.success && fenced.action == "on";
+    is_unfenced && !is_member_or_returned(cx, fenced, node)
 }
 
 /// Writes the record of a cluster node, which need not be in the view.
@@ -98,29 +153,21 @@ fn write_member(
     node: NodeId,
     name: String,
 ) -> Recorded {
-    // Members without this capability do not keep the IDs of orders, and could not recognize a duplicate.
+    // Compatibility: members without `Eras` do not keep the IDs of orders, and could not recognize a duplicate.
     if cx.all_support(Capability::Eras) && is_recorded(cx.document(), &fenced.order) {
         return Recorded::Duplicate;
     }
 
-    let is_off = fenced.success && fenced.action != "on";
-    let is_present = fenced.returned || cx.is_member(node);
-    let is_down = is_off && !is_present;
-    // The device was faster than the ring. The node must not be fenced again when the ring excludes it.
-    let is_unnoticed =
-        fenced.unnoticed_in.is_some() && ring_from_wire(fenced.unnoticed_in.as_ref()) == cx.ring();
-    let is_off_in_view = is_off && is_present && is_unnoticed;
-    // Unfencing an absent node does not show that it can be fenced, so its error stays. Release 0.1 always clears it.
-    let success_clears_error =
-        fenced.action != "on" || !cx.all_support(Capability::Release02) || is_present;
+    let proof = Proof::of(cx, fenced, node);
+    let keeps_error = keeps_fence_error(cx, fenced, node);
     let may_keep_running = may_outlive_fencing(cx, node, &fenced.device);
 
     cx.update(|status| {
-        if is_down || is_off_in_view {
+        if matches!(proof, Proof::OffAndAbsent | Proof::OffButUnnoticed) {
             status.set_standing(node, &name, Standing::Fenced);
         }
         let mut state = status.node(node, &name);
-        if !fenced.success || success_clears_error {
+        if !keeps_error {
             state.set_fence_error(error_of(fenced));
         }
         status.record_fencing(attempt(fenced));
@@ -128,19 +175,27 @@ fn write_member(
 
     let evidence =
         if fenced.device == OPERATOR { DownEvidence::Operator } else { DownEvidence::LeftOrFenced };
-    // The ring need not wait for the node, unless its member is a later boot than the one that was fenced.
-    let is_dead = is_off && !fenced.returned && (!is_present || orders.is_same_incarnation(&name));
+    // A node is declared dead so that the ring does not wait for its failure timeout.
+    let is_dead = match proof {
+        Proof::Nothing => false,
+        Proof::OffAndAbsent => true,
+        // The ring's member may be a later boot, which is alive. Only the boot that was fenced is dead.
+        Proof::OffButUnnoticed | Proof::WasOff => {
+            !fenced.returned && orders.is_same_incarnation(&name)
+        }
+    };
     Recorded::Node(FencedNode {
         host: Host::Member(node),
         name,
-        is_off,
-        confirmed_down: is_down.then_some(evidence),
-        is_off_in_view,
+        is_off: proof != Proof::Nothing,
+        confirmed_down: (proof == Proof::OffAndAbsent).then_some(evidence),
+        is_off_in_view: proof == Proof::OffButUnnoticed,
         may_keep_running,
         is_dead,
     })
 }
 
+/// Writes the record of a remote node. Such a node is never in the ring, so the fields about the ring do not apply.
 fn write_remote(cx: &mut StatusWriter<'_>, fenced: &Fenced) -> Recorded {
     if is_recorded(cx.document(), &fenced.order) {
         return Recorded::Duplicate;
@@ -178,7 +233,9 @@ pub fn declare_dead(target: &FencedNode, out: &mut Outbox) {
 /// Whether a node may still be running after this device has reported it fenced. SBD and watchdogs rely on the node to
 /// reset itself, and a daemon that stops cleanly disarms the watchdog.
 fn may_outlive_fencing(cx: &Context, node: NodeId, device: &str) -> bool {
-    !status::is_expected(cx.document(), node) && relies_on_self_reset(cx, device)
+    // A node is *expected* if it is a member, or was lost while it was one. A clean stop clears that.
+    let may_be_disarmed = !status::is_expected(cx.document(), node);
+    may_be_disarmed && relies_on_self_reset(cx, device)
 }
 
 fn relies_on_self_reset(cx: &Context, device_id: &str) -> bool {
@@ -189,10 +246,10 @@ fn relies_on_self_reset(cx: &Context, device_id: &str) -> bool {
     devices.find(device_id).is_some_and(|device| is_self_fencing(device.kind()))
 }
 
-/// The failure that replaces the success of a client's fencing, if that has not reset its target. This is the SBD
-/// exception of invariant R3 (only a confirmed fencing counts). All of these must hold:
+/// The failure that replaces the success of a client's fencing, if the device cannot have reset its target. This is
+/// the SBD exception of invariant R3 (only a confirmed fencing counts). All of these must hold:
 ///
-/// - The device relies on the target's watchdog, which the target has disarmed by stopping cleanly.
+/// - The target is absent. The device relies on its watchdog, which the target has disarmed by stopping cleanly.
 /// - The target has *holds*: resources that it has left running while it is offline ([`status::holds`]).
 /// - All members run release 0.3 or later, so that all of them replace the record.
 ///
@@ -232,7 +289,7 @@ pub fn clean_up_history(
     }
 }
 
-/// Whether the fencing history has the outcome of this order.
+/// Whether the fencing history has the outcome of this order. A record without an order ID is never a duplicate.
 fn is_recorded(cib: &Element, order: &str) -> bool {
     !order.is_empty() && attempts(cib).any(|attempt| attempt.order == order)
 }

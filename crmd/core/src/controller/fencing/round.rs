@@ -35,7 +35,7 @@ impl Cursor {
 /// How a step has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// The device may work from another member.
+    /// The device has failed on this executor, but may work from another.
     Here,
     /// No member can use the device for this target.
     Everywhere,
@@ -88,12 +88,12 @@ impl Round {
         self.steps().iter().skip(self.cursor.step + 1).all(|step| step.optional)
     }
 
-    /// Whether the target is already off, whatever the outcome of the current step.
+    /// Whether the current step only powers the target on again. The fencing has then succeeded, whatever its outcome.
     pub(super) fn is_powering_on(&self) -> bool {
         self.step().is_some_and(|step| step.optional)
     }
 
-    /// Whether the current device has been tried before, and has had its delay then.
+    /// Whether every attempt has had its first try, so that only postponed tries are left.
     pub(super) fn is_second_pass(&self) -> bool {
         self.is_second_pass
     }
@@ -143,11 +143,14 @@ impl Round {
             self.slow_error = Some(error.clone());
         }
 
-        // The error of a device that is meant for other nodes would only distract from the failure of the right one.
+        // After a slow failure, which is the error that matters, that of a device for other nodes would only distract.
         let is_foreign =
             self.step().is_some_and(|step| is_for_other_nodes(&step.device.params, target));
-        let is_distracting = is_foreign && self.slow_error.is_some();
-        if !is_distracting && !self.errors.contains(&error) {
+        if is_foreign && self.slow_error.is_some() {
+            return;
+        }
+
+        if !self.errors.contains(&error) {
             self.errors.push(error);
         }
     }

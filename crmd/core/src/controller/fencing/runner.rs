@@ -45,15 +45,46 @@ fn success_record(cx: &Context, job: &Job, orders: &Orders, order: &Order) -> Fe
 
     record.returned = job.action != "on" && order.is_superseded();
     if record.returned {
-        // Another order may be for the boot that is a member at present, but this success is not.
+        // `unnoticed_in` claims that the present member is off. It is set if any order is for that member's boot, but
+        // this success is for an earlier one.
         record.unnoticed_in = None;
     }
 
-    // Members without this capability do not keep the ID of the order.
+    // Compatibility: members without `Eras` do not keep the ID of the order.
     if cx.all_support(Capability::Eras) {
         record.order = order.id.clone();
     }
     record
+}
+
+/// Whether the executor has canceled the order, because the target has returned, the device has changed, or quorum was
+/// lost.
+fn is_canceled(outcome: &FenceOutcome) -> bool {
+    // Compatibility: an older executor reports a cancellation only by its message.
+    outcome.canceled || outcome.message == legacy::FENCING_CANCELED
+}
+
+/// Whether a job whose order was canceled starts over. Otherwise the cancellation counts as a failure of its step.
+fn restarts_after_cancellation(cx: &Context, job: &Job, orders: &Orders) -> bool {
+    if !job.is_permitted(cx) {
+        return false;
+    }
+    // Clients such as DRBD and the lock manager need the fencing even if the node is back.
+    if !job.askers.is_empty() {
+        return true;
+    }
+    !orders.has_rejoined(cx, job.id)
+}
+
+/// Whether the attempt continues although the current device does not know the target.
+fn may_skip_device(job: &Job) -> bool {
+    // Only an unfencing can do without a device: the device then has nothing to undo.
+    let is_unfencing =
+        job.action == "on" && job.round.step().is_some_and(|step| step.device.unfences);
+    // At least one device of the attempt must succeed: an earlier one has, or a later one still can.
+    let can_attempt_succeed = job.round.has_progress || !job.round.is_last();
+
+    is_unfencing && can_attempt_succeed
 }
 
 /// The parts of [`Fencing`](super::Fencing) and of the controller that advancing a job needs.
@@ -105,6 +136,7 @@ impl Runner<'_> {
         for id in orphans {
             let Some(order) = self.orders.get(id) else { continue };
             let has_succeeded = order.outcome == Outcome::Succeeded;
+            // Plans and clients join the first job that serves them, so this one goes to the front.
             self.jobs.insert(0, Job::adopt(cx, self.watchdogs, id, order));
             if has_succeeded {
                 self.step_done(id);
@@ -128,7 +160,7 @@ impl Runner<'_> {
             return self.step_failed(id, error, Failure::Everywhere);
         };
 
-        // A node cannot confirm its own fencing.
+        // A node cannot confirm its own fencing, so it runs the device only if there is no other member.
         let is_target = cx.node_named(&job.target) == Some(executor);
         let may_run = !is_target || job.action == "on" || cx.members().len() == 1;
         if !invariant!(may_run, "{} is ordered to fence itself", job.target) {
@@ -171,30 +203,22 @@ impl Runner<'_> {
             return;
         }
 
-        // The executor cancels an order if the target has returned, the device has changed, or quorum was lost. The
-        // order is repeated if the target is not back in the cluster, or if a client waits: DRBD and the lock manager
-        // need the fencing even if the node is back. Otherwise the cancellation is handled as a failure below.
-        // An older executor reports a cancellation only by its message.
-        let is_canceled = outcome.canceled || outcome.message == legacy::FENCING_CANCELED;
-        if is_canceled && job.is_permitted(self.cx) {
-            let is_still_needed = !job.askers.is_empty() || !self.orders.has_rejoined(self.cx, id);
-            if is_still_needed {
-                // Unless the target has been back, this is still the same race, so the delay does not start again.
-                let order = self.orders.get(id).filter(|order| !order.has_returned());
-                job.delay_ends = order.map(|order| order.begins);
-                return self.start_over(id);
-            }
+        if is_canceled(outcome) && restarts_after_cancellation(self.cx, job, self.orders) {
+            // Unless the target has been back, this is still the same fence race, so the delay does not start again.
+            let order = self.orders.get(id).filter(|order| !order.has_returned());
+            job.delay_ends = order.map(|order| order.begins);
+            return self.start_over(id);
         }
 
-        // An unfencing device that does not know the target has nothing to do. It is skipped, unless it is the last
-        // device of an attempt in which none has succeeded.
-        let is_unconcerned = outcome.not_mine && job.action == "on" && step.device.unfences;
-        let is_skipped = is_unconcerned && (job.round.has_progress || !job.round.is_last());
+        // `not_mine`: the device does not know the target.
+        let is_skipped = outcome.not_mine && may_skip_device(job);
 
-        // The target's latest boot began before the agent started. If the order is therefore no longer superseded,
-        // this success also satisfies a plan that needs that boot fenced.
-        if outcome.covers_join.is_some() {
-            job.is_outdated &= self.orders.get(id).is_none_or(Order::is_superseded);
+        // `covers_join`: the target's latest boot began before the agent started, so this success has ended it too. The
+        // order is then no longer superseded, and satisfies a plan that needs that boot fenced.
+        if outcome.covers_join.is_some()
+            && self.orders.get(id).is_some_and(|order| !order.is_superseded())
+        {
+            job.is_outdated = false;
         }
         job.round.has_progress |= outcome.success;
         job.round.has_acted |= !outcome.not_mine && !outcome.unusable;
@@ -221,11 +245,13 @@ impl Runner<'_> {
         let cx = self.cx;
         let Some(job) = find_job(self.jobs, id) else { return };
 
-        // Only a confirmed fencing counts (invariant R3). Without the order, nothing shows which boot the device has
-        // ended. If a later boot has been lost since, that one has to be fenced.
-        let Some(order) = self.orders.get(id).filter(|order| !order.is_lost_again(cx)) else {
+        // Without the order, nothing shows which boot the device has ended.
+        let Some(order) = self.orders.get(id) else { return self.start_over(id) };
+        // The target has returned with a later boot and has been lost again, so that boot has to be fenced.
+        if order.is_lost_again(cx) {
             return self.start_over(id);
-        };
+        }
+        // Only a confirmed fencing counts (invariant R3). An unfencing may have skipped its last device.
         let is_confirmed = order.outcome == Outcome::Succeeded || job.action == "on";
         if !invariant!(is_confirmed, "no device has confirmed the fencing of {}", job.target) {
             return self.start_over(id);
@@ -268,7 +294,7 @@ impl Runner<'_> {
             return self.abandon(id, format!("{error}; this partition has lost quorum"));
         }
 
-        // The round of an adopted job has only the adopted order, so the other attempts need a new round.
+        // A job from `adopt_orders` has only the adopted order in its round, so the other attempts need a new round.
         if job.is_adopted {
             let text = format!("the order of an earlier coordinator has failed: {error}");
             self.out.log("fencing", &job.target, "", text);
@@ -288,7 +314,7 @@ impl Runner<'_> {
         self.order_step(id);
     }
 
-    /// Drops a job whose device has failed, and reports that.
+    /// Drops a job like [`Self::remove`], and also logs it as a failed fencing.
     fn abandon(&mut self, id: u64, reason: String) {
         if let Some(job) = find_job(self.jobs, id) {
             super::log::log_abandoned(&job.target, &reason, self.out);
@@ -296,7 +322,7 @@ impl Runner<'_> {
         self.remove(id, reason);
     }
 
-    /// Drops a job. The next plan decides whether it is still needed.
+    /// Drops a job, and answers its clients with a failure. The next plan decides whether it is still needed.
     fn remove(&mut self, id: u64, reason: String) {
         let Some(index) = self.jobs.iter().position(|job| job.id == id) else { return };
         let Job { target, action, askers, .. } = self.jobs.remove(index);

@@ -33,12 +33,12 @@ struct Task {
     target: String,
     /// How the device was configured for this member when the order came.
     configured: Option<FenceDevice>,
-    /// The end of a delay that a report of the target as off would make unnecessary.
+    /// When the order's delay ends. None if there is no delay that could be cut short; see [`Tasks::check`].
     delayed_until: Option<Duration>,
-    /// The earliest time at which the agent starts.
+    /// When the agent starts, after the delay. It may really start later, but never earlier.
     starts_at: Duration,
     is_canceled: bool,
-    /// Killing the agent prevents what it has not done yet. That does not hold for a message on an SBD disk.
+    /// Killing the agent can still prevent the reset. False for SBD, whose message stays on the disk.
     is_interruptible: bool,
 }
 
@@ -80,7 +80,7 @@ fn configured_device(cx: &Context, id: &str) -> Option<FenceDevice> {
     local_devices(cx).into_iter().find(|device| device.id == id)
 }
 
-/// The tasks, oldest first. Powering on and waiting for a watchdog need no check, and are not listed.
+/// The tasks, oldest first. Runs that only power on or wait for a watchdog need no canceling, and are not listed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tasks(Vec<Task>);
 
@@ -99,6 +99,7 @@ impl Tasks {
             device: order.device,
             kind: order.agent.map_or_else(String::new, |agent| agent.kind),
             params: order.params,
+            // The target is this node itself.
             own: cx.node_named(&order.target) == Some(cx.local()),
             ends_reboot: order.spare,
             target: order.target,
@@ -195,15 +196,18 @@ impl Tasks {
         };
         let finished = self.0.remove(oldest);
 
-        // A verdict names only its job and device. It may be that of a later task, while the oldest agent still runs.
-        // The remaining tasks therefore inherit the earliest start, so that no success is credited with a boot that
-        // began after its agent.
+        // A verdict names only its job and device, so the oldest agent may in fact still be running, and the verdict be
+        // that of a later one. The remaining tasks therefore inherit the earliest start. Otherwise the oldest agent's
+        // success could count as ending a boot of the target that began after that agent had started.
         let mut is_replaced = false;
         for later in self.0.iter_mut().filter(|task| task.is_for(job, device)) {
             later.starts_at = later.starts_at.min(finished.starts_at);
             is_replaced = true;
         }
 
-        *verdict != FenceVerdict::Canceled || !is_replaced
+        match verdict {
+            FenceVerdict::Canceled => !is_replaced,
+            _ => true,
+        }
     }
 }

@@ -41,16 +41,17 @@ const RELEASE_TIMEOUT_MS: u64 = 100_000;
 /// How a loss of quorum changes the handling of results.
 #[derive(Clone, Copy, Debug)]
 pub struct StopPolicy<'a> {
-    /// Running operations were just killed for the loss of quorum, and this node waits for the coordinator to order the
-    /// stops, instead of running them unordered.
+    /// This node has lost quorum and has killed its running operations. It leaves the stops to the coordinator's plan,
+    /// and does not run them unordered.
     pub awaits_plan: bool,
     /// Resources whose stop is retried until it succeeds. Recording a failure would block them instead.
     pub retried: &'a BTreeSet<String>,
 }
 
-/// A probe that has not found its resource with the configured agent and parameters.
+/// A probe that has not found its resource with the configured agent and parameters. Its result is withheld during a
+/// second probe; see [`Execution::second_probe`].
 #[derive(Clone, Debug)]
-struct FirstProbe {
+struct MissedProbe {
     order: Order,
     result: OperationResult,
 }
@@ -63,13 +64,13 @@ pub struct Execution {
     /// What each resource runs with: the agent and parameters of its last start, reload or migration, or of the probe
     /// that found it. It is stopped with these, because its configuration may have changed or been deleted by then.
     running: BTreeMap<String, Service>,
-    /// Resources whose parameters come from an earlier daemon. Their first probe uses those parameters, because it
-    /// would miss them if the configuration has changed meanwhile.
+    /// The entries of `running` that come from an earlier daemon, and that nothing has confirmed since. Such a resource
+    /// is probed with the parameters that it runs with: the configured ones may have changed, and would not find it.
     inherited: BTreeSet<String>,
-    /// Probes that are being repeated with the parameters of the last start, by transition key.
-    first_probes: BTreeMap<String, FirstProbe>,
+    /// By transition key, which the second probe shares.
+    missed_probes: BTreeMap<String, MissedProbe>,
     /// How many operations this node has run without an order.
-    unordered: u64,
+    unordered_count: u64,
 }
 
 impl Execution {
@@ -104,7 +105,8 @@ impl Execution {
     pub fn execute(&mut self, cx: &Context, order: Order, out: &mut Outbox) {
         match order.operation.as_str() {
             "do_shutdown" => out.raise(Event::ShutdownOrdered),
-            // This node is the target. The source executes the order, after which the resource may run here.
+            // The order is for another node, so this one is the migration's target. It runs nothing, but notes that the
+            // resource may arrive.
             "migrate_to" if order.node != cx.local().0 => {
                 out.raise(Event::Resource(ResourceEvent::Settled(order.resource.clone())));
                 self.set_running(&order.resource, Some(service_of(&order)), out);
@@ -173,10 +175,10 @@ impl Execution {
     /// Demotes or stops a resource without an order from the coordinator.
     pub fn execute_unordered(&mut self, cx: &Context, operation: Operation, out: &mut Outbox) {
         let resource = &operation.resource;
-        self.unordered += 1;
+        self.unordered_count += 1;
         let order = Order {
             // A transition key with transition 0, which marks the operation as unordered.
-            key: format!("{}:0:0:{}", self.unordered, cx.settings().incarnation),
+            key: format!("{}:0:0:{}", self.unordered_count, cx.settings().incarnation),
             resource: resource.clone(),
             agent: self.running.get(resource).and_then(|service| service.agent.clone()),
             operation_key: history::operation_key(resource, &operation.action, 0),
@@ -229,7 +231,8 @@ impl Execution {
         self.orders.retain(|_, order| order.interval_ms == 0 || order.resource != resource);
     }
 
-    /// Records what a resource runs with, or that it does not run, also for the next daemon.
+    /// Records what a resource runs with, or that it does not run. [`Effect::KeepRunning`] saves that for the next
+    /// daemon.
     fn set_running(&mut self, resource: &str, service: Option<Service>, out: &mut Outbox) {
         self.inherited.remove(resource);
         if self.running.get(resource) == service.as_ref() {
@@ -265,8 +268,8 @@ impl Execution {
         let Some(order) = self.orders.get(key).cloned() else { return };
         let is_cancelled = result.status == ExecutionStatus::Cancelled;
 
-        if let Some(first) = self.first_probes.remove(key) {
-            // This is a repeated probe. If it has not found the resource either, the first result is reported.
+        if let Some(first) = self.missed_probes.remove(key) {
+            // This is the second probe. If it has not found the resource either, the first result is reported.
             if finds_running(result) || is_cancelled {
                 self.conclude(cx, order, result, policy, out);
             } else {
@@ -274,11 +277,11 @@ impl Execution {
             }
         } else if let Some(second_probe) = self.second_probe(&order, result) {
             self.submit(second_probe, out);
-            let first = FirstProbe { order, result: result.clone() };
-            self.first_probes.insert(first.order.key.clone(), first);
+            let first = MissedProbe { order, result: result.clone() };
+            self.missed_probes.insert(first.order.key.clone(), first);
         } else if is_probe(&order) && is_cancelled && policy.awaits_plan {
-            // The probe was killed together with the starts, and is run again. Reported as a failure, it would get a
-            // promoted instance stopped without a demotion.
+            // The loss of quorum has killed the probe, so it is run again. If it were reported as failed, the plan
+            // would stop a promoted instance without demoting it.
             self.submit(order, out);
         } else {
             self.conclude(cx, order, result, policy, out);
@@ -317,7 +320,7 @@ impl Execution {
             self.orders.remove(&order.key);
             self.note_outcome(&order, result, out);
         } else if result.status == ExecutionStatus::Cancelled {
-            // A recurring operation keeps its order until it is canceled, which is no result to report.
+            // A recurring operation keeps its order from run to run. Its cancellation ends that, and is not reported.
             self.orders.remove(&order.key);
             return;
         }
@@ -327,13 +330,14 @@ impl Execution {
                 resource: order.resource.clone(),
                 operation: order.operation.clone(),
             }));
+            // This stop will be retried, so its failure is not reported.
             if order.operation == "stop" && policy.retried.contains(&order.resource) {
                 return;
             }
         }
 
         if self.is_overtaken_by_own_stop(&order) {
-            // The demotion has met a stopped resource. Its result would misstate that, so a stop is reported instead.
+            // The result of a demotion cannot show that the resource has stopped, so a successful stop is reported.
             let operation_key = history::operation_key(&order.resource, "stop", 0);
             let stop = Order { operation: "stop".into(), operation_key, ..order };
             let stopped = OperationResult {
@@ -352,7 +356,7 @@ impl Execution {
     fn is_overtaken_by_own_stop(&self, order: &Order) -> bool {
         order.operation == "demote"
             && !self.running.contains_key(&order.resource)
-            && self.unordered > 0
+            && self.unordered_count > 0
     }
 
     fn is_activating(&self, resource: &str) -> bool {
@@ -363,6 +367,8 @@ impl Execution {
     fn note_outcome(&mut self, order: &Order, result: &OperationResult, out: &mut Outbox) {
         let resource = &order.resource;
         let implementation = result.implementation;
+
+        // Even a failed activation shows which implementation has been used.
         if let Some(known) = self.running.get(resource)
             && implementation.is_some()
             && is_activation(order)
@@ -380,16 +386,17 @@ impl Execution {
                 if !self.running.contains_key(resource) {
                     out.raise(Event::Resource(ResourceEvent::Adopted(resource.clone())));
                 }
-                // The resource runs, so any other code than OK is one of the promoted role.
+                // Among the codes of a running resource, only OK and its degraded form mean unpromoted.
                 let promoted = result.exit.undegraded() != ExitCode::OK;
                 let service = Service { promoted, implementation, ..service_of(order) };
                 self.set_running(resource, Some(service), out);
             }
             ("demote", ExitCode::OK) => self.set_promoted(resource, false, out),
-            // A start that was queued behind this operation makes its result obsolete.
-            ("monitor", ExitCode::NOT_RUNNING) | ("stop", ExitCode::OK)
-                if !self.is_activating(resource) =>
-            {
+            ("monitor", ExitCode::NOT_RUNNING) | ("stop", ExitCode::OK) => {
+                // A start that was queued behind this operation has already recorded the resource as running.
+                if self.is_activating(resource) {
+                    return;
+                }
                 out.raise(Event::Resource(ResourceEvent::Settled(resource.clone())));
                 self.set_running(resource, None, out);
             }

@@ -58,6 +58,7 @@ pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> 
         message.rc = ExitCode::ERROR.0;
         message.status = ExecutionStatus::Timeout as i32;
         message.exit_reason = "aborted: this node has lost its quorum".into();
+        // `count` is what a failure adds to the fail count.
         message.count = String::new();
     }
     message
@@ -90,19 +91,21 @@ pub fn finds_running(result: &OperationResult) -> bool {
 
 /// Whether an order has to use the agent and parameters that its resource runs with, in place of the configured ones.
 /// A stop does, as in Pacemaker. After a change of the agent, so do the demotion and the notifications before the stop.
-pub fn needs_running_service(order: &Order, known: &Service) -> bool {
+pub fn needs_running_service(order: &Order, running: &Service) -> bool {
     match order.operation.as_str() {
         "stop" => true,
-        "demote" | "notify" => known.agent.is_some() && known.agent != order.agent,
+        "demote" | "notify" => running.agent.is_some() && running.agent != order.agent,
         _ => false,
     }
 }
 
 /// Replaces the configured agent and parameters in an order by those that its resource runs with.
-pub fn use_running_service(order: &mut Order, known: &Service) {
-    order.agent = known.agent.clone().or(order.agent.take());
+pub fn use_running_service(order: &mut Order, running: &Service) {
+    order.agent = running.agent.clone().or(order.agent.take());
     order.params.retain(|name, _| is_meta(name));
-    order.params.extend(known.parameters.iter().map(|(name, value)| (name.clone(), value.clone())));
+    order
+        .params
+        .extend(running.parameters.iter().map(|(name, value)| (name.clone(), value.clone())));
 
     if is_probe(order) {
         // The scheduler must see which parameters were probed, because a difference requires a restart.
@@ -158,7 +161,7 @@ struct RecordedParameters {
 fn recorded_parameters(order: &Order, metadata: Option<&Metadata>) -> RecordedParameters {
     let Some(metadata) = metadata else { return RecordedParameters::default() };
     let interval = u32::try_from(order.interval_ms).unwrap_or(u32::MAX);
-    // A monitor is not reloaded.
+    // Only a non-recurring operation records which parameters need a restart: a monitor is never reloaded.
     let unreloadable = if interval == 0 { metadata.unreloadable() } else { None };
 
     let recorded = recorded(&sent(order), interval, unreloadable.as_deref(), &metadata.private());
@@ -178,6 +181,7 @@ pub struct Cancelled {
 /// The recurring operation that a `cancel` order cancels.
 pub fn cancelled_operation(order: &Order) -> Cancelled {
     let action = param_or_empty(order, "CRM_meta_operation");
+    // An order without an interval of its own names the canceled one in a meta attribute.
     let interval_ms = match order.interval_ms {
         0 => meta_number(order, "CRM_meta_interval"),
         interval_ms => interval_ms,

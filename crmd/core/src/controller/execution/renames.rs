@@ -1,12 +1,18 @@
 //! Takes over the running instances of a renamed resource.
 //!
 //! A rename leaves a resource running, so its [`Service`] (the agent and parameters that it runs with) moves to the new
-//! name. That is enough if the agent ignores the resource ID.
+//! name. Since release 0.5, a resource is renamed in this way only if its agent ignores the resource ID, and nothing
+//! more is needed. Any other resource is stopped, and started under its new name.
 //!
-//! A cluster with a member of release 0.4 also renames instances whose agents depend on the ID. If `a` is renamed to
-//! `b`, the agent is still called with `a` until the instance stops. That ID is stored in the `Service` as
-//! [`STARTED_AS`], and thus outlives the daemon. If a new resource `a` has the same agent, its operations would act on
-//! the instance of `b`. They are marked with [`ID_USED_BY`], and the executor does not call the agent for them.
+//! # Compatibility with release 0.4
+//!
+//! Release 0.4 also renames running instances whose agents depend on the ID ([`AgentSees::OldId`]), and so does a newer
+//! cluster while it has a member of that release. If `a` is renamed to `b` in this way:
+//!
+//! - The agent is still called with `a` until the instance stops. That ID is stored in the `Service` as [`STARTED_AS`],
+//!   and thus outlives the daemon.
+//! - If a new resource `a` has the same agent, its operations would act on the instance of `b`. They are marked with
+//!   [`ID_USED_BY`], and the executor does not call the agent for them.
 
 use crm_core::model::status::changes::{self, AgentSees, Renamed};
 use crm_core::model::status::history;
@@ -16,13 +22,14 @@ use crm_messaging::proto::peer::Order;
 use super::{Context, Execution, Outbox, Service};
 
 impl Execution {
-    /// Applies the renames in the status. A daemon that was offline may have missed their commits.
+    /// Applies all renames that the status lists, not only the latest: a daemon that was offline has missed commits.
     pub fn follow_renames(&mut self, cx: &Context, out: &mut Outbox) {
         for Renamed { old, new, agent_sees } in changes::renames(cx.document()) {
             for old_name in self.running_with_prefix(old) {
                 let Some(new_name) = changes::renamed(&old_name, (old, new)) else { continue };
 
-                // An instance that has a history under its old name is stopped under that name.
+                // A rename moves the operation history to the new name. If the old name has a history nevertheless,
+                // the scheduler knows this instance by that name, and will order its stop under that name.
                 if history::resource(cx.document(), cx.local(), &old_name).is_none() {
                     self.take_over(&old_name, &new_name, agent_sees, out);
                 }
@@ -30,7 +37,8 @@ impl Execution {
         }
     }
 
-    /// The running resources whose names begin with `prefix`. The name of an instance is an ID and an optional number.
+    /// The running resources whose names begin with `prefix`. The name of an instance is `ID` or `ID:NUMBER`.
+    /// The result can include other IDs with the same prefix, for which [`changes::renamed`] returns none.
     fn running_with_prefix(&self, prefix: &str) -> Vec<String> {
         let names = self.running.range(prefix.to_string()..).map(|(name, _)| name);
         names.take_while(|name| name.starts_with(prefix)).cloned().collect()
@@ -39,6 +47,7 @@ impl Execution {
     /// Moves a running instance from its old name to its new name.
     fn take_over(&mut self, old: &str, new: &str, agent_sees: AgentSees, out: &mut Outbox) {
         let Some(mut service) = self.running.get(old).cloned() else { return };
+        // Compatibility with release 0.4: the agent keeps the ID of its start, also through several renames.
         if agent_sees == AgentSees::OldId {
             service.meta.entry(STARTED_AS.into()).or_insert_with(|| old.into());
         }
@@ -47,9 +56,10 @@ impl Execution {
             service.meta.remove(STARTED_AS);
         }
 
-        // `set_running` clears the mark of a resource that comes from an earlier daemon, but its first probe needs it.
         let is_inherited = self.inherited.contains(old);
         self.set_running(new, Some(service), out);
+        // An instance that an earlier daemon has left running stays `inherited` under its new name. Its first probe
+        // then uses the parameters that it runs with, and finds it even if the configured ones have changed.
         if is_inherited {
             self.inherited.insert(new.to_string());
         }
@@ -58,8 +68,8 @@ impl Execution {
         self.cancel_recurring(old, out);
     }
 
-    /// Adds a parameter to an order that a rename affects: [`STARTED_AS`] if its resource was started under another ID,
-    /// or [`ID_USED_BY`] if another resource still runs under the ID of this one.
+    /// Adds a parameter to an order that a rename of release 0.4 affects: [`STARTED_AS`] if its resource was started
+    /// under another ID, or [`ID_USED_BY`] if another resource still runs under the ID of this one.
     pub(super) fn add_rename_params(&self, order: &mut Order) {
         let own = self.running.get(&order.resource);
         if let Some(id) = own.and_then(|service| service.meta.get(STARTED_AS)) {

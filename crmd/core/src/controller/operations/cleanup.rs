@@ -40,6 +40,8 @@ pub fn on_cleanup(
         released.into_iter().map(|(node, resource)| (Host::Member(node), resource)).collect();
     let is_changed = erase(cx, forget, &mut cleaned);
 
+    // `cleaned` is the answer for the client. The other components need only the histories that are gone, including
+    // those that `after_cleanup` erases in consequence.
     let mut erased_histories = if forget.counts_only { Vec::new() } else { cleaned.clone() };
     remote::after_cleanup(cx, forget, &mut erased_histories);
     for (node, resource) in erased_histories {
@@ -52,12 +54,13 @@ pub fn on_cleanup(
         out.raise(Event::CleanedUp { request: forget.request, cleaned });
     }
 
-    if forget.key.is_empty() {
+    let is_from_administrator = forget.key.is_empty();
+    if is_from_administrator {
         log_cleanup(forget, out);
         out.replan(CLEANED_UP);
     } else {
         out.changed(Change::StatusActionDone { key: forget.key.clone() });
-        // A plan that clears fail counts has still used them to place its resources.
+        // The plan that has cleared these fail counts was computed with them, so its placement may be outdated.
         if forget.counts_only && is_changed {
             out.replan(CLEANED_UP);
         }
@@ -72,13 +75,14 @@ fn erase(cx: &mut StatusWriter<'_>, forget: &Forget, cleaned: &mut Vec<(Host, St
     nodes.retain(|_, name| forget.node.is_empty() || forget.node == *name);
 
     let cleanup = Cleanup {
+        // Set for each resource below.
         resource: "",
         operation: &forget.operation,
         interval_ms: forget.interval_ms,
         failed_only: forget.failed_only,
         keeps_counts: forget.history_only,
         keeps_history: forget.counts_only,
-        // Release 0.2 selects differently what to erase, and all members must erase the same.
+        // Compatibility: release 0.2 selects differently what to erase, and all members must erase the same.
         as_release_02: !cx.all_support(Capability::Release03),
     };
 
@@ -95,11 +99,12 @@ fn erase(cx: &mut StatusWriter<'_>, forget: &Forget, cleaned: &mut Vec<(Host, St
 /// The cluster nodes whose history a cleanup may erase. The history of an unreachable node is the only record of what
 /// it may still run, and no probe can replace it.
 fn cleanable_members(cx: &Context) -> BTreeMap<NodeId, String> {
-    // Release 0.1 cleans up every listed node, and all members must erase the same.
+    // Compatibility: release 0.1 cleans up every listed node, and all members must erase the same.
     if !cx.all_support(Capability::Release02) {
         return cx.nodes().clone();
     }
 
+    // Every node that has a state in the status, whether or not it is still listed.
     removed::in_status(cx.document())
         .filter(|(node, _)| is_cleanable(cx, *node))
         .map(|(node, name)| (node, name.into()))
@@ -108,9 +113,10 @@ fn cleanable_members(cx: &Context) -> BTreeMap<NodeId, String> {
 
 fn is_cleanable(cx: &Context, node: NodeId) -> bool {
     match cx.standing(node) {
-        // Its resources may be running: it is unreachable and its time to stop them has not expired, or its daemon is
-        // restarting.
-        Some(Standing::Leased | Standing::Away) => false,
+        // It is unreachable, and its time to stop its resources has not expired.
+        Some(Standing::Leased) => false,
+        // Its daemon is restarting, while its resources keep running.
+        Some(Standing::Away) => false,
         // It is unreachable. With fencing, its history stays until it has been fenced.
         Some(Standing::Lost) => !cx.is_fencing_enabled(),
         _ => true,

@@ -36,6 +36,7 @@ pub fn chosen(cx: &Context, order: &Order) -> Option<Implementation> {
     history::resource(cx.document(), cx.local(), &order.resource)?.implementation()
 }
 
+/// Whether an order starts an instance of a replicated clone on a cluster node, and all members record its choice.
 fn is_chosen_by_cluster(cx: &Context, order: &Order) -> bool {
     order.operation == "start"
         && order.remote.is_empty()

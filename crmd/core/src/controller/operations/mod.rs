@@ -43,6 +43,29 @@ use log::{NOT_CONNECTED, log_result};
 /// The node attribute that turns off the probes on a remote or guest node.
 const DISCOVERY: &str = "resource-discovery-enabled";
 
+/// Whether the member that an order names can reach the node on which the operation is to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Route {
+    /// The operation is on that member, or on a remote node of which it is the holder.
+    Open,
+    /// The connection to the remote node has failed. The order is accepted, and fails; see [`not_connected`].
+    ConnectionLost,
+    /// The connection has moved to another member or has ended since the plan was made. The order is refused.
+    Outdated,
+}
+
+impl Route {
+    fn of(cx: &Context, order: &Order) -> Route {
+        if order.remote.is_empty() || cx.holder_of_node(&order.remote) == Some(NodeId(order.node)) {
+            Route::Open
+        } else if remote_state::phase(cx.document(), &order.remote) == Phase::Lost {
+            Route::ConnectionLost
+        } else {
+            Route::Outdated
+        }
+    }
+}
+
 /// Records an order as pending, and passes it on if this node executes it.
 pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut Outbox) {
     if !cx.is_from_coordinator(from, order.ring.as_ref()) {
@@ -53,8 +76,8 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
 
     let executor = NodeId(order.node);
     let node = Host::of(executor, &order.remote);
-    let is_cut_off = !order.remote.is_empty() && cx.holder_of_node(&order.remote) != Some(executor);
-    if let Some(reason) = reason_to_refuse(cx, &node, &order, is_cut_off) {
+    let route = Route::of(cx, &order);
+    if let Some(reason) = reason_to_refuse(cx, &node, &order, route) {
         return out.changed(Change::OrderRefused { key: order.key, reason });
     }
 
@@ -68,21 +91,20 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
         out.changed(Change::RecurringEnded { node, resource: order.resource.clone(), reason });
     }
 
-    if is_cut_off {
+    if route == Route::ConnectionLost {
         // No member can run the order, so each records the same failure for it.
         record_result(cx, executor, not_connected(order), out);
-    } else if executor == cx.local() || must_stop_arrival(cx, &order) {
+    } else if executor == cx.local() || must_track_arrival(cx, &order) {
         out.raise(Event::Ordered(Box::new(order)));
     }
 }
 
-/// Why an order is dropped without being recorded. It `is_cut_off` if it is for a remote node of which its executor is
-/// not the holder.
+/// Why an order is dropped without being recorded.
 fn reason_to_refuse(
     cx: &Context,
     node: &Host,
     order: &Order,
-    is_cut_off: bool,
+    route: Route,
 ) -> Option<&'static str> {
     if cx.standing(NodeId(order.node)) == Some(Standing::Away) {
         // That daemon would exit before the agent has finished.
@@ -91,8 +113,7 @@ fn reason_to_refuse(
     if changes::is_for_old_name(cx, node, &order.resource) {
         return Some("a resource has been renamed");
     }
-    // An order for a node whose connection has failed (`Lost`) is accepted, and fails; see `not_connected`.
-    if is_cut_off && remote_state::phase(cx.document(), &order.remote) != Phase::Lost {
+    if route == Route::Outdated {
         return Some("the connection to a remote node has moved or ended");
     }
     None
@@ -100,6 +121,7 @@ fn reason_to_refuse(
 
 fn record_pending(cx: &mut StatusWriter<'_>, node: &Host, order: &Order) {
     let name = cx.name_of_host(node);
+    // Today all three apply. Each is off while some member runs a release that lacks it.
     let kept = calls::KeptHistory {
         // A stop keeps the last successful monitors.
         monitors: cx.all_support(Capability::UniformStatus),
@@ -127,7 +149,7 @@ pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &
 
     let node = cx.name_of_host(node);
     let resource = resource.to_string();
-    if is_probed(cx, &node) {
+    if may_rely_on_probe(cx, &node) {
         // Erasing the history, but not the fail counts, makes the scheduler probe the resource.
         out.send(Body::Forget(Forget { resource, node, history_only: true, ..Forget::default() }));
     } else {
@@ -142,16 +164,24 @@ pub fn abandon(cx: &Context, node: &Host, resource: &str, reason: String, out: &
     }
 }
 
+/// Whether [`abandon`] erases the history and leaves the rest to a probe, instead of reporting a failure.
+fn may_rely_on_probe(cx: &Context, node: &str) -> bool {
+    if cx.all_support(Capability::Release04) {
+        return is_probed(cx, node);
+    }
+
+    // Compatibility: before release 0.4, a reported failure does not end a pending operation, which then blocks every
+    // recovery. The history is therefore erased even if a constraint or an attribute forbids probes on this node.
+    cx.properties().probes_at_startup()
+}
+
 /// Whether every resource that has no history on a node is sure to be probed there. Without a probe, such a resource
 /// counts as stopped.
 fn is_probed(cx: &Context, node: &str) -> bool {
     let cib = cx.document();
-    let is_excluded = constraint_forbids_probes(cib, node) || attribute_forbids_probes(cib, node);
-    // Before release 0.4, a reported failure does not end a pending operation, which then blocks every recovery. With
-    // such a member, `abandon` has to erase the history even where probes are forbidden.
-    let exclusion_counts = is_excluded && cx.all_support(Capability::Release04);
-
-    cx.properties().probes_at_startup() && !exclusion_counts
+    cx.properties().probes_at_startup()
+        && !constraint_forbids_probes(cib, node)
+        && !attribute_forbids_probes(cib, node)
 }
 
 /// Whether any constraint that may apply to the node has `resource-discovery=never`.
@@ -175,8 +205,8 @@ fn attribute_forbids_probes(cib: &Element, node: &str) -> bool {
 
 /// Whether an order for another member migrates a resource to this one, in a cluster without fencing. There, a node
 /// that loses quorum must stop its resources before its *lease* expires and the others recover them. This node
-/// therefore has to learn of the resource before it arrives.
-fn must_stop_arrival(cx: &Context, order: &Order) -> bool {
+/// therefore has to learn of the resource before it arrives, and gets the order too, although it does not run it.
+fn must_track_arrival(cx: &Context, order: &Order) -> bool {
     migrations::target_of(cx, order) == Some(Host::Member(cx.local()))
         && order.remote.is_empty()
         && !calls::is_connection(order.agent.as_ref())
@@ -221,15 +251,16 @@ fn record_result(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, 
         result.call_id = history::next_call_id(cx.document(), node, &result.resource);
     }
 
+    // The failure of a notification is ignored.
     let failed = calls::is_failure(&result) && result.operation != "notify";
     let is_first_run = calls::is_first_run(cx.document(), node, &result);
     let follow_up = FollowUp::new(cx, &result, failed, is_first_run);
-    let is_current = write_result(cx, node, &name, &result, &follow_up);
+    let is_recorded = write_result(cx, node, &name, &result, &follow_up);
     if result.operation == "stop" && !failed {
         // Erases what the histories still show of the resource's migrations from and to this node.
         migrations::on_stopped(cx, node, &result.resource);
     }
-    if !is_current {
+    if !is_recorded {
         return;
     }
 
@@ -244,8 +275,8 @@ fn record_result(cx: &mut StatusWriter<'_>, from: NodeId, mut result: OpResult, 
     }
 
     // A degraded resource is logged as a failure, but the transition continues.
-    let failed = failed && !calls::is_degraded(&result);
-    out.changed(Change::Result { result: Box::new(result), failed, is_first_run });
+    let fails_action = failed && !calls::is_degraded(&result);
+    out.changed(Change::Result { result: Box::new(result), failed: fails_action, is_first_run });
 }
 
 /// Whether a result is that of the connection to a remote node.
@@ -265,12 +296,12 @@ fn write_result(
     let releases = cx.releases();
     let is_pending = result.agent.is_some() && calls::is_pending(cx.document(), node, result);
 
-    let mut is_current = true;
+    let mut is_recorded = true;
     let write = |status: &mut StatusMut<'_>| match result.operation.as_str() {
         "cancel" => status.forget_recurring(node, &result.resource, &result.operation_key),
         "delete" => status.forget_resource(node, &result.resource),
         _ => {
-            is_current = calls::record_result(status, node, name, result, releases);
+            is_recorded = calls::record_result(status, node, name, result, releases);
             follow_up.apply(status, node, name, result);
         }
     };
@@ -281,40 +312,49 @@ fn write_result(
     } else {
         cx.update(write);
     }
-    is_current
+    is_recorded
 }
 
 /// What a result changes in the status besides its own entry. It is decided before that entry is written.
 ///
-/// A *connection* is the resource that links a member to a remote node. Release 0.3 has added the first two changes,
-/// and release 0.4 the third.
+/// A *connection* is the resource that links a member to a remote node.
 struct FollowUp {
     /// A demotion or a stop has succeeded, so the entries that show the resource as promoted are erased.
     ends_promotion: bool,
-    /// The failure is ignored: its time is recorded, but it is not counted.
+    /// The operation has failed with `on-fail=ignore`. The time of the failure is recorded, but it is not counted.
     notes_failure_time: bool,
-    /// The failed start of a connection replaces the entry of its stop. Once that failure expires, an older
-    /// `migrate_from` would show the connection as running, so it is erased.
+    /// A connection has failed to start, so the entry of an earlier `migrate_from` is erased. The failed start replaces
+    /// the entry of the last stop. When the failure expires, that `migrate_from` would be the latest entry, and would
+    /// show the connection as running.
     forgets_arrival: bool,
-    /// The scheduler fences the remote node behind a connection that has failed and is not stopped yet. That is
-    /// needless if the node is *accounted for*: its history has everything that may run there. A stop is then recorded.
+    /// A connection has failed to start, and the remote node's history has everything that may run there. The
+    /// connection is recorded as stopped. Otherwise the scheduler would fence the node, which is needless here.
     records_connection_stop: bool,
 }
 
 impl FollowUp {
     fn new(cx: &Context, result: &OpResult, failed: bool, is_first_run: bool) -> FollowUp {
-        let is_release_03 = cx.all_support(Capability::Release03);
         let is_demotion_or_stop = matches!(result.operation.as_str(), "demote" | "stop");
         let is_failed_connect =
             is_of_connection(cx, result) && failed && result.operation == "start";
 
-        FollowUp {
-            ends_promotion: is_release_03 && !failed && is_demotion_or_stop,
-            notes_failure_time: is_release_03 && calls::is_ignored_failure(result, is_first_run),
-            forgets_arrival: is_failed_connect && cx.all_support(Capability::Release04),
+        let mut follow_up = FollowUp {
+            ends_promotion: !failed && is_demotion_or_stop,
+            notes_failure_time: calls::is_ignored_failure(result, is_first_run),
+            forgets_arrival: is_failed_connect,
             records_connection_stop: is_failed_connect
                 && remote_state::is_accounted_for(cx.document(), &result.resource),
+        };
+
+        // Compatibility: no member makes a change that an older member would not make.
+        if !cx.all_support(Capability::Release03) {
+            follow_up.ends_promotion = false;
+            follow_up.notes_failure_time = false;
         }
+        if !cx.all_support(Capability::Release04) {
+            follow_up.forgets_arrival = false;
+        }
+        follow_up
     }
 
     fn apply(&self, status: &mut StatusMut<'_>, node: &Host, name: &str, result: &OpResult) {
@@ -335,8 +375,8 @@ impl FollowUp {
     }
 }
 
-/// Records a reported failure as Pacemaker does: as a failed `asyncmon` operation that nobody ordered. The failure of
-/// an overdue stop is recorded as a timeout of that stop.
+/// Records a reported failure as Pacemaker does: as a failed `asyncmon` operation that nobody ordered. If the
+/// coordinator reports a stop whose result is overdue (`stop_key`), a timeout of that stop is recorded instead.
 pub fn on_failure(cx: &mut StatusWriter<'_>, from: NodeId, failure: &Failure, out: &mut Outbox) {
     let outcome = if let Some(node) = cx.host_named(&failure.node)
         && let Some(result) = result_of_failure(cx, &node, failure)
@@ -397,6 +437,7 @@ fn stop_timeout(cib: &Element, node: &Host, failure: &Failure) -> Option<OpResul
         operation: "stop".into(),
         status: ExecutionStatus::Timeout as i32,
         digest: stop.digest().unwrap_or_default().into(),
+        // The new value of the fail count.
         count: "INFINITY".into(),
         ..async_failure(cib, node, failure)?
     })
@@ -414,6 +455,7 @@ fn async_failure(cib: &Element, node: &Host, failure: &Failure) -> Option<OpResu
         rc: ExitCode::ERROR.0,
         exit_reason: failure.reason.clone(),
         last_change: failure.time_s,
+        // Raises the fail count by one.
         count: "++".into(),
         call_id: history::next_call_id(cib, node, &failure.resource),
         ..OpResult::default()

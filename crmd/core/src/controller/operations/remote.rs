@@ -64,10 +64,11 @@ pub(super) fn after_cleanup(
                 erased.extend(resources.map(|id| (Host::Remote(name.into()), id.to_string())));
                 cx.update(|status| status.remote(name).node().erase_history());
             }
-            // The administrator wants the connection tried again, in place of fencing. No plan starts the connection of
-            // an *awaited* node, which is known to be unreachable, so that mark is cleared. An erasure of only the
-            // history merely asks for a probe.
-            Phase::Lost if !forget.history_only => {
+            // Erasing only the history merely asks for a probe.
+            Phase::Lost if forget.history_only => {}
+            // The administrator wants the connection tried again, in place of fencing. No plan starts the connection
+            // while the node is marked as *awaited* (known to be unreachable), so that mark is cleared.
+            Phase::Lost => {
                 cx.update(|status| status.remote(name).set_awaited(false));
             }
             // Nothing runs on the node, and nothing refers to it any more.

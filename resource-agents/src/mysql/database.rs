@@ -89,6 +89,7 @@ impl Replica {
 
         Self {
             source: column(&["Source_Host", "Master_Host"]).to_owned(),
+            // Besides "Yes" and "No", there are states such as "Connecting".
             receiver_started: receiver_state != "No",
             connected: receiver_state == "Yes",
             receiver_errno: column(&["Last_IO_Errno"]).parse().unwrap_or(0),
@@ -169,6 +170,8 @@ impl<'a> Database<'a> {
     /// The transactions that the server has committed.
     pub fn executed(&self) -> Result<Position, Failure> {
         if self.is_mariadb() {
+            // `gtid_binlog_state` has the last logged GTID of each server in each domain. `gtid_current_pos` adds what
+            // was applied as a replica without being logged.
             self.position("CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_current_pos)")
         } else {
             self.position("@@global.gtid_executed")
@@ -184,8 +187,9 @@ impl<'a> Database<'a> {
             .ok_or_else(|| Failure::new(Code::Error, format!("\"{text}\" is not a GTID position")))
     }
 
-    /// What a primary has really committed, if a [full disk](full_disk) makes [`Self::executed`] include more.
-    pub fn blocked_at(&self) -> Result<Option<Position>, Failure> {
+    /// What a primary has really committed, if a [full disk](full_disk) blocks a commit. MariaDB includes that commit
+    /// in [`Self::executed`]. `None` if no commit is blocked, and on MySQL.
+    pub fn position_before_blocked_commit(&self) -> Result<Option<Position>, Failure> {
         Ok(if self.is_mariadb() { full_disk::last_commit(&self.client)? } else { None })
     }
 
@@ -246,9 +250,10 @@ impl<'a> Database<'a> {
         self.set_replica_position("@@global.gtid_current_pos")
     }
 
-    /// MariaDB: forgets what this primary has received in its own domain while it was a replica. After a reset of the
-    /// binary log, that GTID has a higher number than the new transactions. A backup would record it as its position,
-    /// and a replica that is restored from the backup would skip the transactions up to there.
+    /// MariaDB: after a reset of this primary's binary log, forgets what it received as a replica in its own domain.
+    ///
+    /// For example, `gtid_slave_pos` is still 0-2-500, while the new log has only reached 0-1-3. A backup would record
+    /// the higher GTID as its position, and a replica that is restored from it would skip the transactions up to 500.
     pub fn forget_replica_position(&self) -> Result<(), Failure> {
         let Some(domain) = self.variables.get("gtid_domain_id") else { return Ok(()) };
 
@@ -259,7 +264,8 @@ impl<'a> Database<'a> {
             return Ok(());
         }
 
-        // With `gtid_strict_mode`, only the very last logged GTID of the domain may replace the received one.
+        // The new value keeps the other domains. For the own domain it has the last logged GTID, the only one that
+        // `gtid_strict_mode` accepts. The server looks that up within the statement, because commits continue.
         let last_logged =
             format!("REGEXP_SUBSTR(@@global.gtid_binlog_pos, '(?<![0-9-]){domain}-[0-9]+-[0-9]+')");
         let expression = format!(
@@ -267,7 +273,8 @@ impl<'a> Database<'a> {
             quoted(&other_domains.join(","))
         );
 
-        // A commit between the evaluation and the assignment makes the statement fail.
+        // A commit between the evaluation and the assignment makes the statement fail. Only the error of the last
+        // attempt is returned.
         for _ in 1..ATTEMPTS {
             if self.set_replica_position(&expression).is_ok() {
                 return Ok(());
@@ -287,6 +294,7 @@ impl<'a> Database<'a> {
             let threads = match (state.receiver_started, state.applying) {
                 (true, false) => "IO_THREAD",
                 (false, true) => "SQL_THREAD",
+                // Both were running. Without a name, the statement starts both.
                 _ => "",
             };
             self.on_channel("START", threads, name)?;
@@ -323,8 +331,8 @@ impl<'a> Database<'a> {
         Ok(Some(replica))
     }
 
-    /// MySQL: the error of a parallel applier's worker, if the account may read it. Unlike the coordinator's error in
-    /// the replica's status, it names the table.
+    /// MySQL: the error of a parallel applier's worker, if the account may read it. Unlike the summary in the
+    /// replica's status, it names the table.
     fn worker_error(&self) -> Option<String> {
         let query = "SELECT LAST_ERROR_MESSAGE AS message \
                      FROM performance_schema.replication_applier_status_by_worker \
@@ -351,6 +359,7 @@ impl<'a> Database<'a> {
 
     /// Replicates from a host, with the parameters of the resource.
     pub fn replicate_from(&self, context: &Context, host: &str) -> Result<(), Failure> {
+        // Only MySQL has this variable. MariaDB always uses GTIDs.
         if self.variables.get("gtid_mode").is_some_and(|mode| mode != "ON") {
             let reason = "replication needs gtid_mode=ON and enforce_gtid_consistency=ON in the \
                           server's configuration";

@@ -14,9 +14,9 @@ use super::client::{Client, Error, Row, identifier, quoted, unhex};
 use super::read_only;
 
 /// The most events in a record, which must fit into one argument of a command.
-const LIMIT: usize = 2000;
+const MAX_RECORDED: usize = 2000;
 /// The most events that a report names.
-const NAMED: usize = 3;
+const MAX_NAMED: usize = 3;
 
 /// Lists the events, with the columns of an [`Event`].
 const LIST: &str = "SET SESSION time_zone='+00:00'; \
@@ -77,10 +77,12 @@ impl Event {
         })
     }
 
-    /// The statements that change only the status. `ALTER EVENT` takes the definer, the character set and the time of
-    /// the change from the session. `None` if a name cannot be sent in that character set.
+    /// The statements that change only the status. `ALTER EVENT` would take the definer, the character set and the time
+    /// of the change from the session, so they are set to the event's own. `None` if a name cannot be sent unchanged in
+    /// that character set.
     fn alter(&self, clause: &str) -> Option<String> {
         let definer = match self.definer.rsplit_once('@')? {
+            // A role has no host.
             (role, "") => identifier(role)?,
             (user, host) => format!("{}@{}", identifier(user)?, identifier(host)?),
         };
@@ -118,13 +120,17 @@ impl Record {
         Self(text.split_whitespace().filter_map(entry).collect())
     }
 
-    /// Whether a primary's event should run. `None` for one that still has its replicated status, unless the record
-    /// shows that it was disabled.
+    /// Whether a primary's event should run. `None` if that is unknown.
     fn intent(&self, event: &Event) -> Option<bool> {
         match event.status {
             Status::Enabled => Some(true),
             Status::Disabled => Some(false),
-            Status::Replicated => self.0.get(&event.digest).copied().filter(|is_on| !is_on),
+            Status::Replicated => match self.0.get(&event.digest) {
+                // A promotion leaves a disabled event with its replicated status.
+                Some(false) => Some(false),
+                // It is recorded as enabled but does not run, or is not recorded at all. The administrator decides.
+                Some(true) | None => None,
+            },
         }
     }
 
@@ -133,7 +139,7 @@ impl Record {
     pub fn renewed(&self, events: &[Event], is_final: bool) -> Self {
         let settled = events.iter().filter(|event| is_final || !event.is_fresh);
         let entries = settled.filter_map(|event| Some((event.digest.clone(), self.intent(event)?)));
-        Self(entries.take(LIMIT).collect())
+        Self(entries.take(MAX_RECORDED).collect())
     }
 
     /// Names the events of a primary that do not run, although nobody is known to have disabled them.
@@ -143,18 +149,20 @@ impl Record {
             return None;
         }
 
-        let named = unknown.iter().take(NAMED);
+        let named = unknown.iter().take(MAX_NAMED);
         let names: Vec<_> = named.map(|event| format!("{}.{}", event.schema, event.name)).collect();
         Some(format!("replicated events that do not run: {} ({})", unknown.len(), names.join(", ")))
     }
 
-    /// The clause that gives an event its status on a new primary. A one-time event that is due may have run on the
-    /// last primary, which does not replicate that, so it must not run unless this server `was_primary` itself.
+    /// The clause of `ALTER EVENT` that gives an event its status on a new primary, if it needs one. `was_primary` is
+    /// whether no other server has been the primary since this one was.
     fn change(&self, event: &Event, was_primary: bool) -> Option<&'static str> {
+        // A one-time event that is due may have run on another primary, which does not replicate that fact. It must not
+        // run a second time.
         match event.status {
-            Status::Replicated if !event.is_due && self.0.get(&event.digest) == Some(&true) => {
-                Some("ENABLE")
-            }
+            Status::Replicated if event.is_due => None,
+            Status::Replicated if self.0.get(&event.digest) == Some(&true) => Some("ENABLE"),
+            // It is still enabled from this server's earlier time as the primary. Give it the replicated status.
             Status::Enabled if event.is_due && !was_primary => Some("DISABLE ON SLAVE"),
             _ => None,
         }

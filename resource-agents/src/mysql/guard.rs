@@ -24,7 +24,7 @@ use nix::poll::{PollFd, PollFlags, poll};
 
 use super::client::Client;
 use super::primary::{Mode, Primary};
-use super::semi_sync::{Acknowledgements, SemiSync};
+use super::semi_sync::{Acknowledgements, SemiSync, Wait};
 use super::server::Server;
 use super::sessions::Sessions;
 use super::{AGENT, identity, load, login, record};
@@ -63,7 +63,8 @@ impl<'a> Guard<'a> {
     /// Puts this process in charge, with a guard that takes over when it exits.
     pub fn stand_by(&self) -> Result<(), Failure> {
         let own_stamp = identity::stamp(std::process::id().cast_signed());
-        if self.supervisor.read()? == own_stamp && self.launch.is_running()? {
+        let is_already_supervisor = self.supervisor.read()? == own_stamp;
+        if is_already_supervisor && self.launch.is_running()? {
             return Ok(());
         }
 
@@ -71,8 +72,8 @@ impl<'a> Guard<'a> {
         self.supervisor.write(&own_stamp.unwrap_or_default())?;
         let mut child = self.launch.spawn(&mut self.command())?;
 
-        // The thread keeps the pipe of the guard's standard output open. When that pipe closes, the guard knows that
-        // this process has exited.
+        // The thread owns `child`, and with it the reading end of the guard's standard output. That pipe stays open
+        // until this process exits, which is how the guard notices the exit.
         let waiter = std::thread::Builder::new().spawn(move || child.wait());
         waiter.map(drop).map_err(|error| Failure::new(Code::Error, error))
     }
@@ -84,13 +85,13 @@ impl<'a> Guard<'a> {
         let mut command = Launch::command(own_executable());
         command.args(["agent", crate::PROVIDER, AGENT.name, "serve"]).current_dir("/");
         command.env_clear().envs(self.context.environment()).env(JOB, "1");
-        // The guard repeats its work, and so needs the timeouts of a recurring action.
+        // With an interval, the guard counts as a recurring action, which waits only briefly for a free connection.
         command.env("OCF_RESKEY_CRM_meta_interval", STANDBY_MS.to_string());
         command.stdout(Stdio::piped()).stderr(log.map_or_else(|_| Stdio::null(), Stdio::from));
         command
     }
 
-    /// Puts the guard in charge, because the monitor cannot log in.
+    /// Puts the guard in charge, because the monitor cannot log in. The guard stands by only while the file exists.
     pub fn hand_over(&self) -> Result<(), Failure> {
         self.supervisor.remove()
     }
@@ -108,7 +109,7 @@ impl<'a> Guard<'a> {
             context: self.context,
             server,
             client: None,
-            is_failover_ruled_out: false,
+            is_prepared_for_maintenance: false,
             last_message: String::new(),
         };
 
@@ -137,8 +138,8 @@ impl<'a> Guard<'a> {
     }
 }
 
-/// The installed executable if it exists, and otherwise its link in /proc. That link disappears with this process, but
-/// it is all that an upgrade leaves of the executable.
+/// The path of this program. The installed file is preferred, because the link in /proc disappears with this process.
+/// After an upgrade has replaced that file, only the link still leads to this program.
 fn own_executable() -> PathBuf {
     match std::env::current_exe() {
         Ok(installed) if installed.exists() => installed,
@@ -148,6 +149,7 @@ fn own_executable() -> PathBuf {
 
 /// Waits for at most [`STANDBY_MS`], and returns whether the process that started the guard has exited.
 fn wait_for_supervisor_exit() -> bool {
+    // The supervisor has the other end of this pipe. `poll` reports its closing even if no event is requested.
     let pipe = io::stdout();
     poll(&mut [PollFd::new(pipe.as_fd(), PollFlags::empty())], STANDBY_MS)
         .is_ok_and(|ready| ready > 0)
@@ -166,8 +168,8 @@ struct Watch<'a> {
     server: &'a Server<'a>,
     /// Connected in advance, because blocked commits soon use up all connections.
     client: Option<Client<'a>>,
-    /// Every node that could promote a replica knows that it must not.
-    is_failover_ruled_out: bool,
+    /// The instance was found in maintenance, and every node that could promote a replica knows that it must not.
+    is_prepared_for_maintenance: bool,
     last_message: String,
 }
 
@@ -203,22 +205,24 @@ impl Watch<'_> {
     fn check(&mut self) -> Result<Next, Failure> {
         // In maintenance, daemons may be stopped and unreachable nodes are not fenced. A failover must therefore be
         // ruled out at once, and not only when a commit blocks.
-        if self.is_unmanaged() && !self.is_failover_ruled_out {
-            self.is_failover_ruled_out = self.rule_out_failover().is_ok();
+        if self.is_unmanaged() && !self.is_prepared_for_maintenance {
+            self.is_prepared_for_maintenance = self.rule_out_failover().is_ok();
         }
 
         self.reserve_connection()?;
+        // Without a reserved connection, each statement logs in anew.
         let fallback_client = login::client(self.context, self.server)?;
         let semi_sync = SemiSync::open(self.client.as_ref().unwrap_or(&fallback_client))?;
         let limit = self.context.time("semi_sync_timeout");
 
-        if self.is_failover_ruled_out {
+        if self.is_prepared_for_maintenance {
+            // No replica can be promoted, so the server may stop waiting by itself.
             semi_sync.limit_wait(limit)?;
             self.log("the primary is not monitored: commits wait for semi_sync_timeout at most, and no replica can be promoted");
             return Ok(Next::Exit);
         }
 
-        if semi_sync.was_waiting {
+        if semi_sync.initial_wait != Wait::Off {
             if semi_sync.watch(limit)? == Acknowledgements::Timely {
                 return Ok(Next::KeepWatching);
             }
@@ -231,7 +235,8 @@ impl Watch<'_> {
             self.log("no replica acknowledges commits: semi-synchronous replication is suspended");
         }
 
-        // Commits do not wait, or no longer do. The record must show that before the guard exits.
+        // Commits do not wait, so the record must forbid a failover before the guard exits. After the suspension above
+        // it does already, but not if the waiting was off from the beginning.
         self.rule_out_failover()?;
         Ok(Next::Exit)
     }

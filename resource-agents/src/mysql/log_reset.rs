@@ -23,12 +23,13 @@ fn property(context: &Context) -> String {
     record::name(context, "needs-reseed")
 }
 
-/// The listed nodes.
+/// The listed nodes, including those that are copying.
 pub fn stale_nodes(context: &Context) -> Result<BTreeSet<String>, Failure> {
     let name = |entry: String| entry.trim_end_matches(COPYING).to_owned();
     Ok(entries(context)?.into_iter().map(name).collect())
 }
 
+/// The words of the property: `NODE` or `NODE:copying`.
 fn entries(context: &Context) -> Result<BTreeSet<String>, Failure> {
     let text = attribute::property(context, &property(context))?.unwrap_or_default();
     Ok(text.split_whitespace().map(str::to_owned).collect())
@@ -58,10 +59,10 @@ pub fn end_copy(context: &Context) -> Result<(), Failure> {
     if entries.remove(&(context.node() + COPYING)) { write(context, entries) } else { Ok(()) }
 }
 
-fn write(context: &Context, nodes: BTreeSet<String>) -> Result<(), Failure> {
+fn write(context: &Context, entries: BTreeSet<String>) -> Result<(), Failure> {
     let name = property(context);
-    if nodes.is_empty() {
+    if entries.is_empty() {
         return attribute::delete_property(context, &name);
     }
-    attribute::set_property(context, PROPERTY_SET, &name, &Vec::from_iter(nodes).join(" "))
+    attribute::set_property(context, PROPERTY_SET, &name, &Vec::from_iter(entries).join(" "))
 }

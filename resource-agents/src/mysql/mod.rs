@@ -303,6 +303,7 @@ fn run(context: &Context, action: &str) -> Outcome {
 
     let is_recurring_monitor = action == "monitor" && !context.is_probe();
     if context.is_promotable() && (is_recurring_monitor || matches!(action, "start" | "demote")) {
+        // The other nodes must know whether this one has tables, so that no empty server is promoted in its place.
         content::publish(context, server.data());
     }
 
@@ -320,6 +321,7 @@ fn run(context: &Context, action: &str) -> Outcome {
         "notify" => notify(context, &server),
         // Each action reads the parameters anew, and the monitor passes a new password on to replication.
         "reload-agent" => Ok(()),
+        // `validate-all`.
         _ => server.validate().map(drop),
     };
 
@@ -353,6 +355,7 @@ fn start(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
         return server.start(&[]);
     }
     let reseed = Reseed { context, server };
+    // A running or requested reseed takes the place of the start, because the server may not run on its old data.
     if reseed.replaces_start()? {
         return Ok(());
     }
@@ -361,6 +364,7 @@ fn start(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     reseed.start_with(|| start_replicated(context, server))?;
 
     let replication = Replication::new(context, server)?;
+    // A server that was running before this action may be the primary already.
     if !was_running {
         replication.require_read_only()?;
     }
@@ -377,7 +381,8 @@ fn remaining_primary(context: &Context) -> Option<&str> {
     context.other_nodes("master").find(|node| !is_demoted(node))
 }
 
-/// Starts a replicated server, with [truncation] of its binary log if that is safe.
+/// Starts a replicated server. If that is safe, its crash recovery may [truncate](truncation) the binary log, and so
+/// drop transactions that never reached the new primary.
 fn start_replicated(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     let may_truncate = has_running_successor(context)
         && truncation::is_supported(&server.program()?, &server.options()?);
@@ -386,7 +391,8 @@ fn start_replicated(context: &Context, server: &Server<'_>) -> Result<(), Failur
         let Err(failure) = server.start(&[REPLICATED, &truncation::OPTIONS].concat()) else {
             return Ok(());
         };
-        // The server exits if it would have to cut a statement that cannot be rolled back.
+        // The server exits if it would have to cut a statement that cannot be rolled back. An ordinary recovery may
+        // still succeed then. If the process is still there, the start has failed for another reason.
         let has_exited = server.processes()?.is_empty();
         if !has_exited {
             return Err(failure);
@@ -426,7 +432,8 @@ fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
 
     let is_relevant = match (phase, operation) {
         ("post", _) | ("pre", "promote") => true,
-        // If this server is a primary too, its score decides which of the two is demoted.
+        // Another node is about to be demoted. If this server is a primary too, it must publish its score, which
+        // decides which of the two keeps the role.
         ("pre", "demote") => context.other_nodes("demote").next().is_some(),
         _ => false,
     };
@@ -445,12 +452,14 @@ fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
 
     if replication.is_primary() {
         match (phase, operation) {
+            // Wait for that replica, so that semi-synchronous replication resumes before the next monitor.
             ("post", "promote" | "start") if has_replica(context) => replication.expect_replica(),
             _ => replication.announce(),
         }
     } else {
         match (phase, operation) {
             ("pre", "promote") => replication.prepare_promotion(),
+            // This matters only to a second primary, see above.
             ("pre", "demote") => Ok(()),
             ("post", "demote") => replication.drain(),
             _ => replication.announce(),

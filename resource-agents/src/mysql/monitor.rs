@@ -2,8 +2,10 @@
 //!
 //! The monitor distinguishes failures from conditions. A *failure* makes the cluster recover the resource. A
 //! *condition* is something that a restart would not repair, such as a refused login or a lagging replica: it is
-//! reported to the administrator, and the monitor succeeds. If the executor does not support conditions, those
-//! added with [`Monitor::degrade`] give a degraded result instead, and the others are dropped, whatever their severity.
+//! reported to the administrator, and the monitor succeeds.
+//!
+//! Not every executor supports conditions. For one that does not, a condition that was added with [`Monitor::degrade`]
+//! gives a degraded exit status instead, and one that was added with [`Monitor::inform`] is dropped.
 //!
 //! [`Monitor::check`] finds the server's process, and then checks either a single server, or a replicated one in its
 //! role. The check of a replicated server also acts: it publishes the promotion score, maintains
@@ -13,8 +15,6 @@
 //!   the server while it installs the copy, and the monitor then checks nothing.
 //! - A replica's [`Verdict`] has an *obstacle* if it must not be promoted, a *problem* if it is degraded, and a
 //!   *remedy* if it is known how it catches up.
-//! - A *refusal* is a rejected login, and *exhaustion* means that no connection is free. Both show that the server
-//!   runs.
 //! - A *note* is a run-time file in which one action leaves state for later ones.
 
 use crm_scalar::condition::{Condition, REPLICATION_FILTERED, SUPPORTED, Severity};
@@ -72,7 +72,8 @@ impl Monitor<'_> {
         self.conditions.push(condition);
     }
 
-    /// Adds a condition that never gives a degraded result, unless one with the same code has been added.
+    /// Adds a condition that never gives a degraded result. It is dropped if the executor does not support conditions,
+    /// or if one with the same code has been added.
     fn inform(&mut self, condition: Condition) {
         let is_new = self.conditions.iter().all(|known| known.code != condition.code);
         if is_new && self.supports_conditions() {
@@ -117,9 +118,10 @@ impl Monitor<'_> {
         // The server may have been started outside the cluster. Note its process, so that a stop finds it.
         self.server.adopt();
 
-        // If the check hangs, a note lets the recovery skip its own wait. A full disk is added to a failure's reason.
+        // If the check hangs, the note `HUNG` keeps the demotion and the stop from waiting just as long.
         let limit = self.server.timeouts().greeting;
         let outcome = noting_hang(&self.server.note(HUNG), limit, || self.check_running());
+        // A nearly full disk is the likely cause of a failure, and is added to its reason.
         let code = outcome.map_err(|failure| space::explain(data, failure))?;
 
         if let Some(text) = self.server.displaced(pid) {
@@ -143,11 +145,13 @@ impl Monitor<'_> {
         }
 
         if let Some(pid) = server.processes()?.pop() {
+            // If the PID file belongs to a server on another data directory, that is the more precise failure.
             server.require_no_foreign_server()?;
             let reason = format!("the server (process {pid}) is running, but has no PID file");
             return Err(Failure::new(Code::Error, reason));
         }
 
+        // A server that should run has exited. If its disk is nearly full, report that as the reason.
         if !context.is_probe()
             && let Some(cause) = space::cause(server.data())
         {
@@ -168,6 +172,7 @@ impl Monitor<'_> {
     fn check_test_table(&mut self) -> Result<(), Failure> {
         let table = self.context.text("test_table").unwrap_or_default();
         let mut client = self.server.client("test_user", "test_passwd")?;
+        // Wait only briefly for a free connection.
         client.timeouts.vacancy = client.timeouts.vacancy.min(self.context.timeout() / 20);
 
         let seconds = (self.context.timeout() / 4).as_secs().max(1);
@@ -176,10 +181,11 @@ impl Monitor<'_> {
 
         match client.rows(&query) {
             Ok(_) => {}
+            // The limit binds only `test_user`, so the checks that follow may not notice it.
             Err(error) if error.is_account_limit() => {
                 self.inform(load::locked_out(Duty::Single, &error));
             }
-            // The checks that follow report a full server, with the severity for its role.
+            // The checks that follow report a server without a free connection, with the severity for its role.
             Err(error) if error.is_exhaustion() => {}
             Err(error) if error.is_lock_timeout() => {
                 let text = format!("the table {table} is locked, so it is not checked");
@@ -202,12 +208,13 @@ impl Monitor<'_> {
             Answer::Full => self.inform(load::exhausted(Duty::Single, "max_connections")),
             Answer::LoggedIn => {
                 if let Ok(mut client) = self.server.client("test_user", "test_passwd") {
-                    // The ping's login used no option file. With a password, even an empty one, neither does the
-                    // client.
+                    // Log in as the ping did, without an option file. The client skips that file if it has a password,
+                    // even an empty one.
                     client.password.get_or_insert("");
                     self.check_load(&client, Duty::Single);
                 }
             }
+            // The server answers, but its load cannot be checked without a login.
             Answer::Greeted => {}
         }
         Ok(Code::Ok)
@@ -261,7 +268,8 @@ impl Monitor<'_> {
     /// The result if the agent cannot log in. A server that refuses the account or has no free connection is running,
     /// so it keeps its last role, if that is known.
     fn handle_login_error(&mut self, error: Error) -> Outcome {
-        if !error.is_refusal() && !error.is_exhaustion() {
+        let has_server_answered = error.is_refusal() || error.is_exhaustion();
+        if !has_server_answered {
             return Err(error.into());
         }
         let Some(was_primary) = self.was_primary()? else { return Err(error.into()) };
@@ -311,7 +319,7 @@ impl Monitor<'_> {
         } else {
             self.check_replica(&replication, is_password_accepted)
         };
-        // A check that found no free connection has failed for that reason, so its result is ignored.
+        // If a statement found no free connection, the result shows nothing about the server's health, and is ignored.
         if let Some(error) = replication.client().exhaustion() {
             return self.handle_login_error(error.clone());
         }
@@ -388,7 +396,8 @@ impl Monitor<'_> {
     /// The condition for the problem of a degraded replica.
     fn replica_problem(&self, problem: Defect, remedy: Option<Remedy>) -> Condition {
         match remedy {
-            // The progress is left out, so that a replica that exceeds its permitted lag becomes an incident.
+            // Only a condition without progress becomes an incident. A replica that exceeds its permitted lag should,
+            // so its progress is left out.
             Some(Remedy::Wait { .. }) => resync(problem.text, None),
             Some(Remedy::Reseed | Remedy::ReseedOnRequest) => {
                 warning(NOT_PROMOTABLE, problem.text, self.reseed.advice())
@@ -406,6 +415,7 @@ impl Monitor<'_> {
             return None;
         };
 
+        // The largest backlog so far counts as 100 %.
         let noted = note.read().ok()?.and_then(|text| text.parse().ok());
         let most_missing = noted.unwrap_or(0).max(missing);
         note.write(&most_missing.to_string()).ok()?;
@@ -419,6 +429,7 @@ impl Monitor<'_> {
 
 /// The condition of a replica that has no problem, but is catching up.
 fn catching_up(verdict: &Verdict, progress: Option<u8>) -> Condition {
+    // It is not yet known to be in sync, and so must not be promoted.
     if verdict.obstacle.is_some() {
         let text = "this replica is catching up with the primary, or waits for the primary's monitor to confirm that";
         return resync(text.into(), progress);

@@ -27,6 +27,7 @@ pub enum Mode {
     Chosen,
 }
 
+/// The modes' names in the record. [`Mode::Chosen`] has none, because its record is the bare node name.
 const MODES: [(Mode, &str); 4] = [
     (Mode::Async, "async"),
     (Mode::SemiSync, "semi-sync"),
@@ -34,8 +35,9 @@ const MODES: [(Mode, &str); 4] = [
     (Mode::Demoted, "demoted"),
 ];
 
-/// `NODE MODE ORIGIN POSITION [covers=NODE,...]`, or only `NODE` if the administrator wrote it. Older releases ignore
-/// the last word, and drop it.
+/// The record. Its text is `NODE MODE ORIGIN POSITION [covers=NODE,...]`, or only `NODE` if the administrator wrote it.
+///
+/// Older releases ignore `covers=`, and leave it out when they write the record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Primary {
     /// The node's name.
@@ -74,7 +76,7 @@ impl Primary {
             "-" => None,
             origin => Some(origin.to_owned()),
         };
-        // An empty position has no word.
+        // An empty position has no word at the end of the record, and is a comma before `covers=`.
         let position = Position::read(words.next().unwrap_or_default())?;
         let covers = words
             .filter_map(|word| word.strip_prefix("covers="))
@@ -90,8 +92,10 @@ impl Primary {
     }
 
     /// Whether the recorded server has transactions that a writable server at `own` lacks. `published` is the recorded
-    /// server's current position. A record that was restored with an older configuration names a server that has since
-    /// become a replica, and so is not ahead.
+    /// server's current position.
+    ///
+    /// This distinguishes a real successor from an old record that a rollback of the configuration has restored. The
+    /// server in such a record has since become a replica, and so is not ahead.
     pub fn is_ahead_of(&self, own: &Position, published: Option<&Position>) -> bool {
         !own.holds(&self.position) || published.is_some_and(|position| !own.holds(position))
     }
@@ -110,7 +114,8 @@ impl fmt::Display for Primary {
             return f.write_str(format!("{} {mode} {origin} {position}", self.node).trim_end());
         }
 
-        // Every release reads a comma as the empty position.
+        // An empty position needs a word here, or `covers=` would be read as the position. Every release reads a comma
+        // as the empty position.
         let position = if position.is_empty() { "," } else { &position };
         let covers = Vec::from_iter(self.covers.iter().map(String::as_str)).join(",");
         write!(f, "{} {mode} {origin} {position} covers={covers}", self.node)

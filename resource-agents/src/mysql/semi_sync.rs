@@ -1,8 +1,8 @@
 //! The server's settings for semi-synchronous replication.
 //!
 //! Left to itself, a server falls back to asynchronous replication after a timeout, unknown to the cluster. Its
-//! timeout is therefore set to the maximum, and the agent suspends the waiting after it has recorded that. While no
-//! monitor runs, the [guard](super::guard) does that.
+//! timeout is therefore set to the maximum. When no replica responds, the monitor first forbids a failover in the
+//! cluster, and then suspends the waiting. While no monitor runs, the [guard](super::guard) takes both steps.
 //!
 //! MariaDB also ends the wait at `KILL QUERY`, and acknowledges the commit. No setting prevents that.
 
@@ -12,8 +12,13 @@ use super::client::{Client, Error, Row};
 use super::{pause, read_only};
 use crate::declare::{Code, Failure};
 
-/// The names of the two sides in plug-ins and variables: first since MySQL 8.0.26, then before that and in MariaDB.
-const NAMES: [[&str; 2]; 2] = [["source", "replica"], ["master", "slave"]];
+/// The primary's *side* and the replica's side each have a plug-in and variables, with two generations of names.
+const NAMES: [[&str; 2]; 2] = [
+    // MySQL since 8.0.26.
+    ["source", "replica"],
+    // Older releases of MySQL, and MariaDB.
+    ["master", "slave"],
+];
 
 /// The longest timeout, in milliseconds: 49 days.
 const UNLIMITED: u32 = u32::MAX;
@@ -25,6 +30,17 @@ pub enum Acknowledgements {
     Timely,
     /// Commits have waited for the whole time.
     Overdue,
+}
+
+/// Whether the commits of a primary wait for a replica.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Wait {
+    /// They do not.
+    Off,
+    /// They wait until a timeout, after which the server falls back to asynchronous replication by itself.
+    Limited,
+    /// They wait until a replica acknowledges them, or the agent suspends the waiting.
+    Unlimited,
 }
 
 /// The status counters of a primary.
@@ -40,10 +56,8 @@ pub struct SemiSync<'a> {
     /// This server's [names](NAMES) for the two sides.
     source: &'static str,
     replica: &'static str,
-    /// Whether commits waited for a replica when this value was created.
-    pub was_waiting: bool,
-    /// Whether that wait had a timeout, after which the server would have ended it by itself.
-    pub was_limited: bool,
+    /// The server's setting at the time of [`Self::open`]. Later changes do not update it.
+    pub initial_wait: Wait,
 }
 
 impl<'a> SemiSync<'a> {
@@ -53,7 +67,12 @@ impl<'a> SemiSync<'a> {
 
         // The plug-ins of the two generations exclude each other, so begin with a generation that is partly installed.
         let mut generations = NAMES;
-        generations.sort_by_key(|sides| !sides.iter().any(|side| is_installed(&variables, side)));
+        let [newer_names, older_names] = NAMES;
+        if is_partly_installed(&variables, older_names)
+            && !is_partly_installed(&variables, newer_names)
+        {
+            generations.reverse();
+        }
 
         let mut errors = Vec::new();
         for [source, replica] in generations {
@@ -68,11 +87,8 @@ impl<'a> SemiSync<'a> {
             }
 
             if is_installed(&variables, source) && is_installed(&variables, replica) {
-                let was_waiting =
-                    variables.get(&switch_of(source)).is_some_and(|value| value == "ON");
-                let timeout = variables.get(&format!("rpl_semi_sync_{source}_timeout"));
-                let was_limited = was_waiting && timeout != Some(&UNLIMITED.to_string());
-                return Ok(Self { client, source, replica, was_waiting, was_limited });
+                let initial_wait = configured_wait(&variables, source);
+                return Ok(Self { client, source, replica, initial_wait });
             }
         }
 
@@ -104,13 +120,15 @@ impl<'a> SemiSync<'a> {
         Ok(())
     }
 
-    /// Lets the server fall back to asynchronous replication by itself after `limit`, and return from it.
+    /// Lets the server fall back to asynchronous replication by itself after `limit`, and return from it. If
+    /// commits that already wait are not acknowledged within `limit`, the waiting is suspended altogether.
     pub fn limit_wait(&self, limit: Duration) -> Result<(), Failure> {
+        // `UNLIMITED` itself would later be read as `Wait::Unlimited`.
         let milliseconds = limit.as_millis().min(u128::from(UNLIMITED - 1));
         self.client
             .rows(&format!("SET GLOBAL rpl_semi_sync_{}_timeout={milliseconds}", self.source))?;
 
-        // A commit that is already waiting keeps its timeout.
+        // A commit that is already waiting keeps the old timeout, so only a suspension can release it.
         match self.watch(limit)? {
             Acknowledgements::Timely => Ok(()),
             Acknowledgements::Overdue => self.suspend(),
@@ -168,6 +186,17 @@ fn read_variables(client: &Client<'_>) -> Result<Row, Error> {
     client.pairs("SHOW GLOBAL VARIABLES LIKE 'rpl_semi_sync_%'")
 }
 
+/// What the variables of the primary's side, which this server calls `source`, make commits do.
+fn configured_wait(variables: &Row, source: &str) -> Wait {
+    let is_enabled = variables.get(&switch_of(source)).is_some_and(|value| value == "ON");
+    if !is_enabled {
+        return Wait::Off;
+    }
+
+    let timeout = variables.get(&format!("rpl_semi_sync_{source}_timeout"));
+    if timeout == Some(&UNLIMITED.to_string()) { Wait::Unlimited } else { Wait::Limited }
+}
+
 /// The name of the variable that enables one side.
 fn switch_of(side: &str) -> String {
     format!("rpl_semi_sync_{side}_enabled")
@@ -176,6 +205,10 @@ fn switch_of(side: &str) -> String {
 /// A side's variables exist only if its plug-in is installed or built in.
 fn is_installed(variables: &Row, side: &str) -> bool {
     variables.contains_key(&switch_of(side))
+}
+
+fn is_partly_installed(variables: &Row, sides: [&str; 2]) -> bool {
+    sides.iter().any(|side| is_installed(variables, side))
 }
 
 fn install(client: &Client<'_>, side: &str) -> Result<(), Error> {

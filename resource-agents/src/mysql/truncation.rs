@@ -1,9 +1,12 @@
 //! Decides whether MariaDB's crash recovery may cut unfinished transactions from the binary log. It performs no I/O.
 //!
-//! A semi-synchronous primary logs a transaction before it sends it. An ordinary recovery commits whatever is logged,
-//! so the server diverges from its successor. The recovery of a replica instead rolls back whatever InnoDB has only
-//! prepared. InnoDB does not sync its commits, so after a power loss that includes acknowledged transactions: they must
-//! be on the successor, and replication must bring them back.
+//! A semi-synchronous primary logs a transaction before it sends it. After a crash, MariaDB can recover in two ways:
+//!
+//! - As a primary, it commits whatever is logged. If a logged transaction was never sent, the server then diverges from
+//!   the replica that was promoted meanwhile, its *successor*.
+//! - As a replica, it *truncates*: it rolls back whatever InnoDB has only prepared. InnoDB does not sync its commits,
+//!   so after a power loss that includes acknowledged transactions. This is therefore safe only if the successor has
+//!   them, and replication brings them back.
 //!
 //! For example, primary A logs transaction 11 and crashes before sending it. B is promoted with 1 to 10, and writes
 //! into the cluster's [record of the last primary](Primary) that it *covers* A: it has everything that A acknowledged
@@ -20,18 +23,20 @@ use super::primary::{Mode, Primary};
 pub const OPTIONS: [&str; 2] =
     ["--loose-init-rpl-role=SLAVE", "--loose-rpl-semi-sync-slave-enabled=1"];
 
-/// [`Primary::covers`] for a server that is being promoted, in a clone with this many instances.
+/// The former primaries of which a server that is being promoted has every acknowledged transaction. `instances` is
+/// the size of the clone.
 pub fn covered(facts: &Facts, instances: usize) -> BTreeSet<String> {
     let Some(last) = &facts.primary else { return BTreeSet::new() };
 
-    // Any one replica may have acknowledged a transaction, so the promotion must have compared them all: every instance
-    // except this one and the last primary.
+    // Any one replica may have acknowledged a transaction. The promotion has checked this server against each replica
+    // with a published position, so those must be all instances except two: this one and the last primary.
     let compared = facts.others.keys().filter(|node| **node != last.node).count();
-    let has_compared_all = compared + 2 >= instances;
+    let has_compared_all = compared >= instances.saturating_sub(2);
 
     let has_everything = match last.mode {
         // The administrator has named this node, and accepted a loss.
         Mode::Chosen => false,
+        // This server was the last primary, and committed them itself.
         _ if last.node == facts.node => true,
         // The last primary recorded its final position, which the promotion has required.
         Mode::Demoted => true,
@@ -54,7 +59,8 @@ pub fn successor<'a>(node: &str, primary: &'a Primary) -> Option<&'a str> {
 
 /// Whether a server with this program and these options gets back through replication what it truncates.
 pub fn is_supported(program: &Path, options: &Options) -> bool {
-    // A wrapper such as `mysqld_safe` would repeat the options after a later crash, as the primary.
+    // A wrapper such as `mysqld_safe` restarts a crashed server with the same options. The server would then truncate
+    // again, although it may have become the primary by then.
     let is_direct = program.ends_with("mariadbd") || program.ends_with("mysqld");
     // The successor must have logged the transactions, and only in strict mode does a replica accept its own.
     is_direct && options.is_on("log-slave-updates") && options.is_on("gtid-strict-mode")

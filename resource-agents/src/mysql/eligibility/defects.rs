@@ -51,6 +51,7 @@ impl Facts {
             return None;
         }
 
+        // `holds` has shown that something is missing, so never report 0.
         let count = self.executed.count_missing(&replica.received).max(1);
         let text = format!("replication has stopped; unapplied transactions: {count}");
         let resume = format!(
@@ -120,20 +121,23 @@ impl Facts {
     /// The defect of a server that lacks transactions of another online node, which is therefore the better choice.
     pub(super) fn better_candidate(&self) -> Option<Defect> {
         let available = self.available();
-        let (node, _) =
-            self.others.iter().find(|(_, position)| self.is_ahead(position, &available))?;
+        let (node, _) = self
+            .others
+            .iter()
+            .find(|(_, position)| self.has_more_to_preserve(position, &available))?;
 
         let text = format!("{node} has transactions that are missing here");
         Some(Defect::new(text, self.advice_to_recover_or_accept_loss(node)))
     }
 
-    /// Whether a node at `position` has transactions beyond `available` that must be preserved. On a node that seems to
-    /// have diverged, only those count that the last primary itself has committed.
-    fn is_ahead(&self, position: &Position, available: &Position) -> bool {
+    /// Whether a node at `position` has transactions beyond `available` that must be preserved.
+    fn has_more_to_preserve(&self, position: &Position, available: &Position) -> bool {
         let primary_origin = self.primary.as_ref().and_then(|primary| primary.origin.as_deref());
 
         match primary_origin {
-            Some(origin) if self.has_diverged(position) => {
+            // That node has transactions that the last primary never had. Those must not block a promotion here, so
+            // only the transactions count that were first committed on the primary.
+            Some(origin) if self.is_beyond_primary(position) => {
                 !available.holds(&position.originating_from(origin))
             }
             _ => !available.holds(position),
@@ -144,10 +148,15 @@ impl Facts {
     pub(super) fn missed_demotion(&self) -> Option<Defect> {
         let primary = self.primary.as_ref()?;
         let node = &primary.node;
-        if primary.mode != Mode::Demoted || *node == self.node {
+        let is_other_node_demoted = primary.mode == Mode::Demoted && *node != self.node;
+        if !is_other_node_demoted {
             return None;
         }
-        if self.available().holds(&primary.position) || self.is_connected() {
+        if self.available().holds(&primary.position) {
+            return None;
+        }
+        // The missing transactions can still arrive.
+        if self.is_connected() {
             return None;
         }
 

@@ -255,19 +255,22 @@ fn unapplied_transactions_prevent_even_a_chosen_promotion() {
 fn a_replica_that_missed_a_promotion_finds_the_primary() {
     let mut scene = Scene::in_sync();
     scene.replica().receiver_started = false;
-    assert_eq!((scene.0.new_source(false), scene.0.new_source(true)), (None, Some("n1")));
+    assert_eq!(
+        (scene.0.source_to_attach(false), scene.0.source_to_attach(true)),
+        (None, Some("n1"))
+    );
     scene.0.primary = Primary::read("n3 alone c a:1-5");
-    assert_eq!(scene.0.new_source(false), None, "n3 is offline");
+    assert_eq!(scene.0.source_to_attach(false), None, "n3 is offline");
     scene.0.others.insert("n3".into(), at("a:1-5,c:1"));
-    assert_eq!(scene.0.new_source(false), Some("n3"));
+    assert_eq!(scene.0.source_to_attach(false), Some("n3"));
     scene.0.replica = None;
-    assert_eq!(scene.0.new_source(false), Some("n3"));
+    assert_eq!(scene.0.source_to_attach(false), Some("n3"));
     for record in ["n3 demoted c a:1-5", "n3", "n2 async b a:1-5"] {
         let facts = Facts { primary: Primary::read(record), ..scene.0.clone() };
-        assert_eq!(facts.new_source(true), None, "{record}");
+        assert_eq!(facts.source_to_attach(true), None, "{record}");
     }
     scene.0.executed = at("a:1-6");
-    assert_eq!(scene.0.new_source(true), None, "it has diverged");
+    assert_eq!(scene.0.source_to_attach(true), None, "it has diverged");
 }
 
 #[test]
@@ -319,7 +322,7 @@ fn an_empty_server_does_not_replace_a_database_from_before_the_binary_log() {
 #[test]
 fn a_replica_is_not_promoted_after_a_reset_of_the_primarys_log() {
     let mut scene = Scene::in_sync();
-    scene.0.is_log_reset = true;
+    scene.0.predates_log_reset = true;
 
     let verdict = scene.check("a:1-20", Some("a:1-20"));
     assert!(verdict.obstacle.unwrap().to_string().contains("was reset"));

@@ -41,7 +41,7 @@ pub struct Facts {
     /// The other online nodes that have an application's tables. Empty unless this server has none.
     pub populated: BTreeSet<String>,
     /// This server's data is older than a [reset of the primary's binary log](crate::mysql::log_reset).
-    pub is_log_reset: bool,
+    pub predates_log_reset: bool,
     /// The permitted lag, in seconds.
     pub max_lag: u64,
     /// Seconds on a monotonic clock.
@@ -116,36 +116,45 @@ impl Facts {
 
     /// The online primary to which this server has yet to be attached.
     ///
-    /// Replication that the administrator has stopped stays stopped. After a restart (`is_restarted`), the source that
-    /// the server has kept from its previous run does not count as attached.
-    pub fn new_source(&self, is_restarted: bool) -> Option<&str> {
+    /// `awaits_first_role` is set if the server has been neither attached nor promoted since its start.
+    pub fn source_to_attach(&self, awaits_first_role: bool) -> Option<&str> {
         let primary = self.active_remote_primary()?;
         let must_attach = match &self.replica {
-            Some(replica) => is_restarted || replica.source != primary.node,
+            // A server starts with replication off, even if it remembers the right source from its previous run.
+            Some(_) if awaits_first_role => true,
+            // Only the source is compared, so replication that the administrator has stopped stays stopped.
+            Some(replica) => replica.source != primary.node,
             // A diverged server has had its replication removed on purpose.
             None => self.divergence().is_none(),
         };
 
         (must_attach && self.is_online(&primary.node)).then_some(primary.node.as_str())
     }
+
+    /// These facts as if replication were not configured, so that neither the relay log nor an error of the applier
+    /// affects a comparison.
+    pub fn without_replication_status(self) -> Self {
+        Self { replica: None, ..self }
+    }
 }
 
 // Differences from the primary that replication cannot repair.
 impl Facts {
-    /// Why this server must not replicate from the last primary, if it has diverged. That is the case if either:
+    /// Why this server must not replicate from the last primary, if it has *diverged*.
     ///
-    /// - its position is beyond the primary's, through transactions of other origins, or
-    /// - it has errant transactions, and the applier has stopped at a sequence number that both servers have used.
-    ///
-    /// Errant transactions alone are not enough, because replication can continue after them.
+    /// A transaction is [*errant*](Self::errant) if this server has committed it and the primary has not. That alone is
+    /// no divergence: MariaDB may have replicated past it, so that the position again ends with a transaction of the
+    /// primary. The server has diverged if its position still goes beyond the primary's, or if an errant transaction
+    /// has stopped the applier.
     pub fn divergence(&self) -> Option<String> {
         let primary = self.primary.as_ref()?;
         if primary.node == self.node {
             return None;
         }
 
-        let has_collided = self.has_forked() && !self.errant().is_empty();
-        if !has_collided && !self.has_diverged(&self.executed) {
+        let is_stopped_by_errant = self.has_sequence_conflict() && !self.errant().is_empty();
+        let has_diverged = is_stopped_by_errant || self.is_beyond_primary(&self.executed);
+        if !has_diverged {
             return None;
         }
         Some(format!(
@@ -158,17 +167,17 @@ impl Facts {
     /// `gtid_strict_mode`, MariaDB keeps replicating after such a transaction.
     pub fn errant(&self) -> Vec<Surplus> {
         let Some(primary) = self.primary_transactions() else { return Vec::new() };
-        self.executed.surplus(&primary.known, primary.origin, self.has_forked())
+        self.executed.surplus(&primary.known, primary.origin, self.has_sequence_conflict())
     }
 
-    /// Whether a server at `position` has transactions that the last primary never had.
-    pub(super) fn has_diverged(&self, position: &Position) -> bool {
+    /// Whether `position` goes beyond the last primary's, through transactions of other origins.
+    pub(super) fn is_beyond_primary(&self, position: &Position) -> bool {
         let Some(primary) = self.primary_transactions() else { return false };
         !primary.known.holds_except(position, primary.origin)
     }
 
     /// Whether the applier's error shows that this server and the primary have used the same sequence number.
-    fn has_forked(&self) -> bool {
+    fn has_sequence_conflict(&self) -> bool {
         let error = self.replica.as_ref().and_then(|replica| replica.applier_error.as_ref());
         error.is_some_and(|error| error.number == OUT_OF_ORDER)
     }
@@ -211,7 +220,7 @@ impl Facts {
         let has_applied_everything = is_at_same_position && !self.has_backlog();
         let has_applier_failed = self.applier_error().is_some();
 
-        // In both cases, nothing more will arrive that could create the tables.
+        // In either case, replication will apply nothing more that could create the tables.
         (has_applier_failed || has_applied_everything).then_some(primary.node.as_str())
     }
 }

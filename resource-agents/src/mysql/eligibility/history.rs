@@ -102,7 +102,9 @@ impl History {
         // agent wrote the record:
         // - With an origin, its node has left the cluster, and a connection that looks open proves nothing.
         // - Without one, the primary may run outside the cluster, and the connection is all that is known.
-        if primary.origin.is_none() && facts.is_connected() && self.awaited.is_none() {
+        let may_run_outside_cluster = primary.origin.is_none();
+        let is_known_to_trail = self.awaited.is_some();
+        if may_run_outside_cluster && facts.is_connected() && !is_known_to_trail {
             self.in_sync_with.clone_from(&primary.node);
         }
     }
@@ -110,26 +112,28 @@ impl History {
     /// Compares what the replica has received with the position that the node `primary` has published.
     fn compare(&mut self, facts: &Facts, replica: &Replica, primary: &str, published: &Position) {
         let available = facts.available();
-        let has_published = available.holds(published);
+        let has_current_position = available.holds(published);
 
         // The time towards a stall runs only while a position is awaited and the offset does not move.
         let has_moved = self.progress.offset != replica.offset;
-        if has_published || self.awaited.is_none() || has_moved {
+        if has_current_position || self.awaited.is_none() || has_moved {
             self.progress = Progress { offset: replica.offset.clone(), seen_at: facts.now };
         }
 
-        let has_awaited =
+        let has_awaited_position =
             self.awaited.as_ref().is_some_and(|awaited| available.holds(&awaited.position));
-        if has_awaited {
+        if has_awaited_position {
             self.awaited = None;
         }
 
-        // `populated` has entries only if this server has no tables at all.
+        // `populated` lists the nodes with tables, and only if this server has none. `observe` has handled tables that
+        // replication will never bring. These may yet arrive, but until then the replica cannot become in sync.
         let lacks_tables = facts.populated.contains(primary);
-        if facts.is_connected() && (has_published || has_awaited) && !lacks_tables {
+        let has_caught_up = has_current_position || has_awaited_position;
+        if facts.is_connected() && has_caught_up && !lacks_tables {
             primary.clone_into(&mut self.in_sync_with);
         }
-        if has_published {
+        if has_current_position {
             return;
         }
 

@@ -92,13 +92,11 @@ impl Facts {
             return refusal;
         }
 
-        // In a routine check of a replica that is connected to an online primary, the primary has the transactions too.
-        // The stopped applier is then an ordinary replication problem, which is handled below.
         if let Some(defect) = self.stranded()
-            && (stage == Stage::Promotion || !self.is_connected_to_online_primary())
+            && !self.can_refetch_relay_log(stage)
         {
-            // The relay log may be the only copy of these transactions. The replica is not marked as outdated, because
-            // the restart that follows an eviction can discard the relay log.
+            // The relay log may be the only copy of these transactions. So `is_outdated` stays false: with
+            // `evict_outdated_slaves` it would fail the monitor, and the restart can discard the relay log.
             return self.refusal(defect);
         }
 
@@ -109,6 +107,16 @@ impl Facts {
             is_outdated: replication.is_some_and(|problem| problem.is_outdated),
             remedy: self.remedy(history),
             ..self.approval()
+        }
+    }
+
+    /// Whether the primary can still send what is stranded in the relay log. The stopped applier is then an ordinary
+    /// replication problem.
+    fn can_refetch_relay_log(&self, stage: Stage) -> bool {
+        match stage {
+            Stage::Routine => self.is_connected_to_online_primary(),
+            // A promotion ends the replication from that primary.
+            Stage::Promotion => false,
         }
     }
 
@@ -129,7 +137,7 @@ impl Facts {
 
     /// The verdict on a server whose data replication cannot bring up to date.
     fn refusal_for_unusable_data(&self) -> Option<Verdict> {
-        if self.is_log_reset
+        if self.predates_log_reset
             && let Some(primary) = &self.primary
         {
             return Some(self.refusal_after_log_reset(primary));
@@ -194,7 +202,8 @@ impl Facts {
 
     /// The backlog, as far as it forbids a promotion.
     fn backlog_obstacle(&self, stage: Stage) -> Option<Defect> {
-        // Only a promotion ends the sessions that block the applier, so they must not keep it from being scheduled.
+        // The applier waits for a client's lock, and only a promotion disconnects that client. If this backlog cost the
+        // replica its score, that promotion would never be scheduled.
         if stage == Stage::Routine && self.blockage.is_some() {
             return None;
         }
@@ -227,7 +236,8 @@ impl Facts {
         let replica = self.replica_of(&primary.node)?;
 
         if !replica.receiver_started && LOG_UNUSABLE.contains(&replica.receiver_errno) {
-            // A replica that is ahead of the primary gets the same error, and has the better copy.
+            // The primary's log lacks what this replica asks for. A replica that is ahead of the primary gets that
+            // error too, but has the better copy, which a reseed must not replace.
             let has_primary_everything = published.holds(&self.stored());
             return has_primary_everything.then_some(Remedy::Reseed);
         }
@@ -260,6 +270,7 @@ impl Facts {
     /// administrator or a replica wrote the record, the primary may never have run in the cluster.
     fn has_primary_left_cluster(&self) -> bool {
         let Some(primary) = &self.primary else { return false };
+        // Only the primary's own agent adds its server ID, the `origin`.
         let wrote_own_record = primary.mode != Mode::Chosen && primary.origin.is_some();
         wrote_own_record && !self.is_online(&primary.node)
     }

@@ -21,7 +21,7 @@ use crate::attribute;
 use crate::declare::{Code, Failure};
 use crate::mysql::guard::Guard;
 use crate::mysql::primary::Mode;
-use crate::mysql::semi_sync::SemiSync;
+use crate::mysql::semi_sync::{SemiSync, Wait};
 use crate::mysql::{pause, record, warn_on_failure, warning};
 use crm_scalar::gtid::Position;
 
@@ -61,7 +61,7 @@ impl Replication<'_> {
 
     /// The node that was promoted while this primary hung or was cut off, which only a cluster without fencing allows.
     fn successor(&self) -> Option<String> {
-        // The other checks report a record that cannot be read.
+        // Without a readable record, no successor is known.
         let Ok(Some(recorded)) = record::read(self.context) else { return None };
         if recorded.node == self.node {
             return None;
@@ -71,8 +71,8 @@ impl Replication<'_> {
         let others = self.other_positions().ok()?;
         let executed = self.database.executed().ok()?;
 
-        // The record alone proves nothing: one that was restored with an older configuration names a server that has
-        // since become a replica.
+        // The name in the record is not proof enough: a rollback of the configuration can restore an old record, which
+        // names a server that has since become a replica. That server must also have more data, or be promoted.
         let has_taken_over = recorded.is_ahead_of(&executed, others.get(&recorded.node))
             || attribute::is_promoted_elsewhere(self.context);
         has_taken_over.then_some(recorded.node)
@@ -102,6 +102,7 @@ impl Replication<'_> {
             Ok(SemiSyncState::Suspended) => {
                 Ok(Some(warning(PEER_UNREACHABLE, SUSPENDED.into(), "it resumes by itself then")))
             }
+            // A restart of the server would not repair this, so it must not fail the monitor.
             Err(Failure { code: Code::Degraded, reason }) => {
                 Ok(Some(warning("semi-sync-unknown", reason, "the next monitor tries again")))
             }
@@ -126,28 +127,32 @@ impl Replication<'_> {
             return Err(Failure::new(Code::Degraded, reason));
         }
         let recorded_mode = recorded.as_ref().map(|primary| primary.mode);
-        // The promotion has listed the former primaries that this one covers. Each new record passes that list on.
+        // The promotion has listed the former primaries of which this server has every acknowledged transaction. Each
+        // new record passes that list on.
         let covers = recorded.map_or_else(BTreeSet::new, |primary| primary.covers);
 
         let limit = self.context.time("semi_sync_timeout").min(self.context.timeout() / 3);
         let has_responsive_replica = semi_sync.has_responsive_replica(limit)?;
 
-        // During a maintenance, the guard gives the server a timeout of its own (`was_limited`). The server may have
-        // fallen back to asynchronous replication by itself, or may yet do so for a commit that waits. Start again from
-        // the suspended state.
-        if semi_sync.was_limited {
-            self.record_self(Mode::Alone, covers.clone())?;
-            semi_sync.suspend()?;
-        }
-        // Whether commits are waiting for replicas at this point, without a timeout.
-        let is_enforced = semi_sync.was_waiting && !semi_sync.was_limited;
+        let is_waiting = match semi_sync.initial_wait {
+            Wait::Unlimited => true,
+            Wait::Off => false,
+            // The guard has set a timeout during a maintenance. The server may have fallen back to asynchronous
+            // replication by itself, or may yet do so for a commit that waits. Start again from the suspended state.
+            Wait::Limited => {
+                self.record_self(Mode::Alone, covers.clone())?;
+                semi_sync.suspend()?;
+                false
+            }
+        };
 
         // To keep waiting, a responsive replica is enough. To resume, a replica must also have caught up.
-        let can_wait = has_responsive_replica && (is_enforced || self.has_current_replica()?);
+        let should_wait = has_responsive_replica && (is_waiting || self.has_current_replica()?);
         self.checkpoint.write(&position.to_string())?;
 
-        if can_wait {
-            if !is_enforced || recorded_mode != Some(Mode::SemiSync) {
+        if should_wait {
+            let is_already_active = is_waiting && recorded_mode == Some(Mode::SemiSync);
+            if !is_already_active {
                 semi_sync.wait_for_replicas()?;
                 self.record_self(Mode::SemiSync, covers)?;
             }
@@ -157,8 +162,8 @@ impl Replication<'_> {
         if recorded_mode != Some(Mode::Alone) {
             self.record_self(Mode::Alone, covers)?;
         }
-        if is_enforced {
-            // A node that is cut off has not seen the record, and may yet win the fencing race.
+        if is_waiting {
+            // A node that is cut off has not seen `Alone`. If it wins the fencing race, it may promote its replica.
             if attribute::cluster_status(self.context)?.has_unfenced_node() {
                 let reason = "commits are blocked until the unreachable node has been fenced";
                 return Err(Failure::new(Code::Degraded, reason));
@@ -184,15 +189,15 @@ impl Replication<'_> {
     /// node has published a position, or after the catch-up time; the monitor then resumes it later.
     pub fn expect_replica(&self) -> Result<(), Failure> {
         let begin = Instant::now();
-        let checkpoint = self.checkpoint.read()?;
+        let first_checkpoint = self.checkpoint.read()?;
 
         while self.check_primary()?.is_some()
             && !self.other_positions()?.is_empty()
             && begin.elapsed() < self.catch_up_time()
         {
             // Each check advances the checkpoint. During a notification the replicas publish their position only once,
-            // so they could never reach a checkpoint that moves.
-            if let Some(checkpoint) = &checkpoint {
+            // so they could never reach a checkpoint that moves. Put the first one back.
+            if let Some(checkpoint) = &first_checkpoint {
                 self.checkpoint.write(checkpoint)?;
             }
             pause(begin);

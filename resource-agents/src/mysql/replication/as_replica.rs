@@ -27,6 +27,9 @@ use crate::mysql::{password, warn_on_failure};
 /// wait while it applies its relay log for that.
 const MAX_LAG_FOR_RECONNECT: u64 = 1;
 
+/// Replaces the fingerprint of the password in use. It matches no password, so a later monitor tries the change again.
+const NO_MATCHING_FINGERPRINT: &str = "";
+
 /// The values that change while a replica makes progress.
 #[derive(PartialEq)]
 struct Progress {
@@ -48,20 +51,23 @@ impl Replication<'_> {
     ///
     /// `is_password_accepted` is whether the local server accepts `replication_passwd`.
     pub fn monitor_replica(&self, is_password_accepted: bool) -> Result<Verdict, Failure> {
-        let is_restarted = self.restarted.read()?.is_some();
-        self.judge(self.maintain_connection(is_restarted, is_password_accepted))
+        let awaits_first_role = self.awaits_first_role()?;
+        self.judge(self.maintain_connection(awaits_first_role, is_password_accepted))
     }
 
     /// Attaches the instance to a new primary, or reconnects it with a new password. Returns the facts after that.
+    ///
+    /// `awaits_first_role` is set if the server has been neither attached nor promoted since its start. It starts with
+    /// replication off, so it must then be attached even if it remembers the right source from its previous run.
     fn maintain_connection(
         &self,
-        is_restarted: bool,
+        awaits_first_role: bool,
         is_password_accepted: bool,
     ) -> Result<Facts, Failure> {
         let facts = self.facts(None)?;
 
         // A change of the membership can cancel the notification of a promotion, so the monitor must attach it too.
-        if let Some(source) = facts.new_source(is_restarted)
+        if let Some(source) = facts.source_to_attach(awaits_first_role)
             && self.runs_as_primary(source)
         {
             self.follow(source)?;
@@ -89,10 +95,14 @@ impl Replication<'_> {
         let Some(replica) = &facts.replica else { return Ok(facts) };
 
         let configured = self.password_fingerprint();
-        // A reconnection discards the relay log, so it is ruled out while transactions are stranded there.
-        let is_due =
-            password::is_due(replica, in_use.as_deref(), &configured, is_password_accepted);
-        if !is_due || !self.can_reconnect(replica) || facts.stranded().is_some() {
+        if !password::is_due(replica, in_use.as_deref(), &configured, is_password_accepted) {
+            return Ok(facts);
+        }
+        if !self.can_reconnect(replica) {
+            return Ok(facts);
+        }
+        // A reconnection discards the relay log, which may be the only copy of stranded transactions.
+        if facts.stranded().is_some() {
             return Ok(facts);
         }
 
@@ -101,14 +111,15 @@ impl Replication<'_> {
         self.database.stop_receiver()?;
 
         // The change discards the relay log, whose transactions this server has acknowledged. Apply them first.
-        let drained = self.wait_for_applier(self.grace());
-        let is_relay_log_applied = drained.is_ok_and(|facts| facts.executed.holds(&facts.stored()));
+        let after_wait = self.wait_for_applier(self.grace());
+        let is_relay_log_applied =
+            after_wait.is_ok_and(|facts| facts.executed.holds(&facts.stored()));
         if is_relay_log_applied {
             self.replicate_from(&replica.source)?;
         } else {
+            // Continue with the old password.
             self.database.start_receiver()?;
-            // The old password stays in use. An empty fingerprint matches no password, so a later monitor tries again.
-            self.password.write_private("")?;
+            self.password.write_private(NO_MATCHING_FINGERPRINT)?;
         }
 
         self.wait_until(self.grace(), Facts::is_connected)
@@ -135,23 +146,22 @@ impl Replication<'_> {
             return self.publish_verdict(&facts, Stage::Routine).map(drop);
         }
 
-        // Forget what was observed about the previous primary, and the mark of this server's own binary log, which only
-        // a primary checks for a reset.
+        // The history describes how this replica kept up with the previous primary.
         self.history.remove()?;
+        // Only a primary watches its binary log for a reset.
         self.log_mark.remove()?;
         self.take_role(Role::Replica)?;
 
-        // The source may have lost transactions that it sent before its promotion, so the relay log is left out of the
-        // comparison.
-        let without_relay_log = Facts { replica: None, ..facts };
-        if without_relay_log.divergence().is_some() {
+        // Normally, whatever the relay log has received from the source counts as a transaction that the source has.
+        // That is unsafe here: the source may have sent it in an earlier time as the primary, and lost it since.
+        if facts.without_replication_status().divergence().is_some() {
             // Remove the replication settings. The verdict then reports the divergence.
             self.database.reset_replica()?;
             return self.check_replica().map(drop);
         }
 
         if let Some(semi_sync) = self.semi_sync()? {
-            // Turn off the primary's side of semi-synchronous replication, and turn on the replica's side.
+            // A replica's own commits must not wait. Instead, it acknowledges those of the primary.
             semi_sync.suspend()?;
             semi_sync.acknowledge()?;
         }
@@ -171,6 +181,7 @@ impl Replication<'_> {
 
         let facts = self.wait_until(self.context.timeout() / 2, |facts| {
             let progress = Progress::of(facts);
+            // A backlog counts as progress: the applier is at work, even if it has not committed since the last poll.
             if progress != last_progress || facts.has_backlog() {
                 last_progress = progress;
                 progressed_at = Instant::now();
@@ -184,17 +195,18 @@ impl Replication<'_> {
     }
 }
 
+/// Whether the receiver reports an error, or replication is no longer configured.
 fn has_receiver_failed(facts: &Facts) -> bool {
     facts.replica.as_ref().is_none_or(|replica| replica.receiver_errno != 0)
 }
 
-/// Whether the replica is connected, and has received what `source` has published.
+/// Whether the replica is connected, and has received the position of `source`, if that node has published one.
 fn has_caught_up_with(facts: &Facts, source: &str) -> bool {
     let published = facts.others.get(source);
     facts.is_connected() && published.is_none_or(|position| facts.available().holds(position))
 }
 
-/// Whether replication is running, and has yet to reach the recorded position of the last primary.
+/// Whether replication is running, and has yet to reach the last primary's position in the cluster's record.
 fn is_draining(facts: &Facts) -> bool {
     let Some(primary) = &facts.primary else { return false };
     let is_applying = facts.replica.as_ref().is_some_and(|replica| replica.applying);

@@ -2,8 +2,8 @@
 //!
 //! `read_only` does not bind an event with a privileged definer, so two things follow the primary's role:
 //!
-//! - The [scheduler](crate::mysql::scheduler). On a replica the agent *holds* it: it turns it off, and notes that it
-//!   should run. On the primary the agent *releases* it, which turns it on only if it was held.
+//! - The [scheduler](crate::mysql::scheduler). On a replica the agent *pauses* it ([`Scheduler::hold`]): it turns it
+//!   off, and notes that it should run. On the primary, [`Scheduler::release`] turns it on only if it was paused.
 //! - The status of each event. A replica cannot see which events are enabled on the primary, so the primary writes that
 //!   into a cluster property, the [`Record`], and a promotion enables those events. An event that was altered after
 //!   the record is *undecided*, and is left to the administrator.
@@ -21,7 +21,7 @@ use crate::mysql::{events, record, warning};
 impl Replication<'_> {
     pub(super) fn scheduler(&self) -> Scheduler<'_> {
         let was_running = self.database.scheduler() == "ON";
-        Scheduler { client: &self.database.client, was_running, held: &self.held_scheduler }
+        Scheduler { client: &self.database.client, was_running, held: &self.scheduler_paused }
     }
 
     /// Ends the events of a server that is not, or no longer, the primary.
@@ -29,7 +29,8 @@ impl Replication<'_> {
         let scheduler = self.scheduler();
         scheduler.hold()?;
 
-        // A running event continues after the scheduler has been stopped.
+        // A running event continues after the scheduler has been stopped. So a primary may have one even if its
+        // scheduler was off already.
         if scheduler.was_running || self.is_primary() {
             scheduler.end_events(self.grace())?;
         }
@@ -50,8 +51,10 @@ impl Replication<'_> {
         Ok(Some((events, Record::read(&text.unwrap_or_default()))))
     }
 
-    /// Records which events are enabled on this primary; `is_final` is set at its demotion. Returns a message about the
-    /// events that wait for the administrator's decision, if there are any.
+    /// Records which events are enabled on this primary. Returns a message about the undecided events, if any.
+    ///
+    /// `is_final` is set at the demotion, when no event can change any more. Otherwise an event that was altered in
+    /// this very second is left for the next call.
     pub(super) fn record_events(&self, is_final: bool) -> Result<Option<String>, Failure> {
         let Some((events, record)) = self.events()? else { return Ok(None) };
 
@@ -81,7 +84,7 @@ impl Replication<'_> {
         }
     }
 
-    /// Starts a scheduler that the agent has held back. If the scheduler runs, does [`Self::record_events`].
+    /// Starts a scheduler that the agent has paused. If the scheduler runs, does [`Self::record_events`].
     fn run_and_record_events(&self) -> Result<Option<String>, Failure> {
         let is_running = self.scheduler().release()?;
         if is_running { self.record_events(false) } else { Ok(None) }

@@ -10,8 +10,6 @@
 //!   primary. A failed primary cannot be compared with, so a failover depends on it. It is kept in a local file.
 //! - A node is [*stale*](crate::mysql::log_reset) if its data is older than a reset of the primary's binary log. Its
 //!   GTIDs may then stand for other transactions than the primary's.
-//! - A node is [*populated*](content) if it has an application's tables. That matters only if this server has none.
-//! - *Errant* transactions are committed here, but the last primary never had them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -70,6 +68,7 @@ impl Replication<'_> {
     /// Sets this node's position attribute, which the other nodes read with [`Self::other_positions`].
     pub(super) fn publish_position(&self, position: &Position) {
         let text = position.to_string();
+        // An empty position is published as a placeholder, which `Position::published` reads back.
         let value = if text.is_empty() { EMPTY } else { &text };
         attribute::set(self.context, &record::name(self.context, "position"), value);
     }
@@ -94,7 +93,7 @@ impl Replication<'_> {
             replica,
             // Only the verdict needs this, so `publish_verdict` fills it in.
             blockage: None,
-            is_log_reset: self.stale_nodes()?.contains(&self.node),
+            predates_log_reset: self.stale_nodes()?.contains(&self.node),
             others,
             populated: content::populated_peers(self.context, &self.data)?,
             max_lag: self.context.integer("max_slave_lag").unsigned_abs(),
@@ -102,8 +101,9 @@ impl Replication<'_> {
         };
 
         if facts.replica.is_some() && !facts.errant().is_empty() {
-            // The replication status was read before `executed`. A transaction that was received and committed in
-            // between is executed without appearing as received, and can look errant. A newer status includes it.
+            // This server seems to have committed transactions that the primary never had. That may be a race: the
+            // replication status was read before `executed`, so a transaction that arrived in between is executed
+            // without appearing as received. A newer status includes it.
             facts.replica = self.database.replica()?;
         }
         Ok(facts)
@@ -135,13 +135,14 @@ impl Replication<'_> {
         CATCH_UP.min(self.context.timeout() / 4)
     }
 
-    /// The history of this run of the server. That of an earlier run is discarded.
+    /// The history of this run of the server. One that is left from an earlier run, as after a restart outside the
+    /// cluster, is discarded.
     fn load_history(&self) -> Result<History, Failure> {
         let observed_process = self.observed_process.read()?;
         if observed_process != self.process {
-            // The server may have been restarted outside the cluster. A history without a process is kept, because
-            // older releases did not note one.
-            if observed_process.is_some() {
+            // Older releases noted no process. Their history is assumed to describe the current one, and is kept.
+            let is_from_earlier_run = observed_process.is_some();
+            if is_from_earlier_run {
                 self.history.remove()?;
             }
             self.observed_process.write(self.process.as_deref().unwrap_or_default())?;

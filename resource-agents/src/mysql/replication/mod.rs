@@ -14,9 +14,6 @@
 //!   *position*, the set of its transactions. It survives the loss of that node.
 //! - Each instance *publishes* its position and its promotion score in node attributes.
 //! - A *note* is a small run-time file on this node. The [`StateFile`] fields of [`Replication`] are notes.
-//!
-//! A *stamp* is a PID with the process's start time, and so identifies one run of the server. A failure with
-//! [`Code::Degraded`] is one that a restart of the server would not repair, usually because the cluster did not answer.
 
 mod as_primary;
 mod as_replica;
@@ -62,21 +59,22 @@ pub struct Replication<'a> {
     data: PathBuf,
     /// Holds the [history](super::eligibility::History) of a replica.
     history: StateFile,
-    /// Holds the stamp of the process that the history describes.
+    /// Holds the stamp (PID and start time) of the server process that the history describes.
     observed_process: StateFile,
-    /// The stamp of the server's process.
+    /// The stamp of the server's current process.
     process: Option<String>,
-    /// Holds the position that a primary had at its previous check for a replica.
+    /// Holds the position that a primary had at its previous check. A replica that has reached it counts as caught up.
     checkpoint: StateFile,
-    /// Exists while the agent [holds back](super::scheduler::Scheduler::held) the event scheduler.
-    held_scheduler: StateFile,
-    /// Exists from the start of the server until it takes a role.
-    restarted: StateFile,
+    /// Exists while the [event scheduler](super::scheduler) is off only because the server is not the primary.
+    scheduler_paused: StateFile,
+    /// Exists from the start of the server until it is first promoted, or attached to a primary.
+    without_role: StateFile,
     /// Holds whether the server was the primary when it was last seen.
     role: StateFile,
     /// Holds the [fingerprint](super::password::fingerprint) of the password that replication uses.
     password: StateFile,
-    /// Holds the [mark](super::binary_log::Mark) of a primary's previous check. It outlasts the server.
+    /// Holds the [`Mark`](super::binary_log::Mark) that identifies the file of the binary log at a primary's previous
+    /// check, so that the next check can detect a reset of that log. It outlasts the server.
     log_mark: StateFile,
     /// The [nodes](super::log_reset) whose data is older than a reset of the primary's binary log. They are cached, so
     /// that a wait does not ask the cluster again at each poll.
@@ -97,7 +95,7 @@ impl<'a> Replication<'a> {
         Ok(Self::with(context, server, Database::open(client)?))
     }
 
-    /// The instance of a server to which the caller has connected.
+    /// Like [`Self::new`], with a connection that the caller has opened.
     pub fn with(context: &'a Context, server: &Server<'_>, database: Database<'a>) -> Self {
         Self {
             context,
@@ -108,8 +106,8 @@ impl<'a> Replication<'a> {
             observed_process: server.note("observed"),
             process: server.process().and_then(identity::stamp),
             checkpoint: server.note("checkpoint"),
-            held_scheduler: server.note("scheduler"),
-            restarted: server.note("restarted"),
+            scheduler_paused: server.note("scheduler"),
+            without_role: server.note("restarted"),
             role: server.note("primary"),
             password: server.note("password"),
             log_mark: server.note("log-mark"),
@@ -164,10 +162,16 @@ impl<'a> Replication<'a> {
         Ok(())
     }
 
-    /// Handles the [MEMORY tables](memory) when the server takes its first role after a start.
+    /// Whether the server has been neither promoted nor attached to a primary since its start.
+    fn awaits_first_role(&self) -> Result<bool, Failure> {
+        Ok(self.without_role.read()?.is_some())
+    }
+
+    /// Notes that the server has a role. The first time after a start, this also uses its [MEMORY tables](memory):
+    /// otherwise a client's first use would log their emptying, and make a replica diverge.
     fn take_role(&self, role: Role) -> Result<(), Failure> {
-        if self.restarted.read()?.is_some() {
-            self.restarted.remove()?;
+        if self.awaits_first_role()? {
+            self.without_role.remove()?;
             let result = memory::first_use(&self.database, role, self.context.timeout() / 8);
             warn_on_failure("cannot check for MEMORY tables", result.map_err(Failure::from));
         }
@@ -180,7 +184,7 @@ impl<'a> Replication<'a> {
         let executed = self.database.executed()?;
 
         if self.is_primary()
-            && let Some(position) = self.database.blocked_at()?
+            && let Some(position) = self.database.position_before_blocked_commit()?
         {
             return Ok(Committed { position, is_disk_full: true });
         }

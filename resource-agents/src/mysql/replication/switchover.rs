@@ -24,6 +24,7 @@ use crate::mysql::eligibility::{Facts, Stage};
 use crate::mysql::guard::Guard;
 use crate::mysql::memory::Role;
 use crate::mysql::primary::Mode;
+use crate::mysql::semi_sync::Wait;
 use crate::mysql::server::Server;
 use crate::mysql::sessions::{end_open_writes, overriding_locks};
 use crate::mysql::{record, truncation, warn_on_failure};
@@ -32,6 +33,28 @@ use crm_scalar::gtid::Position;
 /// The share of a promotion's timeout for which it waits for the relay log to be applied.
 const APPLY_SHARE: f64 = 0.8;
 
+/// Which server was the primary before this promotion.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Predecessor {
+    /// This is the first promotion.
+    Nobody,
+    /// This server resumes its role.
+    ThisServer,
+    Other,
+}
+
+impl Predecessor {
+    fn of(facts: &Facts) -> Self {
+        match &facts.primary {
+            None => Self::Nobody,
+            // The administrator's choice has overwritten the name of the last primary, so assume another server.
+            Some(last) if last.mode == Mode::Chosen => Self::Other,
+            Some(last) if last.node == facts.node => Self::ThisServer,
+            Some(_) => Self::Other,
+        }
+    }
+}
+
 // Promotion.
 impl Replication<'_> {
     /// Before any node is promoted: applies the relay log, and withdraws the score if this instance's promotion would
@@ -39,9 +62,10 @@ impl Replication<'_> {
     pub fn prepare_promotion(&self) -> Result<(), Failure> {
         let apply_relay_log = || self.wait_for_applier(self.catch_up_time());
 
-        // Only the instance that is about to be promoted disconnects the clients that block its applier.
+        // The notification lists the nodes that will be promoted. If it lists no other node, it is this one.
         let is_promoted_here = self.context.other_nodes("promote").next().is_none();
         let facts = if is_promoted_here {
+            // Only this instance disconnects the clients that block its applier.
             overriding_locks(self.client(), apply_relay_log)?
         } else {
             apply_relay_log()?
@@ -65,22 +89,21 @@ impl Replication<'_> {
             return Err(Failure::new(Code::Error, obstacle.to_string()));
         }
 
-        // Whether no other server has been the primary since this one was. That includes the very first promotion.
-        let was_primary = match &facts.primary {
-            Some(last) => last.node == self.node && last.mode != Mode::Chosen,
-            None => true,
-        };
-        self.take_over_binary_log(&facts, was_primary)?;
+        let predecessor = Predecessor::of(&facts);
+        self.take_over_binary_log(&facts, predecessor)?;
         self.record_promotion(&facts)?;
 
-        // Drop the state of a replica. Semi-synchronous replication resumes when a replica has reached the checkpoint.
+        // Drop the state of a replica.
         self.database.reset_replica()?;
         self.history.remove()?;
+
+        // Semi-synchronous replication resumes when a replica has reached this position.
         self.checkpoint.write(&facts.executed.to_string())?;
         self.take_role(Role::Primary)?;
 
-        // The monitor reports events that do not run.
-        warn_on_failure("cannot enable the replicated events", self.adopt_events(was_primary));
+        // A failure is only logged, because the monitor reports events that do not run.
+        let replaces_other = predecessor == Predecessor::Other;
+        warn_on_failure("cannot enable the replicated events", self.adopt_events(!replaces_other));
         self.warn_of_stopped_channels()?;
 
         self.begin_service()
@@ -105,26 +128,28 @@ impl Replication<'_> {
         }
 
         let mut facts = self.wait_for_applier(limit.saturating_sub(begin.elapsed()))?;
-        // Without a record, the running receiver was the only trace of the last primary.
+        // If the cluster has no record, the last primary is known only as the source of a running receiver. Keep what
+        // was known before the receiver stopped.
         facts.primary = facts.primary.or(before_stop.primary);
         Ok(facts)
     }
 
     /// Makes this server's binary log the one that later checks watch for a reset.
-    fn take_over_binary_log(&self, facts: &Facts, was_primary: bool) -> Result<(), Failure> {
-        if facts.is_log_reset {
+    fn take_over_binary_log(&self, facts: &Facts, predecessor: Predecessor) -> Result<(), Failure> {
+        if facts.predates_log_reset {
             // This server's data is older than a reset of the last primary's log, so only the administrator's choice
             // can have led here. The other nodes may have its GTIDs for other transactions, and need a reseed.
             self.declare_others_stale()?;
         }
 
-        // A primary that resumes its role checks whether its log was reset in the meantime. Any other server starts
-        // without a mark of its log, and its first monitor stores one.
-        if was_primary && facts.primary.is_some() {
-            warn_on_failure("cannot check the binary log", self.check_log());
-            Ok(())
-        } else {
-            self.log_mark.remove()
+        match predecessor {
+            // The log may have been reset since this server's last check as the primary.
+            Predecessor::ThisServer => {
+                warn_on_failure("cannot check the binary log", self.check_log());
+                Ok(())
+            }
+            // There is no earlier check to compare with. The first monitor notes the state of the log.
+            Predecessor::Nobody | Predecessor::Other => self.log_mark.remove(),
         }
     }
 
@@ -136,8 +161,8 @@ impl Replication<'_> {
         }
 
         // `covers` lists the former primaries of which this server has every acknowledged transaction; they may
-        // truncate their binary log after a crash. After a failover that requires a comparison with all other
-        // instances, so an unknown number of instances counts as too many.
+        // truncate their binary log after a crash. A failed primary is listed only if this server was compared with
+        // every other replica. If the number of instances is unknown, `usize::MAX` makes that test fail.
         let clone_max = self.context.meta("clone_max").and_then(|text| text.parse().ok());
         let covers = truncation::covered(facts, clone_max.unwrap_or(usize::MAX));
         self.record_self(Mode::Alone, covers)
@@ -155,9 +180,9 @@ impl Replication<'_> {
         self.note_role(true);
         self.database.accept_writes()?;
 
-        // A backup may hold a global read lock, which would block the applications' writes. `overriding_locks` notices
-        // a lock only when a session waits for it, and without a backlog none has. This statement waits for the lock,
-        // so that its holder is disconnected.
+        // A backup may hold a global read lock, which would block the applications' writes. The promotion runs inside
+        // `overriding_locks`, which disconnects the owner of a lock only when a session waits for it. So far none may
+        // have waited, so this statement does.
         let writable = self.database.await_writable(self.grace());
         warn_on_failure("cannot check for a global read lock", writable);
         warn_on_failure("cannot start the event scheduler", self.scheduler().release());
@@ -171,14 +196,14 @@ impl Replication<'_> {
 // Demotion.
 impl Replication<'_> {
     /// Stops accepting writes, and records the final position.
-    ///
-    /// [`Self::is_primary`] gives the role at the beginning of the action, even after the server has become read-only.
     pub fn demote(&self, server: &Server<'_>) -> Result<(), Failure> {
-        let active_semi_sync = self.semi_sync()?.filter(|semi_sync| semi_sync.was_waiting);
-        if active_semi_sync.is_some() && self.is_primary() {
-            // The check releases commits that no replica acknowledges, which would block `read_only`. It also starts
-            // the commit guard, which must be stopped even if the check has failed.
+        let was_writable = self.is_primary();
+        let active_semi_sync =
+            self.semi_sync()?.filter(|semi_sync| semi_sync.initial_wait != Wait::Off);
+        if active_semi_sync.is_some() && was_writable {
+            // The check releases commits that no replica acknowledges, which would block `read_only`.
             let checked = self.check_primary();
+            // Even a check that fails may have started the commit guard, which only a primary needs.
             Guard::new(self.context).stop()?;
             checked?;
         }
@@ -193,7 +218,7 @@ impl Replication<'_> {
         }
 
         self.refuse_writes()?;
-        if self.is_primary() {
+        if was_writable {
             self.end_service()?;
         }
         if let Some(semi_sync) = &active_semi_sync {
@@ -224,7 +249,8 @@ impl Replication<'_> {
     /// cluster does not answer fails with [`Code::Degraded`].
     fn record_demotion(&self, position: Position) -> Result<(), Failure> {
         match self.try_record_demotion(position) {
-            // The cluster has no quorum. The server is demoted all the same, and the older record is the more cautious.
+            // The cluster has no quorum. The server is demoted all the same. The older record is safe to keep: it lets
+            // a replica take over only under the stricter rules for a failed primary.
             Err(Failure { code: Code::Degraded, reason }) => {
                 crate::warn(&reason);
                 Ok(())
@@ -240,6 +266,7 @@ impl Replication<'_> {
             Some(recorded) if recorded.node == self.node && recorded.is_active() => {
                 self.record_at(Mode::Demoted, position, recorded.covers)
             }
+            // `is_primary` gives the role at the beginning of the action.
             None if self.is_primary() => self.record_at(Mode::Demoted, position, BTreeSet::new()),
             _ => Ok(()),
         }

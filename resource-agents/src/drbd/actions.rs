@@ -37,7 +37,8 @@ impl Device<'_> {
             self.drbdadm_checked(&["secondary"])?;
         }
         if !status.is_up() {
-            // Moves internal metadata if the backing device has grown. It fails where there is nothing to check.
+            // Moves internal metadata if the backing device has grown. Its exit status is ignored, because it also
+            // fails where there is nothing to check.
             self.drbdadm(&["check-resize"])?;
         }
 
@@ -76,6 +77,7 @@ impl Device<'_> {
             return self.adjust(&["--skip-net"]);
         }
 
+        // DRBD 8.4: run the steps that precede the connection one by one.
         if !status.is_up() {
             self.drbdadm_checked(&["new-resource"])?;
             self.drbdadm_checked(&["new-minor"])?;
@@ -113,6 +115,7 @@ impl Device<'_> {
             let status = self.status()?;
             let is_done_with_peers =
                 status.peers.iter().all(has_settled) || self.started.elapsed() >= peer_timeout;
+            // Missing peers never fail the start: when the time runs out, a resource that is up is enough.
             if status.is_up() && (is_done_with_peers || !self.has_time_to_retry()) {
                 return Ok(status);
             }
@@ -202,6 +205,7 @@ impl Device<'_> {
             }
             is_first_attempt = false;
 
+            // After a success, the next round confirms the role with the kernel, and returns.
             let output = self.drbdadm(&["primary"])?;
             if !output.is_success() {
                 // Missing data does not appear by retrying. Any other refusal may be temporary.
@@ -314,37 +318,49 @@ impl Device<'_> {
 
     /// Handles the notification before a start, and the one after any operation.
     ///
-    /// Failures of `drbdadm` are ignored here: the cluster does not act on the result of a notification.
+    /// The exit status of `drbdadm` is ignored here: the cluster does not act on the result of a notification.
     pub(super) fn notify(&self) -> Outcome {
         let operation = self.context.meta("notify_operation");
-        let is_start = operation == Some("start");
-        let is_stop = operation == Some("stop");
         let is_post = self.context.meta("notify_type") == Some("post");
-        if !is_start && !is_post {
-            return Ok(Code::Ok);
-        }
 
-        let mut status = self.status()?;
-        // The instance on a fenced node counts as stopped, so this notification also follows a fencing.
-        if is_stop && self.drop_fenced_peers(&status) {
-            status = self.status()?;
-        }
-
-        // The peer that is starting may be one whose connection DRBD has given up.
-        let lacks_peer = status.peers.is_empty() || status.abandoned_peer().is_some();
-        if is_start && lacks_peer && !self.connects_only_after_promote() {
-            self.drbdadm(&["adjust"])?;
-            status = self.status()?;
-        }
-
-        let is_disconnected_secondary = !status.primary && status.has_unknown_peer();
-        if !is_start && is_disconnected_secondary && self.should_outdate() {
-            self.drbdadm(&["outdate"])?;
-            self.remove_score();
+        if operation == Some("start") {
+            let status = self.reconnect_for_starting_peer()?;
+            if is_post {
+                self.update_score(&status);
+            }
         } else if is_post {
-            self.update_score(&status);
+            let mut status = self.status()?;
+            // The instance on a fenced node counts as stopped, so this notification also follows a fencing.
+            if operation == Some("stop") && self.drop_fenced_peers(&status) {
+                status = self.status()?;
+            }
+            self.outdate_or_update_score(&status)?;
         }
         Ok(Code::Ok)
+    }
+
+    /// Retries the connections that DRBD has given up, because the peer that is starting may be one of them. Returns
+    /// the state after that.
+    fn reconnect_for_starting_peer(&self) -> Result<Status, Failure> {
+        let status = self.status()?;
+        let lacks_peer = status.peers.is_empty() || status.abandoned_peer().is_some();
+        if lacks_peer && !self.connects_only_after_promote() {
+            self.drbdadm(&["adjust"])?;
+            return self.status();
+        }
+        Ok(status)
+    }
+
+    /// Outdates a disconnected secondary if `stop_outdates_secondary` applies. Any other node updates its score.
+    fn outdate_or_update_score(&self, status: &Status) -> Result<(), Failure> {
+        let is_disconnected_secondary = !status.primary && status.has_unknown_peer();
+        if is_disconnected_secondary && self.should_outdate() {
+            self.drbdadm(&["outdate"])?;
+            self.remove_score();
+        } else {
+            self.update_score(status);
+        }
+        Ok(())
     }
 }
 

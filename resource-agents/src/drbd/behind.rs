@@ -23,24 +23,28 @@ impl Device<'_> {
         let path = Path::new(run_directory).join(LONE_WRITERS);
         let Ok(writers) = std::fs::read_to_string(path) else { return false };
 
-        // The node must match too, because other pairs of nodes may have a resource with the same name.
+        // Each line is `RESOURCE NODE`. The node must match too, because other pairs of nodes may have
+        // a resource with the same name.
         writers.lines().filter_map(|line| line.split_once(' ')).any(|(resource, node)| {
             resource == self.resource
                 && self.only_peer().is_some_and(|peer| peer.eq_ignore_ascii_case(node))
         })
     }
 
-    /// Marks this copy as `Outdated` if only the peer's report keeps it from having a promotion score.
+    /// After the peer has reported that it writes alone: marks this copy as `Outdated` if only that report keeps it
+    /// from having a promotion score.
     ///
-    /// That report disappears when the peer fails, and the score must not return then. The mark in DRBD's metadata
-    /// lasts until the copy has been resynchronized.
+    /// The report disappears when the peer fails, and the score must not return then. The mark in DRBD's metadata lasts
+    /// until the copy has been resynchronized.
     pub(super) fn outdate_if_behind(&self, status: &Status) {
-        // The boolean argument of both calls is whether another node is known to have continued without this one.
-        let score_without_report = self.scores().of(status, false);
-        let currency_with_report = status.currency(true);
-        let should_outdate = matches!(score_without_report, Score::Set(_))
-            && currency_with_report == Currency::Behind
-            && !status.has_good_peer();
+        // Both calls ask whether another node is known to have continued without this one.
+        const WITH_REPORT: bool = true;
+        const WITHOUT_REPORT: bool = false;
+
+        let would_regain_score = matches!(self.scores().of(status, WITHOUT_REPORT), Score::Set(_));
+        let is_behind = status.currency(WITH_REPORT) == Currency::Behind;
+        // A node that is connected to an UpToDate peer keeps a score in spite of the report.
+        let should_outdate = would_regain_score && is_behind && !status.has_good_peer();
 
         if should_outdate && let Err(failure) = self.drbdadm_checked(&["outdate"]) {
             crate::warn(&failure.reason);

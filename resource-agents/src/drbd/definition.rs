@@ -1,8 +1,8 @@
 //! Checks the definition of a running resource, and keeps a primary writing if its definition is lost.
 //!
 //! The kernel runs its handlers through `drbdadm`, which fails without the definition. The writes that wait for the
-//! fence handler would then never complete. The monitor therefore keeps a copy of the configuration, and runs the
-//! handler with that copy.
+//! fence handler would then never complete. The monitor therefore saves the configuration, and runs the
+//! handler with the saved file.
 //!
 //! The *definition* is the resource's section in DRBD's configuration files. A *condition* is a warning that the
 //! monitor reports to the administrator without failing.
@@ -31,7 +31,7 @@ impl Device<'_> {
     ///
     /// - If B kept running and A crashed, neither could be promoted. B needs the definition for that, and A, after its
     ///   restart, cannot know whether B has newer data.
-    /// - Once B is stopped, A records that B's copy is outdated. After a crash, A therefore knows that it has the
+    /// - Once B is stopped, A records that B's data is outdated. After a crash, A therefore knows that it has the
     ///   newest data, and can be promoted without B.
     pub(super) fn check_definition(&self, status: &Status) -> Result<Option<Condition>, Failure> {
         if let Some(dump) = self.dump_configuration() {
@@ -53,13 +53,25 @@ impl Device<'_> {
             return Err(failure);
         }
 
-        // On a primary, `is_current` means that its own disks are UpToDate, which it needs to continue alone. The
-        // handlers of DRBD 9 cannot be run from here, because they need input that only the kernel has.
-        let should_run_handler = status.awaits_fencing && status.is_current() && !self.is_drbd_9();
-        if should_run_handler && let Err(reason) = self.fence_and_resume() {
+        if self.should_run_fence_handler(status)
+            && let Err(reason) = self.fence_and_resume()
+        {
             crate::warn(&format!("the writes to {} stay suspended: {reason}", self.resource));
         }
         Ok(Some(conditions::undefined(self.resource)))
+    }
+
+    /// Whether the agent should run the fence handler for a primary that has lost its definition.
+    fn should_run_fence_handler(&self, status: &Status) -> bool {
+        if !status.awaits_fencing {
+            return false;
+        }
+        // A primary can continue alone only if its own disks are UpToDate.
+        if !status.is_current() {
+            return false;
+        }
+        // The handlers of DRBD 9 need input that only the kernel has.
+        !self.is_drbd_9()
     }
 
     /// Dumps all resources, because the dump of one lacks the common section, which may have the handlers.
@@ -87,7 +99,7 @@ impl Device<'_> {
             return Ok(());
         }
 
-        // Only the owner may read the copy, because it may contain a shared secret.
+        // Only the owner may read the file, because it may contain a shared secret.
         let mut file =
             File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
         file.write_all(dump.as_bytes())

@@ -20,14 +20,14 @@ impl Device<'_> {
             return false;
         }
 
-        let mut has_tried = false;
+        let mut has_fenced_peer = false;
         for peer in status.peers.iter().filter(|peer| peer.is_connected()) {
             if let Some(connection) = self.connection_if_fenced(peer, &fenced_nodes) {
                 self.reset_connection(&connection);
-                has_tried = true;
+                has_fenced_peer = true;
             }
         }
-        has_tried
+        has_fenced_peer
     }
 
     /// If `peer` is fenced, returns the name by which `drbdadm` addresses the connection to it.

@@ -140,6 +140,15 @@ pub const AGENT: Agent = Agent {
     run: |context, action| Device::new(context, crm_drbd::MODULE).run(action),
 };
 
+/// What the backing device of a resource is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stacking {
+    /// An ordinary block device.
+    Unstacked,
+    /// Another DRBD resource, so that `drbdadm` needs `--stacked`.
+    Stacked,
+}
+
 /// The DRBD resource on which one call of the agent works.
 struct Device<'a> {
     context: &'a Context,
@@ -149,8 +158,8 @@ struct Device<'a> {
     module: PathBuf,
     /// When this call began.
     started: Instant,
-    /// Whether `drbdadm` needs `--stacked` because the resource lies on top of another one, once that is known.
-    stacked: Cell<Option<bool>>,
+    /// `None` until `drbdadm` has been asked and has found the resource.
+    stacking: Cell<Option<Stacking>>,
 }
 
 impl<'a> Device<'a> {
@@ -161,7 +170,7 @@ impl<'a> Device<'a> {
             resource: context.text("drbd_resource").unwrap_or_default(),
             module: module.as_ref().to_owned(),
             started: Instant::now(),
-            stacked: Cell::new(None),
+            stacking: Cell::new(None),
         }
     }
 
@@ -193,10 +202,13 @@ impl<'a> Device<'a> {
         }
 
         let is_probe = action == "monitor" && self.context.is_probe();
-        if is_probe && !self.status().is_ok_and(|status| status.is_up()) {
-            return Ok(Code::NotRunning);
+        if !is_probe {
+            return Err(failure);
         }
-        Err(failure)
+
+        // The resource also counts as stopped if the query fails, as on a node without DRBD's programs.
+        let is_known_to_be_up = self.status().is_ok_and(|status| status.is_up());
+        if is_known_to_be_up { Err(failure) } else { Ok(Code::NotRunning) }
     }
 
     fn is_module_loaded(&self) -> bool {
@@ -209,7 +221,7 @@ impl<'a> Device<'a> {
         self.context.text("drbdconf").unwrap_or_default()
     }
 
-    /// Whether the operation's timeout leaves time for another attempt.
+    /// Whether the operation's timeout leaves time for a pause and another attempt of the same length.
     fn has_time_to_retry(&self) -> bool {
         let limit = self.context.timeout().mul_f64(RETRY_SHARE_OF_TIMEOUT);
         self.started.elapsed() + 2 * RETRY_INTERVAL < limit

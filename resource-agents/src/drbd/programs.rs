@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 
 use crm_drbd::Status;
 
-use super::{Device, RETRY_INTERVAL};
+use super::{Device, RETRY_INTERVAL, Stacking};
 use crate::declare::{Code, Failure};
 use crate::web::daemon::is_program;
 
+/// The file that `drbdadm` reads without the option `-c`.
+const DEFAULT_CONFIG_FILE: &str = "/etc/drbd.conf";
 /// The exit status of `drbdsetup` for a resource that the kernel does not know.
 const UNKNOWN_RESOURCE: i32 = 10;
 /// The exit status of `drbdadm` if it cannot run a helper, or has stopped waiting for one.
@@ -89,30 +91,31 @@ impl Device<'_> {
         Ok(crm_drbd::read_one(&output.stdout, self.resource))
     }
 
-    /// Whether the configuration defines the resource as stacked; `None` if it does not define the resource.
-    pub(super) fn is_stacked(&self) -> Result<Option<bool>, Failure> {
-        if self.stacked.get().is_none() {
+    /// How the configuration defines the resource; `None` if it does not. `sh-dev` only prints the device, and succeeds
+    /// only if `--stacked` is given or omitted correctly.
+    pub(super) fn defined_stacking(&self) -> Result<Option<Stacking>, Failure> {
+        if self.stacking.get().is_none() {
             if self.drbdadm_unstacked(self.resource, &["sh-dev"])?.is_success() {
-                self.stacked.set(Some(false));
+                self.stacking.set(Some(Stacking::Unstacked));
             } else if self.drbdadm_stacked(&["sh-dev"])?.is_success() {
-                self.stacked.set(Some(true));
+                self.stacking.set(Some(Stacking::Stacked));
             }
         }
-        Ok(self.stacked.get())
+        Ok(self.stacking.get())
     }
 
     /// Runs `drbdadm` for the resource, with `--stacked` if it needs that. The caller checks the exit status.
     pub(super) fn drbdadm(&self, arguments: &[&str]) -> Result<ProgramOutput, Failure> {
-        match self.stacked.get() {
-            Some(true) => return self.drbdadm_stacked(arguments),
-            Some(false) => return self.drbdadm_unstacked(self.resource, arguments),
+        match self.stacking.get() {
+            Some(Stacking::Stacked) => return self.drbdadm_stacked(arguments),
+            Some(Stacking::Unstacked) => return self.drbdadm_unstacked(self.resource, arguments),
             None => {}
         }
 
         // Few resources are stacked, so that is checked only after a failure. Without `--stacked`, `drbdadm` refuses a
         // stacked resource and changes nothing.
         let output = self.drbdadm_unstacked(self.resource, arguments)?;
-        if !output.is_success() && self.is_stacked()? == Some(true) {
+        if !output.is_success() && self.defined_stacking()? == Some(Stacking::Stacked) {
             return self.drbdadm_stacked(arguments);
         }
         Ok(output)
@@ -144,7 +147,7 @@ impl Device<'_> {
         target: &str,
     ) -> Result<ProgramOutput, Failure> {
         let mut command_line = options.to_vec();
-        if self.config_file() != "/etc/drbd.conf" {
+        if self.config_file() != DEFAULT_CONFIG_FILE {
             command_line.extend(["-c", self.config_file()]);
         }
         command_line.extend(arguments);

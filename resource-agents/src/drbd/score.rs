@@ -56,7 +56,8 @@ impl Device<'_> {
     /// Whether `remove_master_score_if_peer_primary` takes the score from this node: it is a secondary, a peer is
     /// primary, and a peer is UpToDate.
     fn yields_to_primary_peer(&self, status: &Status) -> bool {
-        if status.primary || !status.has_primary_peer() || !status.has_good_peer() {
+        let is_served_by_peer = status.has_primary_peer() && status.has_good_peer();
+        if status.primary || !is_served_by_peer {
             return false;
         }
 

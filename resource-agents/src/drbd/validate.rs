@@ -12,7 +12,9 @@ impl Device<'_> {
     /// Checks what `action` needs.
     pub(super) fn validate(&self, action: &str) -> Result<(), Failure> {
         for name in ["drbd_resource", "drbdconf"] {
-            if !self.context.text(name).is_none_or(has_only_allowed_characters) {
+            if let Some(value) = self.context.text(name)
+                && !has_only_allowed_characters(value)
+            {
                 let reason = format!("\"{name}\" has characters that DRBD does not allow");
                 return Err(Failure::new(Code::NotConfigured, reason));
             }
@@ -24,10 +26,11 @@ impl Device<'_> {
             return Err(Failure::new(Code::NotInstalled, reason));
         }
 
+        // A wrong clone must not keep the resource from being probed or stopped.
         if !matches!(action, "stop" | "monitor" | "validate-all") {
             self.validate_clone()?;
         }
-        // The other actions work on the resource that the kernel already has.
+        // Only these actions require the definition. The others work on the resource that the kernel already has.
         if matches!(action, "start" | "stop" | "reload" | "validate-all") {
             self.require_definition()?;
         }
@@ -36,12 +39,13 @@ impl Device<'_> {
 
     /// Fails unless DRBD's configuration defines the resource.
     pub(super) fn require_definition(&self) -> Result<(), Failure> {
-        let is_defined = self.is_stacked()?.is_some();
+        let is_defined = self.defined_stacking()?.is_some();
         if is_defined {
             return Ok(());
         }
 
-        // Without its module, drbdadm expects the syntax of another version.
+        // Distinguish a missing resource from a file that `drbdadm` cannot parse; `sh-nop` only parses it. The message
+        // mentions the module because, without it, `drbdadm` expects the syntax of another version.
         let file = self.config_file();
         let syntax_check = self.run_program("drbdadm", &["-c", file, "sh-nop"])?;
         if !syntax_check.is_success() {

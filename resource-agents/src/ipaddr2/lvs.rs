@@ -28,6 +28,7 @@ pub fn leave_loopback(context: &Context, netlink: &mut Netlink, ip: IpAddr) -> R
         .find(|address| address.is_on_loopback() && address.prefix == host_prefix(ip));
     let Some(address) = on_loopback else { return Ok(()) };
 
+    // The line has the address, prefix length, broadcast address and interface. This agent only tests that it exists.
     state_file(context, ip).write(&format!("{ip} 32 255.255.255.255 lo\n"))?;
     with_step(netlink.delete_address(address), || format!("taking {ip} from lo"))
 }
@@ -38,8 +39,8 @@ pub fn return_to_loopback(
     netlink: &mut Netlink,
     ip: IpAddr,
 ) -> Result<(), Failure> {
-    let record = state_file(context, ip);
-    if record.read()?.is_none() {
+    let taken_from_loopback = state_file(context, ip);
+    if taken_from_loopback.read()?.is_none() {
         return Ok(());
     }
 
@@ -52,7 +53,7 @@ pub fn return_to_loopback(
             format!("putting {ip} back on lo")
         })?;
     }
-    record.remove()
+    taken_from_loopback.remove()
 }
 
 /// With `lvs_ipv6_addrlabel`, adds or removes the label that keeps the address from being chosen as a source address.

@@ -12,6 +12,7 @@ pub fn monitor(context: &Context, wanted: &Wanted) -> Outcome {
     let entries = wanted.present(&mut netlink)?;
     let Some(address) = entries.first() else { return Ok(Code::NotRunning) };
 
+    // IPv6: the kernel's duplicate address detection has failed.
     if address.dad_failed {
         let reason = format!("another host has {} as well", wanted.ip);
         return Err(Failure::new(Code::Error, reason));
@@ -20,7 +21,10 @@ pub fn monitor(context: &Context, wanted: &Wanted) -> Outcome {
         return Ok(Code::Ok);
     }
 
+    // With `monitor_link`, this fails if the interface has no carrier.
     require_link(context, &mut netlink, address.index)?;
+
+    // The address works without these announcements, so a failure to send one is ignored.
     for _ in 0..context.integer("arp_count_refresh") {
         if let Some(link) = link_by_index(&mut netlink, address.index)? {
             let _ = announce::once(&Plan::of(address, &link), wanted.packets);

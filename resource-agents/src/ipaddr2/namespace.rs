@@ -33,6 +33,7 @@ pub fn run(
     let recorded_identity = record.read()?;
     let path = Path::new(NAMES_DIRECTORY).join(name);
 
+    // The name is gone, or belongs to another namespace than the one that got the address.
     if let Some(identity) = &recorded_identity
         && !has_inode_of(&path, identity)
     {
@@ -41,10 +42,11 @@ pub fn run(
 
     let code = match enter(name, &path) {
         Ok(()) => {
-            // A monitor also records an address that was added by hand. Without the record, a stop goes by the name.
+            // A monitor writes the record too, because the address may have been added by hand.
             if matches!(action, "start" | "monitor")
                 && recorded_identity != Some(current_identity())
             {
+                // If this fails, a stop can still find the namespace by its name.
                 let _ = record.write(&current_identity());
             }
             work()?
@@ -86,7 +88,8 @@ fn handle_entry_error(
     }
 }
 
-/// Whether an error shows that no namespace has the name. A file that is left without its namespace is invalid input.
+/// Whether an error of [`enter`] shows that no namespace has the name. `InvalidInput` is what `setns` returns for a
+/// file that is left without its namespace.
 fn means_missing(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidFilename, InvalidInput, NotADirectory, NotFound};
 
@@ -158,6 +161,7 @@ fn open_by_inode(identity: &str) -> Option<File> {
 /// The file that holds the identity of the namespace to which the address was added.
 fn identity_record(context: &Context, wanted: &Wanted, namespace: &str) -> StateFile {
     let name = format!("IPaddr2-@{namespace}-{}.namespace", wanted.ip);
+    // Release 0.4 and older named the file after the resource. `succeeding` renames such a file.
     let legacy_name = format!("IPaddr2-{}-{}.namespace", context.resource(), wanted.ip);
     StateFile::succeeding(context, &name, &legacy_name)
 }

@@ -1,7 +1,8 @@
 //! The parameter `restore`: a background process, the *watcher*, adds the address again if something else removes it.
 //!
 //! A marker file exists while the address belongs on this node. The watcher holds the marker's lock while it adds the
-//! address, and a stop removes the marker under that lock, so the address never returns after a stop.
+//! address, and a stop removes the marker under that lock, so the address never returns after a stop. A second lock,
+//! on the file `*.watcher` beside the marker, ensures that only one watcher runs.
 
 use std::fs::{self, File};
 use std::io;
@@ -20,15 +21,18 @@ use crate::declare::{Code, Context, Failure, Outcome};
 use crate::resident::{drain, network_events};
 use crate::state;
 
-/// The path of a marker; `nic` is empty if no interface is named. Several interfaces may have the same link-local
-/// address, so the name of its marker includes the interface.
+/// The value of a `nic` argument if no interface is named.
+const NO_NIC: &str = "";
+
+/// The path of a marker; `nic` is [`NO_NIC`] if no interface is named. Several interfaces may have the same
+/// link-local address, so the name of its marker includes the interface.
 fn marker(context: &Context, ip: IpAddr, nic: &str) -> PathBuf {
-    let zone = if is_link_local(ip) && !nic.is_empty() { format!("%{nic}") } else { String::new() };
+    let zone = if is_link_local(ip) && nic != NO_NIC { format!("%{nic}") } else { String::new() };
     state::directory(context).join(format!("IPaddr2-{ip}{zone}.restore"))
 }
 
 fn own_marker(context: &Context, wanted: &Wanted) -> PathBuf {
-    marker(context, wanted.ip, wanted.nic.as_deref().unwrap_or(""))
+    marker(context, wanted.ip, wanted.nic.as_deref().unwrap_or(NO_NIC))
 }
 
 /// Whether the address belongs on this node, even if it is missing at this moment.
@@ -54,7 +58,7 @@ fn mark_and_start_watcher(context: &Context, marker: &Path) -> io::Result<()> {
     fs::create_dir_all(state::directory(context))?;
     File::options().create(true).append(true).open(marker)?;
 
-    // The lock is released again before the new watcher starts.
+    // This only tests the lock: the file is dropped at once, so that the new watcher can take it.
     let has_watcher = try_watcher_lock(marker)?.is_none();
     if !has_watcher {
         background::spawn(context, "serve")?;
@@ -62,10 +66,14 @@ fn mark_and_start_watcher(context: &Context, marker: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes the marker, so that the address is no longer restored. The watcher exits when the address is removed.
+/// Removes the marker, so that the address is no longer restored. The watcher exits at the next network
+/// event, which the removal of the address causes.
 pub fn release(context: &Context, wanted: &Wanted) -> Result<(), Failure> {
-    // A watcher that release 0.2 has started uses the name without the interface.
-    for path in [own_marker(context, wanted), marker(context, wanted.ip, "")] {
+    let current_marker = own_marker(context, wanted);
+    // A watcher that release 0.2 has started uses the name without the interface, even for a link-local address.
+    let legacy_marker = marker(context, wanted.ip, NO_NIC);
+
+    for path in [current_marker, legacy_marker] {
         with_step(remove_marker(&path), || format!("removing {}", path.display()))?;
     }
     Ok(())
@@ -75,7 +83,8 @@ fn remove_marker(path: &Path) -> io::Result<()> {
     let Ok(marker) = File::open(path) else { return Ok(()) };
     marker.lock()?;
 
-    // The next start must not mistake a watcher that is about to exit for its own.
+    // The old watcher keeps its lock until it exits. Without this file, the next start creates a new one, finds it
+    // unlocked, and starts a watcher of its own.
     let _ = fs::remove_file(path.with_extension("watcher"));
     fs::remove_file(path)
 }
@@ -93,6 +102,7 @@ pub fn watch(context: &Context, wanted: &Wanted) -> Outcome {
     let mut netlink = kernel::open()?;
     loop {
         with_step(marker.lock(), step)?;
+        // The open file outlives its name. It has no links once a stop has removed it.
         let is_marker_removed = with_step(marker.metadata(), step)?.nlink() == 0;
         if is_marker_removed {
             return Ok(Code::Ok);

@@ -76,9 +76,11 @@ impl Wanted {
 
         let mut entries = entries_of(netlink, self.ip)?;
         entries.retain(|address| {
-            nic_index.is_none_or(|index| index == address.index)
-                && self.prefix.is_none_or(|prefix| prefix == address.prefix)
-                && !(self.lvs_support && address.is_on_loopback())
+            let matches_nic = nic_index.is_none_or(|index| index == address.index);
+            let matches_prefix = self.prefix.is_none_or(|prefix| prefix == address.prefix);
+            // With `lvs_support`, the address on the loopback interface is the stopped state of the resource.
+            let is_parked = self.lvs_support && address.is_on_loopback();
+            matches_nic && matches_prefix && !is_parked
         });
         Ok(entries)
     }
@@ -235,14 +237,15 @@ fn read_preferred_lifetime(context: &Context) -> Result<Option<u32>, Failure> {
     }
 }
 
-/// Chooses the ARP packets that the program would send which heartbeat's IPaddr2 calls with these parameters.
+/// Chooses the kind of ARP packets. In heartbeat's IPaddr2, `arp_sender` and `send_arp_opts` select a program and its
+/// options. This agent sends the same packets as that program would.
 fn read_packets(context: &Context) -> Result<Packets, Failure> {
     let mut packets = match context.text("arp_sender") {
         Some("ipoibarping") => {
             let why = "hardware addresses of InfiniBand are not announced here";
             return Err(invalid(format!("\"arp_sender\" is \"ipoibarping\": {why}")));
         }
-        // Both programs are called with -U.
+        // Heartbeat's agent calls both programs with -U, which sends requests.
         Some("iputils_arping" | "libnet_arping") => Packets::Requests,
         _ => Packets::Both,
     };

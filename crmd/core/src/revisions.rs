@@ -164,7 +164,7 @@ impl Revisions {
     }
 
     /// The newest commit has merged the changes of another partition, whose chain ends with `chain`.
-    pub fn abandon_merged(&mut self, chain: Chain) {
+    pub fn record_merged(&mut self, chain: Chain) {
         if let Some(newest) = Arc::make_mut(&mut self.all).front_mut() {
             Arc::make_mut(newest).merged = chain.0.to_vec().into();
         }

@@ -13,7 +13,10 @@ use crate::nodes;
 
 /// The name of the remote or guest node on which an action takes place. `None` if it takes place on a cluster node,
 /// which `members` lists, or on no node.
-pub fn node_among<'a>(members: &BTreeMap<NodeId, String>, action: &'a Action) -> Option<&'a str> {
+pub fn remote_node_of<'a>(
+    members: &BTreeMap<NodeId, String>,
+    action: &'a Action,
+) -> Option<&'a str> {
     let node = action.node.as_ref()?;
 
     // The ID of a remote or guest node is its name.

@@ -55,7 +55,7 @@ impl Predictor<'_> {
                 && action.owner.as_deref().is_some_and(|id| ids.contains(&base(id)))
         };
         let rule =
-            situation.holding_rule(&schedule.graph, activates, |it| self.schedule(it).graph)?;
+            situation.blocking_rule(&schedule.graph, activates, |it| self.schedule(it).graph)?;
         Some(Held { name: rule.name, text: rule.summary })
     }
 }

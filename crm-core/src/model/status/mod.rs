@@ -22,8 +22,8 @@ mod transitions;
 
 pub use nodes::{
     Host, Join, Membership, NodeState, NodeStateMut, Standing, StateId, away, away_seconds, boot,
-    is_expected, is_known_to_run, is_shutting_down, node_named, node_state, node_states, standing,
-    transient,
+    has_operation_history, is_expected, is_shutting_down, node_named, node_state, node_states,
+    standing, transient,
 };
 
 use crate::cib::Element;

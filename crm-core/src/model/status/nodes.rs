@@ -215,7 +215,7 @@ pub fn is_expected(cib: &Element, id: impl StateId) -> bool {
 }
 
 /// Whether the status has an operation history of the node, so that it may run something.
-pub fn is_known_to_run(cib: &Element, id: impl StateId) -> bool {
+pub fn has_operation_history(cib: &Element, id: impl StateId) -> bool {
     node_state(cib, id).is_some_and(NodeState::has_history)
 }
 

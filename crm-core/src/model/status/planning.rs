@@ -107,7 +107,7 @@ pub fn keep_awaited_stopped(input: &mut Element) -> bool {
 
 /// Shows the resources of a node whose results will not come as active. A pending stop or demotion has replaced the
 /// entry that showed them so.
-pub fn assume_active(input: &mut Element, node: &str) {
+pub fn undo_pending_stops(input: &mut Element, node: &str) {
     let is_open = |op: &Operation<'_>| {
         op.is_pending_once() && matches!(op.name(), "stop" | "demote" | "reload" | "reload-agent")
     };

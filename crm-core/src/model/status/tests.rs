@@ -37,7 +37,7 @@ fn a_lost_node_stays_expected_and_keeps_its_history_until_it_is_fenced() {
     let mut cib = member();
     assert!(is_shutting_down(&cib, 1));
     assert!(StatusMut::new(&mut cib).set_standing_of("n1", Standing::Lost));
-    assert!(!is_shutting_down(&cib, 1) && is_expected(&cib, 1) && is_known_to_run(&cib, 1));
+    assert!(!is_shutting_down(&cib, 1) && is_expected(&cib, 1) && has_operation_history(&cib, 1));
     assert_eq!(standing(&cib, 1), Some(Standing::Lost));
     let mut status = StatusMut::new(&mut cib);
     status.node(1, "n1").set_fence_error(Some("no device"));
@@ -46,7 +46,7 @@ fn a_lost_node_stays_expected_and_keeps_its_history_until_it_is_fenced() {
     status.set_standing(1, "n1", Standing::Fenced);
     assert!(!status.set_standing_of("n2", Standing::Fenced));
     assert!(node_state(&cib, 1).unwrap().was_fenced());
-    assert!(!is_expected(&cib, 1) && !is_known_to_run(&cib, 1));
+    assert!(!is_expected(&cib, 1) && !has_operation_history(&cib, 1));
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn a_restarted_daemon_keeps_its_attributes_unless_the_node_has_rebooted() {
         status.start_afresh(1, "n1", boot);
         status.set_standing(1, "n1", Standing::Member);
         assert_eq!(transient(&cib, 1, "pingd"), pingd);
-        assert!(!is_shutting_down(&cib, 1) && !is_known_to_run(&cib, 1));
+        assert!(!is_shutting_down(&cib, 1) && !has_operation_history(&cib, 1));
         assert_eq!((standing(&cib, 1), away_seconds(&cib, 1)), (Some(Standing::Member), None));
     }
 }

@@ -153,7 +153,7 @@ impl Controller {
             Event::AskCoordinator { client, what } => self.requests.ask(client, what, out),
             Event::RemovedFromCluster => self.lifecycle.stop(cx, &self.execution, out),
             // This raises `OrderDue` at once, except for a migration, which first waits for a receipt from its target.
-            Event::Ordered(order) => self.held_migrations.admit(cx, order, out),
+            Event::Ordered(order) => self.waiting_migrations.admit(cx, order, out),
             Event::OrderDue(order) => self.execute_order(*order),
             Event::HistoryErased { node, resource } => self.on_history_erased(node, resource),
             Event::CleanedUp { request, cleaned } => {

@@ -10,10 +10,10 @@ use crm_messaging::group::{Departure, ListId, RingId, View};
 pub use crm_messaging::proto::peer::envelope::Body;
 
 pub use super::Effect;
+use super::cib::replica::{Chain, Replica, empty_cib};
 pub use super::context::Context;
 pub use super::events::Event;
 pub use super::outbox::Outbox;
-use super::replica::{Chain, Replica, empty_cib};
 use super::{Controller, Durable, Input, Listing, Now, Reply, RequestId, Settings, wire};
 
 pub const N1: NodeId = NodeId(1);

@@ -15,7 +15,7 @@ use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{Order, Ring};
 
-use super::replica::{Chain, Replica, empty_cib};
+use super::cib::replica::{Chain, Replica, empty_cib};
 use super::*;
 
 mod causes;

@@ -22,9 +22,9 @@ use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::{HandOver, Hello};
 
+use super::cib::replica::Replica;
 use super::context::Context;
 use super::membership::{self, Agreement, Exchange, Introduction, Next, Queued};
-use super::replica::Replica;
 use super::roster::removed;
 use super::{Controller, Listing, changes, cib, coordinator, facts, lifecycle, remotes};
 use crate::replication::DownEvidence;
@@ -104,7 +104,7 @@ impl Controller {
 
         cx.membership.drop_departed(view);
         // These migrations wait for a confirmation from their target, which may never come in the new view.
-        self.held_migrations.abandon(cx, out);
+        self.waiting_migrations.abandon(cx, out);
         self.leases.begin_view(view, cx.now.mono);
         self.commits.begin_view();
 

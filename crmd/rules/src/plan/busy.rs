@@ -10,7 +10,7 @@ use crm_core::model::status::history::base;
 use crm_core::transition::{Action, ActionKind};
 
 use super::{Selection, Situation, Verdict};
-use crate::actions::{is_on_connection, node_among};
+use crate::actions::{is_on_connection, remote_node_of};
 use crate::related::Related;
 
 /// The resources and nodes whose state may differ from the plan's input.
@@ -66,7 +66,7 @@ fn conflicts_on_connection(situation: &Situation<'_>, action: &Action) -> bool {
         && is_on_connection(action)
         && action.resource.as_ref().is_some_and(|resource| busy.nodes.contains(&resource.id));
     let uses_busy_connection =
-        node_among(situation.nodes, action).is_some_and(|node| busy.resources.contains(node));
+        remote_node_of(situation.nodes, action).is_some_and(|node| busy.resources.contains(node));
 
     disconnects_busy_node || uses_busy_connection
 }

@@ -17,7 +17,7 @@ impl Situation<'_> {
     ///
     /// `plain_graph` is the scheduler's graph for the unchanged CIB, and `schedule` computes the graph for another
     /// input. Returns `None` if the actions proceed, or if the scheduler itself does not plan them.
-    pub fn holding_rule(
+    pub fn blocking_rule(
         &self,
         plain_graph: &Graph,
         is_selected: impl Fn(&Action) -> bool,

@@ -128,7 +128,7 @@ impl Context {
             return Err(self.why_read_only());
         }
 
-        if self.all_support(Capability::Eras) && !self.cib.has_enough_disks() {
+        if self.all_support(Capability::Eras) && !self.cib.can_acknowledge() {
             // If the local disk is among the failed ones, its error is the more specific reason.
             self.check_own_disk()?;
             return Err(
@@ -258,7 +258,7 @@ impl Context {
 
     /// Whether commits are provisional only because too few disks work.
     fn lacks_only_disks(&self) -> bool {
-        self.may_commit_provisionally() && self.may_commit() && !self.cib.has_enough_disks()
+        self.may_commit_provisionally() && self.may_commit() && !self.cib.can_acknowledge()
     }
 
     /// Why a partition with quorum has no era.

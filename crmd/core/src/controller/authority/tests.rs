@@ -2,7 +2,7 @@ use std::collections::VecDeque;
 
 use super::*;
 use crate::controller::Controller;
-use crate::controller::replica::{Chain, Replica, empty_cib};
+use crate::controller::cib::replica::{Chain, Replica, empty_cib};
 use crate::controller::testing::*;
 use crate::replication::Mark;
 

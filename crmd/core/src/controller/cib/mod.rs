@@ -184,7 +184,7 @@ impl Cib {
 
     /// Whether commits can be acknowledged in either way: by a [majority of disks](Cib::has_disk_majority), or in a
     /// pair by one disk and a confirmation from memory.
-    pub fn has_enough_disks(&self) -> bool {
+    pub fn can_acknowledge(&self) -> bool {
         self.protocol.can_acknowledge_despite(&self.members_with_failed_disks())
     }
 

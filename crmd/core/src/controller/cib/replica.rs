@@ -275,7 +275,7 @@ impl Replica {
         base.write(&mut self.cib);
         self.append(&commit, origin, base.next_epoch(), new, &inverse);
         // This notes in the new revision which replica it has merged.
-        self.revisions.abandon_merged(other.chain);
+        self.revisions.record_merged(other.chain);
 
         // A reunion takes place during a synchronization, before the view can open an era.
         let is_in_era = false;

@@ -15,8 +15,8 @@ use std::time::Duration;
 use crm_core::cib::Version;
 use crm_messaging::group::RingId;
 
+use crate::controller::cib::replica::{Chain, Replica};
 use crate::controller::context::Context;
-use crate::controller::replica::{Chain, Replica};
 
 /// The most versions that are skipped. More empty commits would push too many revisions out of the history.
 const MAX_SKIPPED: u64 = 128;

@@ -41,12 +41,12 @@ use crm_messaging::proto::peer::envelope::Body;
 use crm_rules::nodes::node_entries;
 
 use super::authority::{Acceptance, Edit};
+use super::cib::replica::{CommitError, Link, Replica};
 use super::cib::{CLUSTER_USER, Rejection};
 use super::context::Context;
 use super::events::Event;
 use super::lifecycle::Lifecycle;
 use super::outbox::Outbox;
-use super::replica::{CommitError, Link, Replica};
 use super::{Refusal, Reply, Request, RequestId};
 
 /// How long a client waits before the outcome of its change is reported as unknown.

@@ -13,8 +13,8 @@ use std::collections::VecDeque;
 
 use crm_messaging::proto::peer::Commit;
 
+use crate::controller::cib::replica::{Chain, Replica};
 use crate::controller::context::Context;
-use crate::controller::replica::{Chain, Replica};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pipeline {

@@ -25,11 +25,11 @@ use super::{
     remote_entry_with_connection_id, remote_nodes,
 };
 use crate::controller::authority::{Acceptance, Edit};
+use crate::controller::cib::replica::{CommitError, Replica, too_new, with_feature_set};
 use crate::controller::context::Context;
 use crate::controller::events::Event;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
-use crate::controller::replica::{CommitError, Replica, too_new, with_feature_set};
 use crate::controller::roster::removed;
 use crate::controller::{Refusal, RequestId};
 

@@ -8,7 +8,7 @@ use crm_core::transition::Action;
 use crm_messaging::proto::peer::RemoteChange;
 use crm_messaging::proto::peer::envelope::Body;
 use crm_messaging::proto::peer::remote_change::Kind;
-use crm_rules::actions::node_among;
+use crm_rules::actions::remote_node_of;
 
 use crate::controller::context::Context;
 use crate::controller::outbox::Outbox;
@@ -18,7 +18,7 @@ pub(super) const ANNOUNCE: &str = "announce";
 
 /// The remote or guest node on which an action takes place.
 pub(super) fn node_of<'a>(cx: &Context, action: &'a Action) -> Option<&'a str> {
-    node_among(cx.nodes(), action)
+    remote_node_of(cx.nodes(), action)
 }
 
 /// Executes an [`ANNOUNCE`] action: broadcasts that its guest is fenced, and which nodes enter or leave maintenance.

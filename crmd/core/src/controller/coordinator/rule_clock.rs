@@ -8,11 +8,11 @@ use std::time::Duration;
 use crm_core::cib::Patch;
 use crm_core::model::properties::{Properties, clock};
 
+use crate::controller::cib::replica::Chain;
 use crate::controller::commits::by_cluster;
 use crate::controller::context::Context;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
-use crate::controller::replica::Chain;
 
 /// How often the rules are evaluated. They have a resolution of one second, and a `date_spec` does not announce its
 /// next change.

@@ -16,12 +16,12 @@ use crm_core::model::ownership::conflict::{self, Ban};
 use crm_messaging::proto::peer::{Commit, Revision};
 
 use super::Observations;
+use super::cib::replica::Chain;
 use super::cib::reunion::ban_to_lift;
 use super::commits::by_cluster;
 use super::context::Context;
 use super::events::Event;
 use super::outbox::Outbox;
-use super::replica::Chain;
 use crate::revisions::{shown_trial, version_of};
 pub use confirmation::check_confirmation;
 pub use restarts::{abandon_if_read_only, forget_abandoned};

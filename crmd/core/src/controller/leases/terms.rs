@@ -36,13 +36,13 @@ use crm_messaging::proto::peer::{LeaseTerms, Receipt};
 use super::holds;
 use crate::controller::Effect;
 use crate::controller::cib::calls;
+use crate::controller::cib::replica::Chain;
 use crate::controller::context::Context;
 use crate::controller::execution::Execution;
 use crate::controller::lifecycle::Lifecycle;
 use crate::controller::membership::Capability;
 use crate::controller::outbox::Outbox;
 use crate::controller::receipts::Receipts;
-use crate::controller::replica::Chain;
 use crate::stops::{self, StopRules};
 
 /// The minimum interval between two analyses of the configuration, per resource. It keeps a series of commits to a

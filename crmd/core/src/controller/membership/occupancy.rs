@@ -70,7 +70,7 @@ fn occupancy_if_lost(cx: &Context, node: NodeId) -> Occupancy {
 /// lease. A node that is lost before its first probe has no history either. To tell the two apart,
 /// [`write_node_states`](super::write_node_states) gives that node an empty history when it is lost.
 pub fn has_outlived_lease(cx: &Context, node: NodeId) -> bool {
-    let has_history = status::is_known_to_run(cx.document(), node);
+    let has_history = status::has_operation_history(cx.document(), node);
     !has_history
 }
 

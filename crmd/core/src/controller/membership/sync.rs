@@ -32,9 +32,9 @@ use crm_messaging::proto::peer::{Hello, Part, Rejoin, Secret, State};
 use super::resolution::{Resolution, resolve};
 use super::transfer::Sending;
 use super::{Agreement, Capability, Env, Membership, Phase, Queued};
+use crate::controller::cib::replica::Replica;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
-use crate::controller::replica::Replica;
 use crate::controller::wire::ring_from_wire;
 
 /// The most messages that are queued during a synchronization. With more, something is wrong with the other members.

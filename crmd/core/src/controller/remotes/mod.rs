@@ -31,11 +31,11 @@ use crm_remote::link::{Command, Event, Failure};
 use crm_rules::fencing::WATCHDOG;
 
 use super::cib::calls::{self, Host};
+use super::cib::replica::Chain;
 use super::context::{Context, StatusWriter};
 use super::events::FencedNode;
 use super::execution::orders::{cancelled_operation, service_of};
 use super::outbox::Outbox;
-use super::replica::Chain;
 use link::{Link, Stage, announce, command, done};
 use minority::Minority;
 pub use records::{forget_diverged, on_commit};

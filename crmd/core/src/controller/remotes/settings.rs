@@ -9,8 +9,8 @@ use crm_core::model::status::remote_state;
 use crm_core::scalar::milliseconds;
 use crm_remote::link::{DEFAULT_PORT, Target};
 
+use crate::controller::cib::replica::Chain;
 use crate::controller::context::Context;
-use crate::controller::replica::Chain;
 use crate::controller::watchdogs;
 
 /// Long enough for a network interruption of 3 s, which members tolerate too.

@@ -219,11 +219,11 @@ impl Requests {
     /// Sends the open requests to the coordinator again, except for fencing in progress, whose record will answer them.
     pub fn repeat(&mut self, is_being_fenced: impl Fn(&str) -> bool, out: &mut Outbox) {
         self.unrepeated = self.for_coordinator.keys().copied().collect();
-        self.repeat_held_back(is_being_fenced, out);
+        self.repeat_deferred(is_being_fenced, out);
     }
 
     /// Sends the requests that [`Requests::repeat`] has held back, if their fencing has ended without a record.
-    pub fn repeat_held_back(&mut self, is_being_fenced: impl Fn(&str) -> bool, out: &mut Outbox) {
+    pub fn repeat_deferred(&mut self, is_being_fenced: impl Fn(&str) -> bool, out: &mut Outbox) {
         for request in std::mem::take(&mut self.unrepeated) {
             let Some((_, question)) = self.for_coordinator.get(&request) else { continue };
 

@@ -75,7 +75,7 @@ pub fn removal_obstacle(cx: &Context, node: NodeId) -> Option<String> {
         && has_entry(cib, node)
         && cx.fences_unknown_nodes()
         && configuration::has_resources(cib);
-    if hands_over && status::is_known_to_run(cib, node) {
+    if hands_over && status::has_operation_history(cib, node) {
         let obstacle = |command: &str| {
             format!(
                 "{name} cannot hand over its resources in maintenance mode: run '{command}' first"

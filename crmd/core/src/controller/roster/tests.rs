@@ -4,7 +4,7 @@ use crm_core::model::status::Standing;
 
 use super::*;
 use crate::controller::Controller;
-use crate::controller::replica::{Chain, Replica, empty_cib};
+use crate::controller::cib::replica::{Chain, Replica, empty_cib};
 use crate::controller::testing::*;
 
 #[test]

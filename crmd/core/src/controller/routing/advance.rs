@@ -139,7 +139,7 @@ impl Controller {
         if cx.is_in_sync() {
             // Fencing requests are repeated to a new coordinator, but not while their target is being fenced.
             // This sends those that have had to wait.
-            self.requests.repeat_held_back(is_being_fenced, &mut self.out);
+            self.requests.repeat_deferred(is_being_fenced, &mut self.out);
         }
     }
 

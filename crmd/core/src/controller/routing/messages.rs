@@ -98,7 +98,7 @@ impl Controller {
             Body::LeaseTerms(terms) => self.leases.on_terms(&mut cx.status(), from, &terms, out),
             // A receipt that names an order comes from the target of a migration, which can then begin.
             Body::Receipt(receipt) if !receipt.order.is_empty() => {
-                self.held_migrations.on_receipt(&receipt, out)
+                self.waiting_migrations.on_receipt(&receipt, out)
             }
             Body::Receipt(receipt) => self.on_receipt(from, &receipt),
             // The sender announces a restart of its daemon.
@@ -213,7 +213,7 @@ impl Controller {
 
         self.acknowledge_commits();
         // With too few working disks, the waiting commits cannot become durable.
-        if has_disk_failed && !self.context.cib.has_enough_disks() {
+        if has_disk_failed && !self.context.cib.can_acknowledge() {
             self.commits.abandon_unconfirmed(&self.context, &mut self.out);
         }
     }

@@ -1,7 +1,7 @@
 use crm_core::model::status;
 
 use super::*;
-use crate::controller::replica::{Chain, Replica, empty_cib};
+use crate::controller::cib::replica::{Chain, Replica, empty_cib};
 use crate::controller::testing::*;
 
 #[test]

@@ -6,11 +6,11 @@
 use crm_core::cib::Patch;
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 
+use super::cib::replica::Chain;
 use super::commits::by_cluster;
 use super::context::Context;
 use super::events::Event;
 use super::outbox::Outbox;
-use super::replica::Chain;
 
 /// The state in which a node joins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -14,10 +14,10 @@ use crm_messaging::group::{NodeId, RingId, View};
 
 use super::devices::DeviceUse;
 use super::refusals;
+use crate::controller::cib::replica::Chain;
 use crate::controller::context::Context;
 use crate::controller::fencing::devices::power_devices;
 use crate::controller::outbox::Outbox;
-use crate::controller::replica::Chain;
 use crate::controller::{Effect, PowerQuery};
 
 /// The round ID of these queries. The rounds of searches count from 1.

@@ -1,7 +1,7 @@
 //! Changes of several clients that come at the same time.
 
 use super::*;
-use crate::controller::replica::CommitError;
+use crate::controller::cib::replica::CommitError;
 use crm_messaging::proto::peer::Commit;
 
 fn update(id: u64, name: &str, transient: bool) -> Input {

@@ -10,8 +10,8 @@ use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::Hello;
 use crm_messaging::proto::peer::envelope::Body;
 
+use crate::controller::cib::replica::{Chain, Replica, empty_cib};
 use crate::controller::membership::{Sizes, WINDOW};
-use crate::controller::replica::{Chain, Replica, empty_cib};
 use crate::controller::testing::settings;
 use crate::controller::{Controller, Durable, Effect, Input, Now, Reply, Request, RequestId, wire};
 

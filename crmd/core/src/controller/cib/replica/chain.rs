@@ -38,7 +38,7 @@ impl Chain {
         Some(Chain(digest))
     }
 
-    pub(in crate::controller::cib) fn from_bytes(bytes: &[u8]) -> Option<Chain> {
+    pub(crate) fn from_bytes(bytes: &[u8]) -> Option<Chain> {
         bytes.try_into().ok().map(Chain)
     }
 }

@@ -34,10 +34,10 @@ use crm_messaging::group::NodeId;
 
 use super::{Reunion, ThreeWayMerge, configuration};
 use crate::controller::Observations;
+use crate::controller::cib::replica::Replica;
 use crate::controller::context::Context;
 use crate::controller::facts::promotions::is_promoted;
 use crate::controller::facts::{self, Fact};
-use crate::controller::replica::Replica;
 
 /// The decision about one clone.
 pub(super) struct Ruling {

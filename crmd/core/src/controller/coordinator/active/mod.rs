@@ -33,12 +33,12 @@ use super::rule_clock::RuleClock;
 use super::transitions::{Ended, Transitions};
 use super::{Activity, Continuity};
 use crate::controller::cib::calls::Host;
+use crate::controller::cib::replica::Chain;
 use crate::controller::commits::by_cluster;
 use crate::controller::context::Context;
 use crate::controller::events::Event;
 use crate::controller::outbox::Outbox;
 use crate::controller::recorder;
-use crate::controller::replica::Chain;
 use crate::controller::requests::Asker;
 use loop_detector::LoopDetector;
 
@@ -138,7 +138,8 @@ impl Coordinator {
     /// Makes stops wait for the probes of the members that have no operation history yet.
     pub(super) fn awaiting_probes(self, cx: &Context) -> Coordinator {
         let members = cx.members().iter().copied();
-        let without_history = members.filter(|node| !status::is_known_to_run(cx.document(), *node));
+        let without_history =
+            members.filter(|node| !status::has_operation_history(cx.document(), *node));
         let unprobed = UnprobedNodes {
             nodes: without_history.map(Host::Member).collect(),
             until: cx.now.mono + PROBE_TIMEOUT,

@@ -81,7 +81,7 @@ fn show_cut_off(cib: &Element, state: RemoteState<'_>, input: &mut Element) {
     hide_monitors(input, name);
 
     // A pending stop or demotion will get no result, so its resource is shown in the role that it had before.
-    planning::assume_active(input, name);
+    planning::undo_pending_stops(input, name);
 
     if status::is_shutting_down(cib, name) && should_hide_shutdown_request(cib, state) {
         StatusMut::new(input).set_transient(name, "shutdown", None);

@@ -11,7 +11,7 @@ use crm_lrm::operation::{CallId, ExecutionStatus, ExitCode, Operation, Operation
 use crm_messaging::group::{Departure, NodeId, RingId, View};
 use crm_remote::link::{Command, Event, Failure, Target};
 
-use crate::controller::replica::{Chain, Replica, empty_cib};
+use crate::controller::cib::replica::{Chain, Replica, empty_cib};
 use crate::controller::testing::{settings, view};
 use crate::controller::{
     Controller, Durable, Effect, FenceVerdict, Input, Now, Planned, Request, RequestId,

@@ -193,13 +193,18 @@ pub(super) fn decide(
     rulings
 }
 
-/// Decides about one clone. Our primary stays by default, and theirs replaces it on either of two grounds:
-///
-/// - It has strictly more transactions than ours.
-/// - Their side has the higher [`Precedence`].
-///
-/// The first test is not made in reverse, so more transactions do not protect our primary from the second. With two
-/// primaries, theirs has precedence if only its daemon is restarting, or else if only its side has changed the records.
+/// Whether the primary and the records of the returning side stay. A primary that has strictly more transactions than the
+/// other stays in any case, because its demotion would take acknowledged writes from the clients. Otherwise the
+/// [`Precedence`] decides, and ours wins a tie.
+fn keeps_theirs(clone: &Element, ours: &Side, theirs: &Side, joint: &Element) -> bool {
+    if ours.is_ahead_of(theirs, clone, joint) {
+        return false;
+    }
+
+    theirs.is_ahead_of(ours, clone, joint) || theirs.precedence() > ours.precedence()
+}
+
+/// Decides about one clone: whose primary stays, and which copies are banned.
 fn rule(
     clone: &Element,
     ours: Side,
@@ -207,8 +212,7 @@ fn rule(
     joint: &Element,
     separation: Separation,
 ) -> Ruling {
-    let keeps_theirs =
-        theirs.is_ahead_of(&ours, clone, joint) || theirs.precedence() > ours.precedence();
+    let keeps_theirs = keeps_theirs(clone, &ours, &theirs, joint);
     let drops_their_records = theirs.has_recorded && !keeps_theirs;
 
     let have_promoted_independently = match separation {
@@ -307,4 +311,42 @@ fn is_drbd_in_sync(cx: &Context, clone: &Element, observations: &Observations) -
     reports
         .flat_map(|report| report.drbd)
         .any(|drbd| drbd.name == name && drbd.primary && drbd.is_fully_replicated())
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+    use crm_core::model::status::StatusMut;
+
+    use super::*;
+
+    /// Whether the primary on n2 replaces that on n1, if only n2 has recorded its promotion.
+    fn second_wins(first_position: &str, second_position: &str) -> bool {
+        let clone = parse(
+            "<clone id='c'><primitive id='db' class='ocf' provider='crm' type='mysql'/></clone>",
+        )
+        .unwrap();
+        let mut joint = parse("<cib><configuration/><status/></cib>").unwrap();
+        let mut status = StatusMut::new(&mut joint);
+        for (node, name, position) in [(1, "n1", first_position), (2, "n2", second_position)] {
+            status.set_standing(NodeId(node), name, Standing::Member);
+            status.set_transient(name, "db-position", Some(position));
+        }
+
+        let side = |node, has_recorded| Side {
+            nodes: vec![NodeId(node)],
+            primaries: vec![NodeId(node)],
+            is_primary_restarting: false,
+            has_promoted: true,
+            has_recorded,
+        };
+        keeps_theirs(&clone, &side(1, false), &side(2, true), &joint)
+    }
+
+    #[test]
+    fn a_newer_record_does_not_replace_a_primary_with_more_transactions() {
+        assert!(!second_wins("0-1-9", "0-1-5"));
+        assert!(second_wins("0-1-5", "0-1-5"));
+        assert!(second_wins("0-1-9", "0-1-5,0-2-7"));
+    }
 }

@@ -40,8 +40,8 @@ impl Status {
     /// `is_superseded` is the evidence from outside this node: another node [accepts writes](Status::accepts_writes),
     /// or has recorded in a constraint that it continues alone.
     pub fn currency(&self, is_superseded: bool) -> Currency {
-        // The first matching arm wins. What DRBD sees over a connection outranks the outside evidence: a copy is not
-        // behind if it is connected to the primary, or if all peers with disks are connected and UpToDate.
+        // The first matching arm wins. What DRBD sees over a connection outranks the outside evidence: an UpToDate
+        // copy is not behind if it is connected to the primary, or if all peers with disks are connected and UpToDate.
         match self.disk() {
             Disk::UpToDate if self.differing_kib().is_some() => Currency::Differs,
             Disk::UpToDate if self.has_primary_peer() => Currency::Current,

@@ -37,7 +37,7 @@ const MAX_EVENTS: usize = 50;
 /// A state may have begun this long before the run that sees it, because a run waits up to 10 s for a quiet cluster.
 ///
 /// An unmonitored state is backdated by this much, so that the unmonitored period is not understated. An outage does
-/// not need that, because the CIB has its beginning.
+/// not need that, because the CIB usually has its beginning.
 const LAG_S: i64 = 10;
 /// The node of an event that is not about any one node.
 const NO_NODE: &str = "";
@@ -308,7 +308,7 @@ fn outage_name(service: &str) -> String {
 fn outage(situation: &Situation<'_>, service: &Service, since: i64) -> Candidate {
     let name = &service.name;
     let cause = situation.problems.iter().find(|problem| explains_outage(problem, service));
-    // `ResourceStopped` means that no node may run the resource.
+    // `ResourceStopped` means that the resource runs nowhere, and cannot be started.
     let is_stranded = cause.is_some_and(|problem| problem.code == Code::ResourceStopped);
     let reason = match cause {
         Some(problem) => problem.text.clone(),

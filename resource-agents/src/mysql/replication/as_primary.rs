@@ -61,7 +61,7 @@ impl Replication<'_> {
 
     /// The node that was promoted while this primary hung or was cut off, which only a cluster without fencing allows.
     fn successor(&self) -> Option<String> {
-        // Without a readable record, no successor is known.
+        // Without a readable record, no successor is known. With `semi_sync`, `supervise` reports the failed read.
         let Ok(Some(recorded)) = record::read(self.context) else { return None };
         if recorded.node == self.node {
             return None;

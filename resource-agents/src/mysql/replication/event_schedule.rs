@@ -90,7 +90,8 @@ impl Replication<'_> {
         if is_running { self.record_events(false) } else { Ok(None) }
     }
 
-    /// Enables the events that were enabled on the last primary. `was_primary` is whether that was this server.
+    /// Enables the events that were enabled on the last primary. `was_primary` is whether no other server has been the
+    /// primary since this one was, which includes the very first promotion.
     pub(super) fn adopt_events(&self, was_primary: bool) -> Result<(), Failure> {
         let Some((events, record)) = self.events()? else { return Ok(()) };
         Ok(record.apply(&self.database.client, &events, was_primary)?)

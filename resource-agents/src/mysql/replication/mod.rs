@@ -14,6 +14,9 @@
 //!   *position*, the set of its transactions. It survives the loss of that node.
 //! - Each instance *publishes* its position and its promotion score in node attributes.
 //! - A *note* is a small run-time file on this node. The [`StateFile`] fields of [`Replication`] are notes.
+//!
+//! A failure with [`Code::Degraded`] is one that a restart of the server would not repair, usually because the cluster
+//! did not answer.
 
 mod as_primary;
 mod as_replica;

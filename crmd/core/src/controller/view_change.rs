@@ -6,10 +6,10 @@
 //!
 //! - A *view* is the set of members of one ring. A member is *in sync* once it has the same replica of the CIB as the
 //!   others. Until then, [`membership`] queues the ordered messages.
-//! - Each member reports its replica in a `Hello`. In the *exchange*, the *holders* of the winning replica send it, and
-//!   the others adopt it. A losing replica whose commits are merged into the winning one is a *branch*.
-//! - The members continue without an *excluded* member: one that is *silent* (it has not synchronized in time), or has
-//!   *forked* (its commits cannot be merged).
+//! - Each member reports its replica in a `Hello`. In the *exchange*, one of the *holders* of the winning replica sends
+//!   it, and the others adopt it. A losing replica whose commits are merged into the winning one is a *branch*.
+//! - The members continue without an *excluded* member: one that is *silent* (it has not synchronized in time), cannot
+//!   receive the state, or has *forked* (its commits cannot be merged).
 //! - An *era* is a period in which one view may commit, like a term in Raft. See [`cib`].
 //! - Without fencing, a node that loses quorum stops its resources within its [*lease*](super::leases).
 //! - The [`facts`] are the parts of the status that safety depends on and that no probe can rebuild.

@@ -38,7 +38,7 @@
 //! - Like B, it has the latest era on disk, and has since been fenced or has left. It restarts knowing that it is not
 //!   the last node, so it waits for its peers.
 //! - It was already absent when the latest era opened. That era could open only because the node was unable to continue
-//!   without its members, and this stays so until it meets one of them.
+//!   without its members (or an operator had confirmed it as off), and this stays so until it meets one of them.
 //!
 //! **A failed disk in a pair.** A majority of two nodes needs both disks, so the failure of one would stop all commits.
 //! Suppose that B's disk has failed. B then confirms an entry *from memory*, and the entry is acknowledged once it is

@@ -5,8 +5,8 @@
 //! higher [`ServiceRank`].
 //!
 //! For example, A and B are a pair. B commits alone in a later era, and is powered off. An operator confirms that B is
-//! off, so A serves (runs resources) from its older copy. When B returns, it has the newest copy, but A's is a rival,
-//! and wins because A is serving. B's entries are then merged into A's copy.
+//! off, so A serves (runs resources) from its older copy. When B returns, it may have the newest copy. But A's is a
+//! rival, and wins because A is serving. B's entries are then merged into A's copy.
 //!
 //! Terms of the [commit rule](super):
 //!

@@ -164,7 +164,7 @@ impl Cib {
     /// revocations up to that stamp are stored.
     ///
     /// The reply to a revocation waits until this has reached the revocation's own stamp, so that a restart cannot undo
-    /// it after another site has been granted the ticket.
+    /// it after another site has been granted the ticket. If the local disk has failed, the reply does not wait for it.
     pub fn stored_ticket_stamp(&self) -> u64 {
         self.disk.ticket_stamp()
     }

@@ -122,7 +122,8 @@ impl Replica {
         StatusMut::new(&mut self.cib).forget_node(node);
     }
 
-    /// Adopts the revisions that were on disk, without those that are newer than this document.
+    /// Adopts the revisions that were on disk, as far as they lead to this document. Newer ones are dropped, and so
+    /// are all if none has produced this document.
     pub fn restore_revisions(&mut self, mut revisions: Revisions) {
         revisions.back_to(self.chain);
         self.revisions = revisions;

@@ -32,7 +32,7 @@ pub(super) fn deletion_obstacle(cx: &Context, new: &Element) -> Option<String> {
     ))
 }
 
-/// Whether a remote node may run resources, and no member is connected to it that could stop them.
+/// Whether a remote node may run resources that its history lacks, and no member holds its connection.
 fn is_unclean(cx: &Context, state: RemoteState<'_>) -> bool {
     match state.phase().is_accounted_for() {
         // It has been stopped or fenced.

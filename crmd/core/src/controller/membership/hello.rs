@@ -23,8 +23,8 @@ const MAX_HELLO_ATTRIBUTES: usize = 16 << 20;
 /// What components outside the context contribute to a `Hello`.
 #[derive(Debug, Default)]
 pub struct Introduction {
-    /// The daemon is new and has recorded nothing yet, so the others know this node's state better. It then reports no
-    /// position, and its empty state does not replace theirs.
+    /// The daemon is new, and the others know this node's state better than it does. It then reports no position, so
+    /// that its state does not replace theirs.
     pub is_fresh: bool,
     /// Parts of the status that are merged into whichever replica wins, as XML.
     pub memory: String,

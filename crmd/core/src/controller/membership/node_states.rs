@@ -6,8 +6,8 @@
 //! [`merge_node_states`] runs only after the members have exchanged their state. [`write_node_states`] runs for every
 //! view. A member that becomes unreachable goes one of these ways:
 //!
-//! - With fencing, it is `Lost` until it has been fenced.
-//! - Without fencing, it is `Leased` while it has time to stop its resources: its [*lease*](crate::controller::leases).
+//! - With fencing, or on the Corosync engine, it is `Lost` until it has been fenced.
+//! - Otherwise it is `Leased` while it has time to stop its resources: its [*lease*](crate::controller::leases).
 //!   When that expires, it becomes `Lost` and its operation history is erased. A `Lost` node without a history has
 //!   therefore outlived its lease.
 //! - A partition without quorum cannot let a lease expire. There the node is `Lost` at once, and keeps its history. It

@@ -67,7 +67,7 @@ fn winner_without_eras(hellos: &BTreeMap<NodeId, Hello>) -> Option<NodeId> {
 /// open a later era, but change nothing. Their replica is the newest, yet only A's has all commits. A wins if:
 ///
 /// - `newest` has not continued alone as well;
-/// - A was the only member of its era, and the other nodes had to wait for it (`is_last`);
+/// - A was the only member of its era, and its disk is undamaged (`is_last`);
 /// - A has acknowledged commits that `newest` lacks; and
 /// - A has every commit that another member has acknowledged.
 fn lone_rival(claims: &BTreeMap<NodeId, Claim>, newest: NodeId) -> Option<NodeId> {

@@ -93,7 +93,7 @@ impl Controller {
 
         // Without a disk, this node can confirm commits only from memory, and a restart would lose them. That is safe
         // only if its next daemon would wait for its peer, instead of continuing alone with the outdated disk.
-        // `can_alternate`: either half of the cluster can have quorum, as in a pair.
+        // `can_alternate`: partitions without a common member can have quorum one after the other, as in a pair.
         let waits_for_peer = cx.can_alternate() && !cx.authority.would_resume();
         let (cib, env) = cx.cib_mut();
         cib.report_disk_failure(env, waits_for_peer, &mut self.out);

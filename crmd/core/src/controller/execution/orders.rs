@@ -58,7 +58,7 @@ pub fn result_message(order: &Order, result: &OperationResult, wall_ms: u64) -> 
         message.rc = ExitCode::ERROR.0;
         message.status = ExecutionStatus::Timeout as i32;
         message.exit_reason = "aborted: this node has lost its quorum".into();
-        // `count` is what a failure adds to the fail count.
+        // An empty `count` leaves the fail count as it is.
         message.count = String::new();
     }
     message

@@ -73,6 +73,7 @@ fn restarts_after_cancellation(cx: &Context, job: &Job, orders: &Orders) -> bool
     if !job.askers.is_empty() {
         return true;
     }
+    // A target that has returned and is lost again still has to be fenced.
     !orders.has_rejoined(cx, job.id)
 }
 
@@ -213,8 +214,8 @@ impl Runner<'_> {
         // `not_mine`: the device does not know the target.
         let is_skipped = outcome.not_mine && may_skip_device(job);
 
-        // `covers_join`: the target's latest boot began before the agent started, so this success has ended it too. The
-        // order is then no longer superseded, and satisfies a plan that needs that boot fenced.
+        // `covers_join`: the target's latest boot began before the agent started, so a success may have ended it too.
+        // If the order is no longer superseded as a result, it satisfies a plan that needs that boot fenced.
         if outcome.covers_join.is_some()
             && self.orders.get(id).is_some_and(|order| !order.is_superseded())
         {

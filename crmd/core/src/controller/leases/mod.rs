@@ -454,7 +454,7 @@ fn on_exit(cx: &Context, lifecycle: &Lifecycle) -> OnExit {
         return OnExit::KeepRunning;
     }
 
-    // Any other exit is a crash. Without quorum, the resources have to stop anyway.
+    // Any other exit, such as a crash, is unannounced. Without quorum, the resources have to stop anyway.
     if !cx.has_quorum() {
         return OnExit::Stop;
     }

@@ -286,7 +286,7 @@ impl Terms {
         self.unmanaged.clear();
         for (resource, service) in execution.running() {
             let Some(agent) = &service.agent else { continue };
-            // A fence device runs no process, so it is neither stopped nor held.
+            // A fence device is never held: it ends with the daemon.
             if agent.class != "stonith" && self.analysis.is_unmanaged(resource) {
                 let agent = calls::agent(agent);
                 entry.push(Hold {

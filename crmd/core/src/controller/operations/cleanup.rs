@@ -6,7 +6,7 @@
 //! other components of each erased history. The member that has sent the message answers its client.
 //!
 //! A *hold* is a resource that an offline member is recorded as still running, which keeps it from starting elsewhere.
-//! The router releases the holds that a cleanup selects before it calls [`on_cleanup`].
+//! For an administrator's cleanup, the router releases the holds of failed stops before it calls [`on_cleanup`].
 
 use std::collections::BTreeMap;
 
@@ -54,8 +54,8 @@ pub fn on_cleanup(
         out.raise(Event::CleanedUp { request: forget.request, cleaned });
     }
 
-    let is_from_administrator = forget.key.is_empty();
-    if is_from_administrator {
+    if forget.key.is_empty() {
+        // No transition has ordered this cleanup. It comes from an administrator, or for example from `abandon`.
         log_cleanup(forget, out);
         out.replan(CLEANED_UP);
     } else {

@@ -83,7 +83,7 @@ pub fn on_order(cx: &mut StatusWriter<'_>, from: NodeId, order: Order, out: &mut
 
     if history::is_recorded(&order.operation) && order.agent.is_some() {
         record_pending(cx, &node, &order);
-        // If the order begins a live migration, the target's history is updated too.
+        // If the order begins a live migration, this records the migration, and the target sends its receipt.
         migrations::on_order(cx, &node, &order, out);
     }
     if calls::ends_recurring(&order) {

@@ -103,9 +103,9 @@ fn should_hide_shutdown_request(cib: &Element, state: RemoteState<'_>) -> bool {
         // The members do not test whether a lost guest is back, so its request would keep it offline forever.
         Phase::Lost if is_guest => is_fully_disconnected(cib, state.name()),
         // A connection to a dead host would only time out. The members test a lost remote node with TLS handshakes
-        // instead, and connect when it answers.
+        // instead, after any fencing that it needs, and connect when it answers.
         Phase::Lost => false,
-        // The connection has not failed, so the node should be reconnected.
+        // In any other phase, the request must not prevent a reconnection.
         _ => true,
     }
 }

@@ -3,7 +3,11 @@
 //!
 //! - An *outage* is a critical problem of a resource.
 //! - A resource is *expected* if the `Goal` of the change requires it to be up.
-//! - A resource is *held down* if a failed probe, or a failure from before the change, keeps it from running.
+//! - A resource is *served* if it is a working primitive, or a promotable clone with a promoted instance. A [`Load`] is
+//!   the set of served resources in one state of the cluster; it has nothing to do with CPU load.
+//! - A resource is *held down* if a fault, and not the configuration, keeps it from being served. That is a probe that
+//!   has failed since the change, or a failed operation, a lost node or a replica that cannot be promoted.
+//!   `held_down_by_failure` lists which of the last three count for which resource.
 //! - A *shortfall* is an outage that fails the request. Any other outage causes only a warning.
 //! - A *setback* is a failed operation or a fencing during the change, even if the cluster has recovered from it; see
 //!   [`setbacks`].
@@ -17,6 +21,9 @@
 //! 3. An expected resource is down: a shortfall.
 //! 4. A resource is held down: a shortfall.
 //! 5. Otherwise the change has succeeded, with a warning.
+//!
+//! Finding a held-down resource can take several predictions, so it is tried only after step 3. If step 2 turns out to
+//! apply to that resource, the wait remembers this, and the following observations stop at step 2.
 
 mod setbacks;
 
@@ -71,7 +78,7 @@ impl Goal {
 struct Earlier<'a> {
     cib: &'a Element,
     /// The resources that were up.
-    up: Load,
+    served: Load,
     /// The resources that had an outage.
     down: BTreeSet<String>,
 }
@@ -83,7 +90,7 @@ impl Earlier<'_> {
 
         let outages = assessment.problems.iter().filter(|problem| is_outage(problem));
         let down = outages.map(|problem| resource_of(problem).to_string()).collect();
-        Ok(Earlier { cib, up: Load::of(&assessment.cluster), down })
+        Ok(Earlier { cib, served: Load::of(&assessment.cluster), down })
     }
 
     /// Whether an operation of this resource, or of a primitive inside it, has failed since the change.
@@ -133,7 +140,7 @@ impl<'a> Observation<'a> {
 
     /// An outage of a resource that was up before the change.
     fn interrupted_outage(&self) -> Option<&'a Problem> {
-        self.outage_of(|resource| self.earlier.up.serves(resource))
+        self.outage_of(|resource| self.earlier.served.serves(resource))
     }
 
     /// The outages of clones that have no promoted instance.
@@ -159,8 +166,10 @@ enum Decision {
     Reached,
     /// The change has failed.
     Shortfall(Reason),
-    /// Observe the cluster again.
-    KeepWaiting,
+    /// A promotion may still end an outage: observe the cluster again after one polling interval.
+    AwaitPromotion,
+    /// A resource has just been found held down while a promotion is possible: observe again without a pause.
+    ObserveAgain,
 }
 
 /// The primitives in these resources or tags.
@@ -300,55 +309,66 @@ impl Client<'_> {
             match self.judge_outages(&observation, goal, &mut wait)? {
                 Decision::Reached => return Ok(None),
                 Decision::Shortfall(reason) => return Ok(Some(reason)),
-                Decision::KeepWaiting => {}
+                Decision::AwaitPromotion => std::thread::sleep(POLL),
+                Decision::ObserveAgain => {}
             }
         }
     }
 
     /// Decides whether the outages of an idle cluster fail the change, are acceptable, or may still end by a promotion.
-    /// Sleeps for one polling interval if it is waiting for that promotion.
+    /// The step numbers are those of the module's header.
     fn judge_outages(
         &mut self,
         observation: &Observation<'_>,
         goal: &Goal,
         wait: &mut Wait,
     ) -> Result<Decision> {
+        // Step 1.
         if let Some(problem) = observation.failed_outage(goal) {
             return Ok(Decision::Shortfall(reason(problem)));
         }
 
-        // Wait for a promotion only for the sake of a resource that matters to this change.
+        // Step 2. Wait for a promotion only for the sake of a resource that matters to this change.
         let expected_outage = observation.outage_of(|resource| goal.expected.contains(resource));
         let may_be_promoted = self.may_be_promoted(observation, expected_outage.is_some(), wait)?;
         let is_worth_waiting = expected_outage.is_some()
             || observation.interrupted_outage().is_some()
             || wait.has_found_held_down;
         if may_be_promoted && is_worth_waiting {
-            std::thread::sleep(POLL);
-            return Ok(Decision::KeepWaiting);
+            return Ok(Decision::AwaitPromotion);
         }
 
+        // Step 3.
         if let Some(problem) = expected_outage {
             return Ok(Decision::Shortfall(reason(problem)));
         }
 
-        // No expected resource is down. Another outage fails the change only if a failure is its cause.
-        let held_down = match observation.outage_after_failed_probe() {
-            Some(problem) => Some(problem),
-            None => self.held_down_by_failure(observation, goal)?,
-        };
-        let Some(problem) = held_down else {
-            self.warn_of_outage(observation);
-            return Ok(Decision::Reached);
-        };
-
-        if may_be_promoted {
-            // The check above did not wait, because this resource was not yet known to be held down. From the next
-            // observation on, it does.
-            wait.has_found_held_down = true;
-            return Ok(Decision::KeepWaiting);
+        match self.held_down_outage(observation, goal)? {
+            // Step 2 applies after all. The flag makes the next observation wait there, without these predictions.
+            Some(_) if may_be_promoted => {
+                wait.has_found_held_down = true;
+                Ok(Decision::ObserveAgain)
+            }
+            // Step 4.
+            Some(problem) => Ok(Decision::Shortfall(reason(problem))),
+            // Step 5.
+            None => {
+                self.warn_of_outage(observation);
+                Ok(Decision::Reached)
+            }
         }
-        Ok(Decision::Shortfall(reason(problem)))
+    }
+
+    /// An outage of a resource that is held down.
+    fn held_down_outage<'a>(
+        &mut self,
+        observation: &Observation<'a>,
+        goal: &Goal,
+    ) -> Result<Option<&'a Problem>> {
+        if let Some(problem) = observation.outage_after_failed_probe() {
+            return Ok(Some(problem));
+        }
+        self.held_down_by_failure(observation, goal)
     }
 
     /// Whether a clone lacks a promotion, and there is still time to wait for it:
@@ -386,9 +406,9 @@ impl Client<'_> {
     fn would_score_end_outage(&mut self, observation: &Observation<'_>) -> Result<bool> {
         let current = Snapshot::new(observation.cib.clone());
         let predictor = Predictor::new(self.access, &current)?;
-        let with_scores = predictor.load_after(&current, Repair::OperationsAndReplicas)?;
+        let served_with_scores = predictor.load_after(&current, Repair::OperationsAndReplicas)?;
 
-        Ok(observation.unpromoted().any(|problem| with_scores.serves(resource_of(problem))))
+        Ok(observation.unpromoted().any(|problem| served_with_scores.serves(resource_of(problem))))
     }
 
     /// Warns of one outage that does not fail the change, preferably a new one. It may be the purpose of the change, as
@@ -406,37 +426,47 @@ impl Client<'_> {
         }
     }
 
-    /// An outage that concerns the change, and that the cluster would end if it were not for an earlier failure.
+    /// An outage that concerns the change, and that the cluster would end if it were not for a fault.
     ///
-    /// To find one, the predictor simulates a [`Repair`], which removes some kinds of failures from the CIB. The kinds
-    /// that count depend on the state of the resource before the change.
+    /// To find one, the predictor simulates a [`Repair`], which removes some kinds of faults from the CIB, and returns
+    /// what would be served then. The kinds that count depend on the state of the resource before the change:
+    ///
+    /// | Before the change | Faults that count |
+    /// | --- | --- |
+    /// | served | failed operations, replicas that cannot be promoted, lost or fenced nodes |
+    /// | no outage, or any state for one of [`Goal::subjects`] | failed operations |
+    /// | outage | failed operations and such replicas, if their repair would not have helped before the change |
+    ///
+    /// A resource can match several rows. They are tried in this order, and the first outage found is returned.
     fn held_down_by_failure<'a>(
         &mut self,
         observation: &Observation<'a>,
         goal: &Goal,
     ) -> Result<Option<&'a Problem>> {
         let earlier = &observation.earlier;
-        let up = Load::of(&as_it_is(&observation.cib)?);
+        let recorded_state = as_it_is(&observation.cib)?;
+        let served = Load::of(&recorded_state);
         let current = Snapshot::new(observation.cib.clone());
         let predictor = Predictor::new(self.access, &current)?;
 
         let mut down = observation.outages.clone();
         // A resource that works despite its problem is not held down.
-        down.retain(|problem| !up.serves(resource_of(problem)));
+        down.retain(|problem| !served.serves(resource_of(problem)));
 
         // A resource that was up before: any failure counts, even a lost node or a replica that cannot take over.
-        let was_up = outages_of(&down, |resource| earlier.up.serves(resource));
-        let repairable = ended_by_repair(&predictor, &current, &was_up, Repair::Everything)?;
+        let was_served = outages_of(&down, |resource| earlier.served.serves(resource));
+        let repairable = ended_by_repair(&predictor, &current, &was_served, Repair::Everything)?;
         if let Some(&problem) = repairable.first() {
             return Ok(Some(problem));
         }
 
         // A resource that had no outage before, or that the change is about: only failed operations count, because the
         // replica of a new clone may merely be slow to get its score.
-        let concerned = outages_of(&down, |resource| {
+        let new_or_subject = outages_of(&down, |resource| {
             !earlier.down.contains(resource) || goal.subjects.contains(resource)
         });
-        let repairable = ended_by_repair(&predictor, &current, &concerned, Repair::Operations)?;
+        let repairable =
+            ended_by_repair(&predictor, &current, &new_or_subject, Repair::Operations)?;
         if let Some(&problem) = repairable.first() {
             return Ok(Some(problem));
         }
@@ -523,8 +553,8 @@ fn newly_repairable<'a>(
             continue;
         }
 
-        let repaired_before = predictor.load_after(before, repair)?;
-        let is_new = |problem: &&Problem| !repaired_before.serves(resource_of(problem));
+        let served_if_repaired_before = predictor.load_after(before, repair)?;
+        let is_new = |problem: &&Problem| !served_if_repaired_before.serves(resource_of(problem));
         if let Some(problem) = repairable.into_iter().find(is_new) {
             return Ok(Some(problem));
         }
@@ -543,6 +573,6 @@ fn ended_by_repair<'a>(
         return Ok(Vec::new());
     }
 
-    let repaired = predictor.load_after(cib, repair)?;
-    Ok(outages_of(outages, |resource| repaired.serves(resource)))
+    let served_if_repaired = predictor.load_after(cib, repair)?;
+    Ok(outages_of(outages, |resource| served_if_repaired.serves(resource)))
 }

@@ -1,7 +1,7 @@
 //! The commit guard: a process beside a semi-synchronous primary that releases commits while no monitor can.
 //!
-//! A commit may complete without a replica only when no replica can be promoted. A timeout in the server cannot ensure
-//! that, because a replica cannot tell a dead primary from one that has continued alone.
+//! A commit may complete without a replica only when no replica can be promoted. A timeout in the server cannot by
+//! itself ensure that, because a replica cannot tell a dead primary from one that has continued alone.
 //!
 //! The action that supervises the primary starts the guard, which stands by for as long as that action's process lives.
 //! A recurring monitor's process lives until the monitor is canceled or the daemon exits. The next action replaces the
@@ -12,7 +12,8 @@
 //!
 //! 1. It *rules out a failover*: it writes [`Mode::Alone`] into the cluster's [record of the last primary](Primary),
 //!    which forbids the promotion of any replica. An unreachable node has not seen that, and must have been fenced.
-//! 2. It *suspends* the server's waiting for replicas, or, in maintenance, gives that waiting a timeout.
+//! 2. It *suspends* the server's waiting for replicas, or, in maintenance, gives that waiting a timeout. A timeout
+//!    is safe at this point, because after step 1 no replica can be promoted, whenever the server stops waiting.
 
 use std::io;
 use std::os::fd::AsFd as _;
@@ -193,6 +194,8 @@ impl Watch<'_> {
 
         let client = login::client(self.context, self.server)?.connected()?;
         // The server's extra connection for administrators must stay free for the monitor and the administrator.
+        // The server admits only that one beyond `max_connections`, so if the sessions exceed the limit with this new
+        // client among them, the client is taken to have got it.
         let is_extra_connection =
             load::reached_limit(&client, &Sessions::list(&client)?)?.is_some();
         if !is_extra_connection {
@@ -201,13 +204,16 @@ impl Watch<'_> {
         Ok(())
     }
 
-    /// One check while the guard is in charge. It releases blocked commits once no replica can be promoted.
+    /// One check while the guard is in charge. The guard exits only after a failover has been ruled out:
+    ///
+    /// - In maintenance, it leaves the release of commits to a timeout in the server.
+    /// - If the server waits for replicas, it keeps watching until an acknowledgement is overdue, and then suspends
+    ///   the waiting.
+    /// - If the server does not wait, there is nothing to release.
+    ///
+    /// After an error, the caller logs it and checks again.
     fn check(&mut self) -> Result<Next, Failure> {
-        // In maintenance, daemons may be stopped and unreachable nodes are not fenced. A failover must therefore be
-        // ruled out at once, and not only when a commit blocks.
-        if self.is_unmanaged() && !self.is_prepared_for_maintenance {
-            self.is_prepared_for_maintenance = self.rule_out_failover().is_ok();
-        }
+        self.prepare_for_maintenance();
 
         self.reserve_connection()?;
         // Without a reserved connection, each statement logs in anew.
@@ -222,21 +228,42 @@ impl Watch<'_> {
             return Ok(Next::Exit);
         }
 
-        if semi_sync.initial_wait != Wait::Off {
-            if semi_sync.watch(limit)? == Acknowledgements::Timely {
-                return Ok(Next::KeepWatching);
-            }
-            if let Err(Failure { code, reason }) = self.rule_out_failover() {
-                let reason =
-                    format!("commits are blocked, because a replica may be promoted: {reason}");
-                return Err(Failure::new(code, reason));
-            }
-            semi_sync.suspend()?;
-            self.log("no replica acknowledges commits: semi-synchronous replication is suspended");
+        if semi_sync.wait_when_opened == Wait::Off {
+            return self.exit_once_failover_is_ruled_out();
+        }
+        if semi_sync.await_acknowledgement(limit)? == Acknowledgements::Timely {
+            return Ok(Next::KeepWatching);
         }
 
-        // Commits do not wait, so the record must forbid a failover before the guard exits. After the suspension above
-        // it does already, but not if the waiting was off from the beginning.
+        self.release_blocked_commits(&semi_sync)?;
+        self.log("no replica acknowledges commits: semi-synchronous replication is suspended");
+        self.exit_once_failover_is_ruled_out()
+    }
+
+    /// In maintenance, rules out a failover at once, and not only when a commit blocks: daemons may be stopped then,
+    /// and unreachable nodes are not fenced.
+    ///
+    /// A failure is not reported. The check continues as it does outside maintenance, and the next one tries again.
+    fn prepare_for_maintenance(&mut self) {
+        if self.is_unmanaged() && !self.is_prepared_for_maintenance {
+            self.is_prepared_for_maintenance = self.rule_out_failover().is_ok();
+        }
+    }
+
+    /// Rules out a failover, and then suspends the waiting. If the first step fails, the commits stay blocked.
+    fn release_blocked_commits(&self, semi_sync: &SemiSync<'_>) -> Result<(), Failure> {
+        if let Err(Failure { code, reason }) = self.rule_out_failover() {
+            let reason =
+                format!("commits are blocked, because a replica may be promoted: {reason}");
+            return Err(Failure::new(code, reason));
+        }
+        semi_sync.suspend()?;
+        Ok(())
+    }
+
+    /// The last step when commits do not wait: the record must forbid a failover before the guard exits. If the guard
+    /// has just released the commits itself, this only confirms that.
+    fn exit_once_failover_is_ruled_out(&self) -> Result<Next, Failure> {
         self.rule_out_failover()?;
         Ok(Next::Exit)
     }

@@ -453,7 +453,9 @@ fn notify(context: &Context, server: &Server<'_>) -> Result<(), Failure> {
     if replication.is_primary() {
         match (phase, operation) {
             // Wait for that replica, so that semi-synchronous replication resumes before the next monitor.
-            ("post", "promote" | "start") if has_replica(context) => replication.expect_replica(),
+            ("post", "promote" | "start") if has_replica(context) => {
+                replication.resume_semi_sync_when_ready()
+            }
             _ => replication.announce(),
         }
     } else {

@@ -23,7 +23,7 @@ const NAMES: [[&str; 2]; 2] = [
 /// The longest timeout, in milliseconds: 49 days.
 const UNLIMITED: u32 = u32::MAX;
 
-/// The result of [`SemiSync::watch`].
+/// The result of [`SemiSync::await_acknowledgement`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Acknowledgements {
     /// No commit waits, or one was acknowledged.
@@ -57,7 +57,7 @@ pub struct SemiSync<'a> {
     source: &'static str,
     replica: &'static str,
     /// The server's setting at the time of [`Self::open`]. Later changes do not update it.
-    pub initial_wait: Wait,
+    pub wait_when_opened: Wait,
 }
 
 impl<'a> SemiSync<'a> {
@@ -87,8 +87,8 @@ impl<'a> SemiSync<'a> {
             }
 
             if is_installed(&variables, source) && is_installed(&variables, replica) {
-                let initial_wait = configured_wait(&variables, source);
-                return Ok(Self { client, source, replica, initial_wait });
+                let wait_when_opened = configured_wait(&variables, source);
+                return Ok(Self { client, source, replica, wait_when_opened });
             }
         }
 
@@ -129,7 +129,7 @@ impl<'a> SemiSync<'a> {
             .rows(&format!("SET GLOBAL rpl_semi_sync_{}_timeout={milliseconds}", self.source))?;
 
         // A commit that is already waiting keeps the old timeout, so only a suspension can release it.
-        match self.watch(limit)? {
+        match self.await_acknowledgement(limit)? {
             Acknowledgements::Timely => Ok(()),
             Acknowledgements::Overdue => self.suspend(),
         }
@@ -162,11 +162,12 @@ impl<'a> SemiSync<'a> {
         if counters.connected_replicas == 0 {
             return Ok(false);
         }
-        Ok(counters.waiting_commits == 0 || self.watch(limit)? == Acknowledgements::Timely)
+        Ok(counters.waiting_commits == 0
+            || self.await_acknowledgement(limit)? == Acknowledgements::Timely)
     }
 
-    /// Watches the commits that wait, for at most `limit`.
-    pub fn watch(&self, limit: Duration) -> Result<Acknowledgements, Failure> {
+    /// Blocks until a replica acknowledges a commit or no commit waits, for at most `limit`.
+    pub fn await_acknowledgement(&self, limit: Duration) -> Result<Acknowledgements, Failure> {
         let begin = Instant::now();
         let mut counters = self.counters()?;
         let acknowledged_before = counters.acknowledged_commits;

@@ -31,6 +31,20 @@ enum SemiSyncState {
     Suspended,
 }
 
+/// What a check does to semi-synchronous replication.
+enum Adjustment {
+    /// Commits wait and the record has `SemiSync`; both stay as they are.
+    Keep,
+    /// Make commits wait, and record `SemiSync`.
+    Resume,
+    /// Record `Alone` and end the waiting, as far as that is still to be done.
+    Suspend,
+}
+
+/// The code of a failure that [`Replication::check_semi_sync`] reports as a warning, because a restart of the server
+/// would not repair it. A request that the cluster does not answer fails with the same code.
+const WARNING_ONLY: Code = Code::Degraded;
+
 impl Replication<'_> {
     /// The periodic check of the primary. Returns the most important problem of a server that keeps running.
     pub fn check_primary(&self) -> Result<Option<Condition>, Failure> {
@@ -102,8 +116,7 @@ impl Replication<'_> {
             Ok(SemiSyncState::Suspended) => {
                 Ok(Some(warning(PEER_UNREACHABLE, SUSPENDED.into(), "it resumes by itself then")))
             }
-            // A restart of the server would not repair this, so it must not fail the monitor.
-            Err(Failure { code: Code::Degraded, reason }) => {
+            Err(Failure { code: WARNING_ONLY, reason }) => {
                 Ok(Some(warning("semi-sync-unknown", reason, "the next monitor tries again")))
             }
             Err(failure) => Err(failure),
@@ -124,9 +137,9 @@ impl Replication<'_> {
         if recorded.as_ref().is_some_and(|primary| primary.node != self.node) {
             let property = record::name(self.context, "primary");
             let reason = format!("the cluster property {property} names another node");
-            return Err(Failure::new(Code::Degraded, reason));
+            return Err(Failure::new(WARNING_ONLY, reason));
         }
-        let recorded_mode = recorded.as_ref().map(|primary| primary.mode);
+        let mode_before_check = recorded.as_ref().map(|primary| primary.mode);
         // The promotion has listed the former primaries of which this server has every acknowledged transaction. Each
         // new record passes that list on.
         let covers = recorded.map_or_else(BTreeSet::new, |primary| primary.covers);
@@ -134,43 +147,82 @@ impl Replication<'_> {
         let limit = self.context.time("semi_sync_timeout").min(self.context.timeout() / 3);
         let has_responsive_replica = semi_sync.has_responsive_replica(limit)?;
 
-        let is_waiting = match semi_sync.initial_wait {
+        let is_waiting = match semi_sync.wait_when_opened {
             Wait::Unlimited => true,
             Wait::Off => false,
-            // The guard has set a timeout during a maintenance. The server may have fallen back to asynchronous
-            // replication by itself, or may yet do so for a commit that waits. Start again from the suspended state.
             Wait::Limited => {
-                self.record_self(Mode::Alone, covers.clone())?;
-                semi_sync.suspend()?;
+                self.end_limited_wait(semi_sync, covers.clone())?;
                 false
             }
         };
 
-        // To keep waiting, a responsive replica is enough. To resume, a replica must also have caught up.
-        let should_wait = has_responsive_replica && (is_waiting || self.has_current_replica()?);
+        let adjustment =
+            self.choose_adjustment(has_responsive_replica, is_waiting, mode_before_check)?;
+        // The choice has used the previous checkpoint, so it can advance.
         self.checkpoint.write(&position.to_string())?;
 
-        if should_wait {
-            let is_already_active = is_waiting && recorded_mode == Some(Mode::SemiSync);
-            if !is_already_active {
+        match adjustment {
+            Adjustment::Keep => Ok(SemiSyncState::Active),
+            Adjustment::Resume => {
                 semi_sync.wait_for_replicas()?;
                 self.record_self(Mode::SemiSync, covers)?;
+                Ok(SemiSyncState::Active)
             }
-            return Ok(SemiSyncState::Active);
+            Adjustment::Suspend => {
+                // After `end_limited_wait`, this may record `Alone` a second time.
+                if mode_before_check != Some(Mode::Alone) {
+                    self.record_self(Mode::Alone, covers)?;
+                }
+                if is_waiting {
+                    self.suspend_unless_node_is_unfenced(semi_sync)?;
+                }
+                Ok(SemiSyncState::Suspended)
+            }
+        }
+    }
+
+    /// Returns to the suspended state after the guard has set a timeout during a maintenance. The server may have
+    /// fallen back to asynchronous replication by itself, or may yet do so for a commit that waits.
+    fn end_limited_wait(
+        &self,
+        semi_sync: &SemiSync<'_>,
+        covers: BTreeSet<String>,
+    ) -> Result<(), Failure> {
+        self.record_self(Mode::Alone, covers)?;
+        semi_sync.suspend()?;
+        Ok(())
+    }
+
+    /// Decides whether commits should wait for a replica, and changes nothing. `is_waiting` is whether they do.
+    fn choose_adjustment(
+        &self,
+        has_responsive_replica: bool,
+        is_waiting: bool,
+        mode_before_check: Option<Mode>,
+    ) -> Result<Adjustment, Failure> {
+        if !has_responsive_replica {
+            return Ok(Adjustment::Suspend);
         }
 
-        if recorded_mode != Some(Mode::Alone) {
-            self.record_self(Mode::Alone, covers)?;
-        }
+        // To keep waiting, a responsive replica is enough, but the record may still have to follow.
         if is_waiting {
-            // A node that is cut off has not seen `Alone`. If it wins the fencing race, it may promote its replica.
-            if attribute::cluster_status(self.context)?.has_unfenced_node() {
-                let reason = "commits are blocked until the unreachable node has been fenced";
-                return Err(Failure::new(Code::Degraded, reason));
-            }
-            semi_sync.suspend()?;
+            let is_recorded = mode_before_check == Some(Mode::SemiSync);
+            return Ok(if is_recorded { Adjustment::Keep } else { Adjustment::Resume });
         }
-        Ok(SemiSyncState::Suspended)
+
+        // To begin waiting, a replica must also have caught up.
+        Ok(if self.has_current_replica()? { Adjustment::Resume } else { Adjustment::Suspend })
+    }
+
+    /// Ends the server's waiting for replicas. `Alone` must have been recorded.
+    fn suspend_unless_node_is_unfenced(&self, semi_sync: &SemiSync<'_>) -> Result<(), Failure> {
+        // A node that is cut off has not seen `Alone`. If it wins the fencing race, it may promote its replica.
+        if attribute::cluster_status(self.context)?.has_unfenced_node() {
+            let reason = "commits are blocked until the unreachable node has been fenced";
+            return Err(Failure::new(WARNING_ONLY, reason));
+        }
+        semi_sync.suspend()?;
+        Ok(())
     }
 
     /// Whether a replica has what this primary had at its previous check, so that commits need not wait long.
@@ -185,9 +237,13 @@ impl Replication<'_> {
     /// After a promotion, or a start on another node: resumes semi-synchronous replication as soon as a replica is
     /// ready.
     ///
-    /// It repeats the primary's check, which does the resuming, until that reports no problem. It gives up if no other
-    /// node has published a position, or after the catch-up time; the monitor then resumes it later.
-    pub fn expect_replica(&self) -> Result<(), Failure> {
+    /// The resuming is a side effect of [`Self::check_primary`], so this repeats that whole check until it reports no
+    /// problem. It gives up if no other node has published a position, or after the catch-up time; the monitor then
+    /// resumes it later.
+    ///
+    /// Each check also advances the checkpoint. During a notification the replicas publish their position only once, so
+    /// they could never reach a checkpoint that moves. The first checkpoint is therefore restored before each retry.
+    pub fn resume_semi_sync_when_ready(&self) -> Result<(), Failure> {
         let begin = Instant::now();
         let first_checkpoint = self.checkpoint.read()?;
 
@@ -195,8 +251,6 @@ impl Replication<'_> {
             && !self.other_positions()?.is_empty()
             && begin.elapsed() < self.catch_up_time()
         {
-            // Each check advances the checkpoint. During a notification the replicas publish their position only once,
-            // so they could never reach a checkpoint that moves. Put the first one back.
             if let Some(checkpoint) = &first_checkpoint {
                 self.checkpoint.write(checkpoint)?;
             }

@@ -3,7 +3,16 @@
 //! The cluster's notifications call [`Replication::drain`] after the old primary's demotion, and
 //! [`Replication::follow`] after the new one's promotion. [`Replication::monitor_replica`] makes up for a missed
 //! notification, and passes a changed password on to replication. Each of them ends by *publishing the verdict*: it
-//! sets this node's position and promotion score, as [`eligibility`](crate::mysql::eligibility) decides.
+//! sets this node's position and promotion score, as [`eligibility`](crate::mysql::eligibility) decides. There are
+//! three ways to do that, each built on the one before:
+//!
+//! - [`Replication::publish_verdict`] takes facts that have been gathered. [`Stage::Routine`] selects the ordinary
+//!   rules, as opposed to the stricter ones just before a promotion.
+//! - [`Replication::judge`] takes the result of gathering them. If the cluster has not answered, it publishes nothing,
+//!   and returns a verdict with that problem instead of failing.
+//! - [`Replication::check_replica`] gathers new facts, and passes the result to `judge`.
+//!
+//! Terms:
 //!
 //! - The *receiver* thread copies the binary log of the *source* into the relay log, and the *applier* commits it.
 //!   Unapplied transactions are a *backlog* while the applier runs, and *stranded* if it has stopped.
@@ -27,7 +36,7 @@ use crate::mysql::{password, warn_on_failure};
 /// wait while it applies its relay log for that.
 const MAX_LAG_FOR_RECONNECT: u64 = 1;
 
-/// Replaces the fingerprint of the password in use. It matches no password, so a later monitor tries the change again.
+/// Replaces the fingerprint of the password in use after a change was abandoned; see [`Replication::renew_password`].
 const NO_MATCHING_FINGERPRINT: &str = "";
 
 /// The values that change while a replica makes progress.
@@ -64,16 +73,27 @@ impl Replication<'_> {
         awaits_first_role: bool,
         is_password_accepted: bool,
     ) -> Result<Facts, Failure> {
-        let facts = self.facts(None)?;
+        let facts = self.current_facts()?;
 
         // A change of the membership can cancel the notification of a promotion, so the monitor must attach it too.
         if let Some(source) = facts.source_to_attach(awaits_first_role)
             && self.runs_as_primary(source)
         {
             self.follow(source)?;
-            return self.facts(None);
+            return self.current_facts();
         }
         self.renew_password(facts, is_password_accepted)
+    }
+
+    /// The facts, with the cluster's record of the primary checked against the source in use, if there is one.
+    fn current_facts(&self) -> Result<Facts, Failure> {
+        self.facts(None)
+    }
+
+    /// The facts, with that record checked against `source`, from which this server is about to replicate. If `source`
+    /// runs as the primary and the record does not name it, the record is corrected.
+    fn facts_for_new_source(&self, source: &str) -> Result<Facts, Failure> {
+        self.facts(Some(source))
     }
 
     fn password_fingerprint(&self) -> String {
@@ -90,6 +110,19 @@ impl Replication<'_> {
     }
 
     /// Reconnects if the password has changed, and returns the facts after that.
+    ///
+    /// The state file `self.password` decides whether the next monitor finds a reconnection [due](password::is_due):
+    ///
+    /// | Content | Meaning | A reconnection is due |
+    /// | --- | --- | --- |
+    /// | the configured password's fingerprint | up to date | never |
+    /// | another fingerprint | an old password is in use | when it is safe (see below) |
+    /// | [`NO_MATCHING_FINGERPRINT`] | a change was abandoned, and the receiver restarted | as for an old password |
+    /// | [`password::CHANGING`] | a change was interrupted; the receiver may be stopped | always |
+    /// | no file | the password in use is unknown | if the applier runs, and the source denies access |
+    ///
+    /// It is safe if the applier runs, and either the source denies access, or the replica is connected and the local
+    /// server accepts the new password. Even a reconnection that is due is postponed by the checks below.
     fn renew_password(&self, facts: Facts, is_password_accepted: bool) -> Result<Facts, Failure> {
         let in_use = self.password.read()?;
         let Some(replica) = &facts.replica else { return Ok(facts) };
@@ -135,7 +168,7 @@ impl Replication<'_> {
     /// instance is not the primary, or if this server has diverged from it.
     pub fn follow(&self, source: &str) -> Result<(), Failure> {
         self.refuse_writes()?;
-        let facts = self.facts(Some(source))?;
+        let facts = self.facts_for_new_source(source)?;
 
         // The cluster sends the notification even after a promotion that failed.
         let is_source_promoted = facts
@@ -152,9 +185,7 @@ impl Replication<'_> {
         self.log_mark.remove()?;
         self.take_role(Role::Replica)?;
 
-        // Normally, whatever the relay log has received from the source counts as a transaction that the source has.
-        // That is unsafe here: the source may have sent it in an earlier time as the primary, and lost it since.
-        if facts.without_replication_status().divergence().is_some() {
+        if has_diverged_distrusting_relay_log(facts) {
             // Remove the replication settings. The verdict then reports the divergence.
             self.database.reset_replica()?;
             return self.check_replica().map(drop);
@@ -193,6 +224,16 @@ impl Replication<'_> {
         })?;
         self.publish_verdict(&facts, Stage::Routine).map(drop)
     }
+}
+
+/// Whether this server has diverged from the new primary, judged only by that primary's recorded and published
+/// positions. An error of the applier is ignored too.
+///
+/// [`Facts::divergence`] normally assumes that the primary has whatever the relay log has received from it. That is
+/// unsafe after a promotion. For example, primary A sends a transaction to replica B, which commits it. A then loses
+/// the transaction, and is promoted again. B's relay log still suggests that A has it, although B has diverged.
+fn has_diverged_distrusting_relay_log(facts: Facts) -> bool {
+    facts.without_replication_status().divergence().is_some()
 }
 
 /// Whether the receiver reports an error, or replication is no longer configured.

@@ -199,7 +199,7 @@ impl Replication<'_> {
     pub fn demote(&self, server: &Server<'_>) -> Result<(), Failure> {
         let was_writable = self.is_primary();
         let active_semi_sync =
-            self.semi_sync()?.filter(|semi_sync| semi_sync.initial_wait != Wait::Off);
+            self.semi_sync()?.filter(|semi_sync| semi_sync.wait_when_opened != Wait::Off);
         if active_semi_sync.is_some() && was_writable {
             // The check releases commits that no replica acknowledges, which would block `read_only`.
             let checked = self.check_primary();

@@ -100,6 +100,14 @@ impl Pause {
     }
 
     /// Decides how long planning waits in a view that has just been synchronized.
+    ///
+    /// The end of the pause is decided in four steps, each of which takes precedence over those before it:
+    ///
+    /// 1. The kind of view sets the basic wait. A cold start replaces the current pause. So does a gain of quorum,
+    ///    unless [`must_complete_cold_start`]. A loss of quorum can only extend it, and any other view keeps it.
+    /// 2. A gain of quorum extends the pause until the leases of absent nodes have expired, if it relies on leases.
+    /// 3. If no node is absent, the pause is canceled.
+    /// 4. If a member is silent, the pause lasts at least until `silent_until`, even if step 3 has canceled it.
     pub(super) fn after_view(&mut self, cx: &Context, had_quorum: bool, is_cold_start: bool) {
         let now = cx.now.mono;
         let gains_quorum = cx.has_quorum() && !had_quorum;
@@ -155,9 +163,9 @@ impl Pause {
         self.extend_until(cx.now.mono + STRAGGLER_WAIT);
     }
 
-    /// Decides how long planning waits if the members have synchronized without a silent one.
+    /// Sets `silent_until` if the synchronization has excluded a silent member that may run unknown resources.
     ///
-    /// `exchange` has what each of them reported when they synchronized.
+    /// `exchange` has what the other members reported when they synchronized.
     pub(super) fn after_exchange(&mut self, cx: &Context, exchange: &Exchange) {
         // A current status shows what a silent member runs.
         if is_adopted_status_current(exchange) {
@@ -180,8 +188,15 @@ impl Pause {
 
 /// Whether the wait of a cold start continues although the partition has gained quorum.
 ///
-/// A node that was the last one running may gain quorum soon after its start. An absent node of which nothing is known
-/// still gets the whole wait then, before it is fenced.
+/// This concerns the *last running* node: its disk records that it was the only member when it could last commit, so
+/// no other node has a newer configuration. The sequence is:
+///
+/// 1. The node starts alone and without quorum. That view is a cold start, and begins the wait for absent nodes.
+/// 2. During the wait, a witness or an administrator gives it quorum, although no other node has joined.
+/// 3. A view that no node has joined is never reported as a cold start, so it counts as an ordinary gain of quorum.
+///
+/// That would cut the wait down to [`STRAGGLER_WAIT`]. However, an absent node of which nothing is known may still be
+/// booting, and gets the whole wait before it is fenced.
 fn must_complete_cold_start(cx: &Context) -> bool {
     let was_last_running = cx.replica().mark().is_last();
     was_last_running && absent_nodes(cx).any(|node| cx.standing(*node).is_none())
@@ -221,14 +236,19 @@ fn keeps_resources_without_quorum(cx: &Context) -> bool {
 
 /// Whether the replica that all members adopt comes straight from the newest view in which any of them had quorum.
 ///
-/// Views are compared by the sequence numbers of their rings.
+/// Such a replica has the status of the last quorum that these members know of, including what that quorum started on
+/// a member that is silent now. Any other replica may have missed those starts.
+///
+/// A view is identified by the sequence number of its ring, which is higher for a newer view. Each member reports two
+/// of them: in `position`, the last view in which it was in sync, and in `last_quorate`, the last one in which it also
+/// had quorum (0 if there was none).
 fn is_adopted_status_current(exchange: &Exchange) -> bool {
     // `source` is a member that had the adopted replica before the exchange.
     let Some(source) = exchange.holders().next() else { return false };
     let Some(position) = &source.position else { return false };
-    let previous_view = ring_from_wire(position.ring.as_ref()).seq;
+    let source_ring_seq = ring_from_wire(position.ring.as_ref()).seq;
 
-    let had_quorum_there = previous_view == source.last_quorate;
-    let newest_with_quorum = exchange.hellos.values().map(|hello| hello.last_quorate).max();
-    had_quorum_there && Some(previous_view) == newest_with_quorum
+    let source_had_quorum = source_ring_seq == source.last_quorate;
+    let newest_quorate_ring_seq = exchange.hellos.values().map(|hello| hello.last_quorate).max();
+    source_had_quorum && Some(source_ring_seq) == newest_quorate_ring_seq
 }

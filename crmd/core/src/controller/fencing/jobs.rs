@@ -4,10 +4,12 @@
 //! tries its attempts until one succeeds. If all fail, it begins another round after an exponential backoff, for as
 //! long as the plan needs it.
 //!
+//! A round has two passes. The *first pass* tries each attempt in turn. After a *slow failure*, such as a timeout,
+//! further tries of that attempt are postponed to the *second pass*, so that they do not hold up the other attempts.
+//!
 //! This file has a job's data and decisions; [`runner`](super::runner) drives it. Each step is sent as an *order* to
-//! the member that runs the device ([`orders`](super::orders)), and a round ends with a *record* for the status. The
-//! [`State`] goes from `Due` to `Running`, stays there from step to step, and becomes `Ended` on success or `Waiting`
-//! on failure.
+//! the member that runs the device ([`orders`](super::orders)), and a round ends with a *record* for the status.
+//! [`Job`] describes the lifecycle.
 //!
 //! - The action `on` *unfences* the target. That differs from *powering on*: the optional steps that complete a reboot
 //!   through several devices, after all of them have powered the target off.
@@ -48,7 +50,8 @@ const LONG_PAUSE: Duration = Duration::from_secs(5 * 60);
 pub(super) enum State {
     /// The next device has to be ordered.
     Due,
-    /// The job is postponed, or backs off, until this time.
+    /// Nothing is ordered before this time. The job either gives the target time to return, or backs off after a failed
+    /// round. A client's request ends both waits; a repair shortens the wait only if some round has failed.
     Waiting(Duration),
     /// A device is running, at most until this time.
     Running(Duration),
@@ -71,10 +74,29 @@ fn shared_timeout_ms(first: u64, second: u64) -> u64 {
 }
 
 /// Fencing or unfencing one node.
+///
+/// A new job is `Due`, and its `state` then changes as follows:
+///
+/// | Event                                   | From             | To        | Round                           |
+/// |-----------------------------------------|------------------|-----------|---------------------------------|
+/// | The target gets time to return          | `Due`            | `Waiting` |                                 |
+/// | A step is ordered                       | `Due`, `Running` | `Running` | begins, unless `is_in_round`    |
+/// | An attempt has succeeded                | `Running`        | `Ended`   |                                 |
+/// | No attempt is left                      | `Due`, `Running` | `Waiting` | ends, and counts as a failure   |
+/// | The wait expires, or a client asks      | `Waiting`        | `Due`     |                                 |
+/// | The runner starts over                  | `Running`        | `Due`     | ends, without counting          |
+/// | The view changes while powering on      | any              | `Due`     | continues with the current step |
+///
+/// An [adopted](Job::adopt) job begins as `Running` instead, in the middle of a round.
+///
+/// `is_adopted` and `is_outdated` describe one round, and are cleared when the next begins. `failures` and `has_failed`
+/// span the rounds, and control the backoff.
 #[derive(Clone, Debug)]
 pub(super) struct Job {
     pub(super) id: u64,
     pub(super) target: String,
+    /// What the job as a whole does: `off`, `reboot` or `on`. An order calls this its `purpose`. The order's own
+    /// `action` is that of one step, and may differ: a `reboot` through several devices has the steps `off` and `on`.
     pub(super) action: String,
     client: String,
     /// The requests of clients that wait for the result.
@@ -142,7 +164,8 @@ impl Job {
     /// Creates a job for an order that has none, such as an order of an earlier coordinator. The job waits for the
     /// order's outcome, and then powers the target on again if the order's attempt has several devices.
     pub(super) fn adopt(cx: &Context, watchdogs: &Watchdogs, id: u64, order: &Order) -> Job {
-        let mut job = Job::new(id, &order.target, &order.purpose, &order.client, None);
+        let job_action = &order.purpose;
+        let mut job = Job::new(id, &order.target, job_action, &order.client, None);
 
         let device = Device::running_on(&order.device, order.executor);
         let mut steps = vec![Step { device, action: order.action.clone(), optional: false }];
@@ -363,6 +386,7 @@ impl Job {
     /// The delay before `device` runs. This uses up the job's own delay for the round, and `delay_ends`.
     fn take_delay(&mut self, cx: &Context, device: &Device, is_target_off: bool) -> Duration {
         let delay = match self.delay {
+            // All delays are disabled, even the device's. A job delay of zero would leave that one in force.
             None => Duration::ZERO,
             // A target that is reported as off cannot race.
             Some(_) if is_target_off => Duration::ZERO,
@@ -396,7 +420,7 @@ impl Job {
         executor: NodeId,
         is_target_off: bool,
     ) -> FenceOrder {
-        let Step { device, action, optional } = step;
+        let Step { device, action: step_action, optional } = step;
         let mut device = device.on(executor);
         let mut delay = self.take_delay(cx, &device, is_target_off);
 
@@ -416,10 +440,11 @@ impl Job {
             job: self.id,
             executor: executor.0,
             target: self.target.clone(),
+            // `purpose` is the message's name for the action of the whole job.
             purpose: self.action.clone(),
             client: self.client.clone(),
             last: self.round.is_last(),
-            action,
+            action: step_action,
             // `spare` is the message's name for a step that only powers on.
             spare: optional,
             device: device.id,
@@ -431,6 +456,7 @@ impl Job {
             params: device.params.into_iter().collect(),
             timeout_ms,
             delay_ms: u64::try_from(delay.as_millis()).unwrap_or(u64::MAX),
+            // The executor first checks whether the device knows the target.
             check: true,
         };
         self.state = State::Running(cx.now.mono + time_allowed(&order));
@@ -470,7 +496,8 @@ impl Job {
             return errors;
         }
 
-        // No device could be used. The errors get an introduction that states this, unless the job is a plan's.
+        // No device could be used. The introductions below exist for clients, which recognize that case by them. A plan
+        // does not parse the message, so its job reports the bare errors, if there are any, even if a client shares it.
         if self.is_planned && !errors.is_empty() {
             errors
         } else if self.is_other_host {

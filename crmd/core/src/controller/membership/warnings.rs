@@ -42,10 +42,16 @@ pub fn warnings(cx: &Context) -> Vec<Trouble> {
 }
 
 /// Why this member is excluded, if it is.
+///
+/// Two predicates describe its exclusion, and they differ when a new synchronization begins:
+///
+/// - `is_self_excluded()` tests this member's current phase, and becomes false at once.
+/// - `is_excluded(local)` tests the recorded set of excluded members. It stays true until all `Hello`s, the messages
+///   that open a synchronization, have been collected and compared.
 fn local_exclusion_warning(cx: &Context) -> Option<Trouble> {
     let local = cx.local();
     if !cx.membership.is_self_excluded() {
-        // A failed transfer stays on record, and is still reported, while the next synchronization collects `Hello`s.
+        // `is_excluded(local)` may still be true. Of the three causes, only a failed transfer is reported then.
         return failed_transfer_warning(cx, local);
     }
     if cx.membership.is_silent(local) {

@@ -215,7 +215,7 @@ pub static RULES: &[Rule] = &[
     rule(
         "removal-first",
         "a resource starts only after those that the same commit has removed have stopped",
-        Omit(Shared(removals::omit_followers)),
+        Omit(Shared(removals::omit_waiting_actions)),
     ),
     rule(
         "related-operation",

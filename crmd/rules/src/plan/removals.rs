@@ -4,6 +4,10 @@
 //! status until they have stopped. A *successor* is a resource that the same commit has added or changed, and that may
 //! need the same address, port or device. It is a *twin* if it manages the same thing as a removed resource.
 //!
+//! A removal also records *replaced* resources. Their IDs stay configured, but what ran under them passes to another
+//! ID, and so has to stop first. For example, if `ip-a` and `ip-b` swap their addresses, both are replaced: each has to
+//! release its old address before the other starts with it.
+//!
 //! Suppose that one commit deletes `old-ip` and adds `new-ip` with the same address. The rules then apply in this
 //! order:
 //!
@@ -11,7 +15,7 @@
 //! 2. [`mark_successors`] marks `new-ip` as waiting.
 //! 3. [`waive_probes`] skips the probe of `new-ip`, which would find the address of `old-ip`.
 //! 4. [`order_stops`] orders the stop of `old-ip` as its old group and constraints did.
-//! 5. [`omit_followers`] omits the start of `new-ip`, which a later plan has again.
+//! 5. [`omit_waiting_actions`] omits the start of `new-ip`, which a later plan has again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -108,14 +112,15 @@ fn probe_only_on(configuration: &mut Element, resource: &str, node: &str) {
 pub(super) fn mark_successors(situation: &Situation<'_>, input: &mut Element) {
     for removal in removals(situation.cib) {
         let configuration = input.child_or_insert("configuration");
-        let is_progressing = removal.is_progressing();
+        // Judged from the status alone. `waiting_successors` judges it again once the plan is known.
+        let status_allows_stops = removal.is_progressing();
 
         for (id, wait) in removal.waiting() {
             // A twin always waits. Any other successor waits only as a precaution, and so only while the removal can
             // advance.
             let mark = match wait {
                 Wait::Twin => TWIN,
-                Wait::Precaution if is_progressing => PRECAUTION,
+                Wait::Precaution if status_allows_stops => PRECAUTION,
                 Wait::Precaution => continue,
             };
             if let Some(successor) = configuration.child_or_insert("resources").find_id_mut(id) {
@@ -128,10 +133,10 @@ pub(super) fn mark_successors(situation: &Situation<'_>, input: &mut Element) {
 /// The rule `unprobed-successors`: skips the probes of waiting successors. Such a probe could find the service that a
 /// removed resource is about to stop.
 pub(super) fn waive_probes(situation: &Situation<'_>, graph: &mut Graph) {
-    let progress = progress(situation, graph);
+    let waiting = waiting_successors(situation, graph);
     let probes: Vec<_> = graph
         .included()
-        .filter(|(_, action)| action.is_probe() && awaits_removal(action, progress))
+        .filter(|(_, action)| action.is_probe() && awaits_removal(action, waiting))
         .map(|(ix, _)| ix)
         .collect();
 
@@ -140,32 +145,37 @@ pub(super) fn waive_probes(situation: &Situation<'_>, graph: &mut Graph) {
     }
 }
 
-/// Whether the removals can advance. [`mark_successors`] has judged that from the status alone; the rules that run
-/// after the scheduler also know what the plan contains.
+/// Which of the marked successors have to wait in this plan.
+///
+/// This is the second of two judgments. Before the scheduler runs, [`mark_successors`] decides for each removal, from
+/// the status alone, which successors get a mark. Only the plan shows whether the awaited stops will really happen.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Progress {
-    /// They are advancing or paused by maintenance mode, or there are none.
-    Normal,
-    /// No running or planned operation advances them. They must not keep other services down then.
-    Stuck,
+enum WaitingSuccessors {
+    /// The removals are advancing or paused by maintenance mode, or have ended since the marks were set.
+    AllMarked,
+    /// The removals are stuck: no running or planned operation advances them. A mere precaution must not keep other
+    /// services down then.
+    OnlyTwins,
 }
 
-/// Whether the removals can advance, judged by the running operations and by this graph.
-fn progress(situation: &Situation<'_>, graph: &Graph) -> Progress {
+/// Decides which marked successors wait, from the running operations and this graph.
+fn waiting_successors(situation: &Situation<'_>, graph: &Graph) -> WaitingSuccessors {
     let removed: BTreeSet<_> = removals(situation.cib).flat_map(Recorded::resources).collect();
-    // These IDs are still configured, but what ran under them has passed to another ID, and has to stop.
     let replaced: BTreeSet<_> = removals(situation.cib).flat_map(Recorded::replaced).collect();
     if removed.is_empty() && replaced.is_empty() {
-        return Progress::Normal;
+        return WaitingSuccessors::AllMarked;
     }
 
-    let can_advance = Properties::in_force(situation.cib).is_in_maintenance()
+    // Nothing advances in maintenance mode, but nothing is started either, so waiting keeps no service down. It only
+    // prevents the probes of successors, which could find a service that has not been stopped yet.
+    let all_must_wait = Properties::in_force(situation.cib).is_in_maintenance()
         || removed.union(&replaced).any(|id| situation.busy.resources.contains(*id))
         || graph.included().any(|(_, action)| advances_removal(action, &removed, &replaced));
-    if can_advance { Progress::Normal } else { Progress::Stuck }
+    if all_must_wait { WaitingSuccessors::AllMarked } else { WaitingSuccessors::OnlyTwins }
 }
 
-/// Whether an action operates on a removed resource, or leads to the stop of a replaced one.
+/// Whether an action operates on a removed resource, or leads to the stop of a replaced one. A replaced resource is
+/// still configured, so its other actions, such as a start, belong to its new definition.
 fn advances_removal(action: &Action, removed: &BTreeSet<&str>, replaced: &BTreeSet<&str>) -> bool {
     let Some(resource) = operated_resource(action) else { return false };
     let leads_to_stop = action.is_probe() || stopped_resource(action).is_some();
@@ -173,8 +183,9 @@ fn advances_removal(action: &Action, removed: &BTreeSet<&str>, replaced: &BTreeS
 }
 
 /// Whether an action belongs to a successor that has to wait. A twin waits even for a removal that is stuck.
-fn awaits_removal(action: &Action, progress: Progress) -> bool {
-    action.meta(AWAITS_REMOVAL).is_some_and(|mark| mark == TWIN || progress == Progress::Normal)
+fn awaits_removal(action: &Action, waiting: WaitingSuccessors) -> bool {
+    let Some(mark) = action.meta(AWAITS_REMOVAL) else { return false };
+    mark == TWIN || waiting == WaitingSuccessors::AllMarked
 }
 
 /// The resource whose agent an action runs, without its instance number.
@@ -262,23 +273,44 @@ pub(super) fn order_stops(situation: &Situation<'_>, graph: &mut Graph) {
     }
 }
 
-/// Makes the `followers` wait for `first`, except those that `first` is waiting for.
-fn order_unless_cyclic(graph: &mut Graph, first: ActionIx, followers: &[ActionIx]) {
+/// Makes the `later_stops` wait for `first`, except those that `first` is waiting for.
+fn order_unless_cyclic(graph: &mut Graph, first: ActionIx, later_stops: &[ActionIx]) {
     let awaited = awaited_by(graph, first);
-    for &follower in followers {
-        if !awaited.contains(&follower) {
-            graph.order(first, follower, Presence::Trigger);
+    for &later in later_stops {
+        if !awaited.contains(&later) {
+            graph.order(first, later, Presence::Trigger);
         }
     }
 }
 
-/// The rule `removal-first`: omits the starts of waiting successors, and the stops that the old order puts after a
-/// resource whose state is not known yet. Such a resource has a running operation or a planned probe.
-pub(super) fn omit_followers(situation: &Situation<'_>, selection: &mut Selection) -> Verdict {
-    let graph = &selection.graph;
-    let progress = progress(situation, graph);
+/// The rule `removal-first`: omits the *followers*, the actions that have to wait for a later plan because of a
+/// removal. These are the starts of waiting successors, and the [`HeldBackStops`].
+pub(super) fn omit_waiting_actions(
+    situation: &Situation<'_>,
+    selection: &mut Selection,
+) -> Verdict {
+    let waiting = waiting_successors(situation, &selection.graph);
+    let held_back = held_back_stops(situation, &selection.graph);
 
-    let mut must_not_stop = BTreeSet::new();
+    let verdict = selection.omit(|action| match action.operation.as_str() {
+        "start" => awaits_removal(action, waiting),
+        _ => stopped_resource(action).is_some_and(|id| held_back.resources.contains(id)),
+    });
+    // A probe with the expected result triggers no new plan, so the verdict has to request one.
+    if held_back.has_stop_behind_probe { verdict.until_probed() } else { verdict }
+}
+
+/// The stops that the old order puts after a resource whose state is not known yet, because it has a running operation
+/// or a planned probe.
+struct HeldBackStops<'a> {
+    /// The resources that must not be stopped or demoted yet.
+    resources: BTreeSet<&'a str>,
+    /// At least one planned stop is held back by a probe.
+    has_stop_behind_probe: bool,
+}
+
+fn held_back_stops<'a>(situation: &'a Situation<'_>, graph: &Graph) -> HeldBackStops<'a> {
+    let mut resources = BTreeSet::new();
     let mut has_stop_behind_probe = false;
     for removal in removals(situation.cib) {
         let stopping: BTreeSet<&str> =
@@ -291,18 +323,13 @@ pub(super) fn omit_followers(situation: &Situation<'_>, selection: &mut Selectio
         let may_stop = |id: &str| is_unknown(id) || stopping.contains(id);
         for (earlier, later) in stop_order(removal, may_stop) {
             if is_unknown(earlier) {
-                must_not_stop.insert(later);
+                resources.insert(later);
                 has_stop_behind_probe |= unprobed.contains(earlier) && stopping.contains(later);
             }
         }
     }
 
-    let verdict = selection.omit(|action| match action.operation.as_str() {
-        "start" => awaits_removal(action, progress),
-        _ => stopped_resource(action).is_some_and(|id| must_not_stop.contains(id)),
-    });
-    // A probe with the expected result triggers no new plan, so the verdict has to request one.
-    if has_stop_behind_probe { verdict.until_probed() } else { verdict }
+    HeldBackStops { resources, has_stop_behind_probe }
 }
 
 /// Those of the `resources` for which the graph has a probe.

@@ -12,6 +12,9 @@
 //! The action `on` *unfences* a node. A *boot* of a node lasts from one start of its machine to the next.
 //! An order is for one boot, so its success may prove nothing about a target that has returned; see [`orders`].
 //!
+//! A *grace period* is a short time ([`GRACE`]) after a partition gains quorum, in which plans do not fence the nodes
+//! that are still absent, so that they can join too. It does not delay a fencing that a client has asked for.
+//!
 //! A view change calls, in this order:
 //!
 //! - [`Fencing::begin_view`], which notes the targets that have returned,
@@ -234,12 +237,14 @@ impl Fencing {
         let absent = cx.nodes().keys().copied().filter(|node| !view.members.contains(node));
 
         if view.quorate && !had_quorum {
-            // `cx` still has the previous view. A node that departs with this one gets no grace period.
+            // The grace period is for nodes that have yet to join. A node that departs with this view had joined, and
+            // is lost like any other. `cx` still has the previous view, in which such a node is a member.
             let already_absent = absent.filter(|node| !cx.is_member(*node)).collect();
             self.grace = Some(Grace { until: cx.now.mono + GRACE, absent: already_absent });
         } else if view.quorate && needs_joined_nodes_for_majority(cx, view) {
-            // The previous members have lost their majority, so this is a new quorum too. Here the nodes that depart
-            // get the grace period too: they may only be slower to admit the joining nodes, and then follow at once.
+            // The previous view had quorum, but its remaining members are no majority, so this is a new quorum too.
+            // Unlike above, nodes depart from a working quorum at the moment at which others join. They get the grace
+            // period, because they may only be slower to admit the joining nodes, and then follow at once.
             self.grace = Some(Grace { until: cx.now.mono + GRACE, absent: absent.collect() });
         } else if let Some(grace) = &mut self.grace {
             // A node that has returned and departs again is lost like any other.

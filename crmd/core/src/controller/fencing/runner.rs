@@ -12,8 +12,28 @@
 //! - It *starts over* with a new round, if its order was canceled, proves nothing, or used devices that have changed.
 //! - It is *abandoned* without a record, if the target has rejoined or this partition has lost quorum.
 //!
-//! An order is *superseded* if the target has rejoined with a boot that the device may not have ended
-//! ([`orders`](super::orders)). A job is *outdated* if the plan needs that later boot fenced.
+//! # A target that returns before the outcome
+//!
+//! An order is for one *boot* of its target, which lasts from one start of the machine to the next. A fast target can
+//! reboot and rejoin before the device reports its success. That success then proves nothing about the new boot: the
+//! order is *superseded*. If a plan needs the new boot fenced too, the job cannot satisfy that plan: it is *outdated*.
+//!
+//! For example, with the outcome still pending:
+//!
+//! | Event | `has_returned` | `has_rejoined` | `is_superseded` | `is_lost_again` | `is_outdated` |
+//! | --- | --- | --- | --- | --- | --- |
+//! | 1. The order is sent for the lost node B. | no | no | no | no | no |
+//! | 2. The device resets B, and B boots. | no | no | no | no | no |
+//! | 3. B rejoins. | yes | yes | yes | no | no |
+//! | 4. B is lost again. | yes | no | yes | yes | no |
+//! | 5. A new plan needs B fenced. | yes | no | yes | yes | yes |
+//!
+//! So `has_returned` means "has been back since the order", and `has_rejoined` adds "and is still here". A success
+//! after event 3 is recorded with `record.returned`, so that B does not count as down. After event 4 or 5, a success
+//! makes the job start over instead.
+//!
+//! Not every return supersedes the order: B may turn out to have rejoined with a boot that the device still ends. See
+//! [`orders`](super::orders) for the cases.
 
 use crm_api::legacy;
 use crm_messaging::group::NodeId;
@@ -39,14 +59,16 @@ fn find_job(jobs: &mut [Job], id: u64) -> Option<&mut Job> {
 /// The record of a job that has succeeded. `order` is that of the last device that powered the target off, not of a
 /// device that powered it on again.
 fn success_record(cx: &Context, job: &Job, orders: &Orders, order: &Order) -> Fenced {
-    let mut record = job.record(cx, orders, true);
+    let success = true;
+    let mut record = job.record(cx, orders, success);
     record.device = order.device.clone();
     record.executor = cx.name_of(order.executor);
 
     record.returned = job.action != "on" && order.is_superseded();
     if record.returned {
-        // `unnoticed_in` claims that the present member is off. It is set if any order is for that member's boot, but
-        // this success is for an earlier one.
+        // `unnoticed_in` holds the ID of the ring (the membership) in which the target is off but still a member. Every
+        // member that writes the record in that ring then counts the target as off; see `records`. `job.record` sets it
+        // if any order is for the target's present boot, but this success is for an earlier boot.
         record.unnoticed_in = None;
     }
 
@@ -152,8 +174,11 @@ impl Runner<'_> {
         job.begin_round_if_due(cx, self.watchdogs);
 
         let Some(step) = job.round.step().cloned() else {
-            let message = job.back_off(cx);
-            let record = Fenced { message, ..job.record(cx, self.orders, false) };
+            // No attempt is left. `back_off` schedules the next round, and returns why this one has failed.
+            let failure_message = job.back_off(cx);
+            let success = false;
+            let record =
+                Fenced { message: failure_message, ..job.record(cx, self.orders, success) };
             return self.out.send(Body::Fenced(record));
         };
         let Some(executor) = job.round.executor() else {
@@ -206,6 +231,8 @@ impl Runner<'_> {
 
         if is_canceled(outcome) && restarts_after_cancellation(self.cx, job, self.orders) {
             // Unless the target has been back, this is still the same fence race, so the delay does not start again.
+            // `order.begins` is when the canceled order's delay ends and its device may act. The next order waits no
+            // longer than that.
             let order = self.orders.get(id).filter(|order| !order.has_returned());
             job.delay_ends = order.map(|order| order.begins);
             return self.start_over(id);
@@ -214,11 +241,12 @@ impl Runner<'_> {
         // `not_mine`: the device does not know the target.
         let is_skipped = outcome.not_mine && may_skip_device(job);
 
-        // `covers_join`: the target's latest boot began before the agent started, so a success may have ended it too.
-        // If the order is no longer superseded as a result, it satisfies a plan that needs that boot fenced.
-        if outcome.covers_join.is_some()
-            && self.orders.get(id).is_some_and(|order| !order.is_superseded())
-        {
+        // `covers_join`: the target has rejoined, but with a boot that began before the agent started. The caller has
+        // already passed this outcome to `Orders::note_outcome`, which decides whether the order is still superseded.
+        // If it is not, this success satisfies a plan that needs that boot fenced.
+        let has_ended_latest_boot = outcome.covers_join.is_some()
+            && self.orders.get(id).is_some_and(|order| !order.is_superseded());
+        if has_ended_latest_boot {
             job.is_outdated = false;
         }
         job.round.has_progress |= outcome.success;

@@ -182,6 +182,8 @@ fn wait_for_lease(cx: &Context, node: NodeId) -> Option<Duration> {
     if cx.membership.is_active(node) {
         return None;
     }
+    // The usual case remains: the node is absent, and stops its resources because it has lost quorum. A member that is
+    // excluded for another reason than silence, such as a failed state transfer, gets the same wait.
     Some(stopped_within(cx, [&node]))
 }
 
@@ -197,6 +199,8 @@ fn announced_restart(cx: &Context, node: NodeId) -> Option<Duration> {
 pub fn stopped_within<'a>(cx: &Context, nodes: impl IntoIterator<Item = &'a NodeId>) -> Duration {
     let mut longest = Duration::ZERO;
     for node in nodes {
+        // Where an operator has to confirm every loss, the absent node may keep quorum, and then stops nothing when its
+        // failure timeout expires. No lease timer runs there: the result only sets the length of a pause in planning.
         let timeout_left = if cx.needs_confirmation() {
             Duration::ZERO
         } else {

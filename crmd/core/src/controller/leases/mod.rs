@@ -93,7 +93,7 @@ pub struct Leases {
     guests: guests::Guests,
     /// Resources that were still running when the lease expired and have not stopped since. Other nodes may run them.
     overrun: BTreeSet<String>,
-    terms: terms::Terms,
+    terms: terms::TermsState,
     /// The terms of other members for which this one still owes a receipt.
     unconfirmed: received::Unconfirmed,
     instructed: Option<Instructed>,

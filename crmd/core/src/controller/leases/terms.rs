@@ -18,6 +18,9 @@
 //! This file is A's side of this, and [`received`](super::received) is B's. The *lease* is the time within which a node
 //! without quorum stops its resources. The stop rules are saved in a file, for the next daemon and for the supervisor,
 //! which stops the resources if the daemon dies.
+//!
+//! [`TermsState`] holds the state of all three steps. The terms themselves have the type [`Lease`], which is a node's
+//! whole entry in the status: not only the lease time, but also the list of resources to hold.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -49,9 +52,9 @@ use crate::stops::{self, StopRules};
 /// large configuration from occupying the main loop.
 const PAUSE_PER_RESOURCE: Duration = Duration::from_micros(200);
 
-/// This node's terms, and the stop rules that follow from them.
+/// The state of analysing, choosing and publishing this node's terms, and the stop rules that follow from them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Terms {
+pub(super) struct TermsState {
     rules: StopRules,
     /// The rules differ from the saved ones.
     is_unsaved: bool,
@@ -63,7 +66,8 @@ pub(super) struct Terms {
     /// The terms have to be chosen again: the analysis is new, or a resource has started, stopped or changed its role.
     must_choose: bool,
     /// Resources that a probe has found running since the terms were last chosen. This daemon did not start them, so
-    /// no other node relies on it to stop them.
+    /// no other node relies on it to stop them. [`Self::choose`] therefore exempts the unmanaged ones from stopping at
+    /// once, without waiting for a majority to store terms that list them.
     adopted: BTreeSet<String>,
     /// The terms that the status should have for this node; none for the default lease and no unmanaged resources.
     wanted: Option<Lease>,
@@ -130,7 +134,7 @@ impl Analysis {
     }
 }
 
-impl Terms {
+impl TermsState {
     pub(super) fn wake_at(&self) -> Option<Duration> {
         self.deferred
     }
@@ -241,7 +245,8 @@ impl Terms {
     /// Discards the analysis and the rules, if there are any. An offer stays open.
     fn reset(&mut self) {
         if self.analysis.input.is_some() || self.rules != StopRules::default() {
-            *self = Terms { is_unsaved: true, offer: self.offer.take(), ..Terms::default() };
+            *self =
+                TermsState { is_unsaved: true, offer: self.offer.take(), ..TermsState::default() };
         }
     }
 

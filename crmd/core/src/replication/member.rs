@@ -1,28 +1,46 @@
-//! One member's state in the [commit rule](super): whether its view may open an era, and which entries are
+//! One member's state in the [commit rule](super): when its view may add entries to the log, and which entries are
 //! acknowledged.
+//!
+//! # Terms
+//!
+//! - An *era* is a period in which one view may add entries to the log, like a term in Raft. An entry is *acknowledged*
+//!   when enough members have reported in that era that it is on their disks.
+//! - The [`Mark`] is the metadata that is stored with a member's *copy* of the log. If it records an era with a single
+//!   member, that node is the *last* one, and may open an era alone after a restart.
+//! - Any other node *waits for its peers* after a restart, because they may have newer entries.
+//! - A copy is *intact* if it is neither damaged (`Mark::whole` is true) nor blank, as it would be on a new disk.
+//! - A *branch* consists of provisional entries, which are added outside an era and cannot be acknowledged yet.
+//!
+//! # Opening an era
 //!
 //! A view change calls [`Member::enter`], then [`Member::compare`], and [`Member::settle`] when all copies are equal.
 //! In the open era, the members' reports arrive through [`Member::stored`], and [`Member::acknowledged`] evaluates
 //! them.
 //!
-//! A view without a majority may open an era only if every absent node is accounted for, in one of two ways:
+//! A majority needs enough intact copies, because only those show what was acknowledged. A view without a majority may
+//! open an era only if every absent node is accounted for, in one of two ways:
 //!
 //! - The node is *ruled out*: it cannot have newer entries. It was absent when the last era opened, or it has since
-//!   left or been fenced, and its disk makes it wait for its peers after a restart.
+//!   left or been fenced, and its disk makes it wait for its peers after a restart. A [`Claim`] lists these nodes as
+//!   `excluded`.
 //! - The node is *confirmed off*: an operator has decided to continue without it, whatever entries it has.
 //!
-//! A majority has another obstacle: it needs enough *intact* copies, which are neither damaged nor on a new disk. Only
-//! those show what was acknowledged.
+//! For example, A and B are a pair, and both disks record their common era. B is fenced. A rules B out, opens an era
+//! alone, and becomes the last node. If both then restart without meeting, A may open an era again, while B waits.
 //!
-//! Further terms:
+//! # Failed disks
 //!
-//! - An *era* is a period in which one view may add entries to the log, like a term in Raft. An entry is *acknowledged*
-//!   when enough members have reported in that era that it is on their disks.
-//! - The [`Mark`] is stored with a member's *copy* of the log. If it records an era with a single member, that node is
-//!   the *last* one, and may open an era alone after a restart. Any other node waits for its peers.
-//! - In a pair, a member whose disk has failed may *confirm from memory*, so that its peer's disk suffices. It must be
-//!   certain to wait after a restart, which loses those entries.
-//! - A *branch* consists of provisional entries, which are added outside an era and cannot be acknowledged yet.
+//! In a pair, a member whose disk has failed may *confirm from memory*, so that its peer's disk suffices. A restart
+//! loses what it has confirmed in this way.
+//!
+//! The invariant is that a node that may lack acknowledged entries never restarts as the last one. Three fields of
+//! [`Member`] serve it:
+//!
+//! - `waits_after_restart`: this node confirms from memory only while its own disk is known to make it wait. The flag
+//!   is set when that disk reports an era with several members, and cleared before a single member's mark is stored.
+//! - `has_failed_disk`: after confirming from memory, this node does not mark itself as the last one, and so keeps
+//!   `waits_after_restart`. The next report from its disk ends that.
+//! - `waiting_peers`: a peer that has left or was fenced is ruled out only if its reports have shown that it waits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,9 +86,9 @@ pub enum DownEvidence {
 pub enum Closed {
     /// The members are not synchronized, or the view may not act.
     NoView,
-    /// The members are no majority, and do not know whether these nodes have continued without them.
+    /// Applies to a minority: the members do not know whether these nodes have continued without them.
     Unsure(BTreeSet<NodeId>),
-    /// Too few copies in the view are intact to show what was acknowledged. These nodes are absent.
+    /// Applies to a majority: too few of its copies are intact to show what was acknowledged. These nodes are absent.
     Unknown(BTreeSet<NodeId>),
 }
 
@@ -273,21 +291,21 @@ impl Member {
 
         if self.open.is_some() {
             self.last_obstacle = None;
-            self.keep_mark(mark);
+            self.note_unchanged_mark(mark);
             return None;
         }
 
         self.last_obstacle = self.obstacle(&view);
         if self.last_obstacle.is_some() {
-            self.keep_mark(mark);
+            self.note_unchanged_mark(mark);
             return None;
         }
 
         Some(self.open_era(&view, mark))
     }
 
-    /// Records that no new era begins, so that the caller stores `mark` as it is.
-    fn keep_mark(&mut self, mark: &Mark) {
+    /// Updates `waits_after_restart` when no new era begins, in which case the caller stores `mark` as it is.
+    fn note_unchanged_mark(&mut self, mark: &Mark) {
         // The mark may have been adopted from a member that was alone in its era. On the local disk, it then makes this
         // node the last one, which does not wait after a restart.
         if mark.alone {

@@ -222,12 +222,20 @@ impl Reunion<'_> {
         replica
     }
 
-    /// Applies the changes that are in force on the returning side, or sets them aside.
+    /// Applies the changes in the returning side's current configuration, or sets them aside. What that side had itself
+    /// set aside is left to [`Self::inherit`].
+    ///
+    /// Two documents are prepared:
+    ///
+    /// - `in_force` is the configuration that the cluster uses after the merge. It is *in force*, as opposed to being
+    ///   only in the history.
+    /// - `for_history` has all their changes, even the rejected ones. It is committed only if something is set aside,
+    ///   and `in_force` then replaces it at once.
     fn merge_changes(&self, replica: &mut Replica, mut documents: ThreeWayMerge) {
-        // This comes before `judge` overwrites records, so that the history keeps even those that are dropped.
+        // This comes before the next step overwrites records, so that the history keeps even those that are dropped.
         let for_history = documents.document_for_history(replica);
 
-        let (verdict, in_force) = self.judge(&mut documents, replica);
+        let (verdict, in_force) = self.settle_records_and_decide(&mut documents, replica);
         match verdict {
             Verdict::Apply => self.apply(replica, &in_force),
             Verdict::SetAsideRecords => self.set_aside(replica, for_history, in_force, None),
@@ -237,8 +245,13 @@ impl Reunion<'_> {
         }
     }
 
-    /// Decides about their changes. Also returns the document that is to be in force afterwards.
-    fn judge(&self, documents: &mut ThreeWayMerge, replica: &Replica) -> (Verdict, Element) {
+    /// Overwrites the records in `documents` with those of the side that prevails, and then decides about their
+    /// changes. Also returns the document that is to be in force afterwards.
+    fn settle_records_and_decide(
+        &self,
+        documents: &mut ThreeWayMerge,
+        replica: &Replica,
+    ) -> (Verdict, Element) {
         let joint_status = self.joint_status(replica.cib());
 
         let rulings = primaries::decide(self, documents, &joint_status, replica);

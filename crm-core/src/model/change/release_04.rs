@@ -4,11 +4,16 @@
 //! must not change.
 //!
 //! The steps are those of the current [`carry_out`](super::carry_out): rename *in place* what can keep running under
-//! its new ID (its *heir*), and record a removal for what has to stop. The differences are:
+//! its new ID (its *heir*), and record a removal for what has to stop. In both, a rename is in place only if the
+//! resource [is at rest](is_at_rest): every node that may run it is a member and has no operation of it in progress,
+//! and nothing may be running under the new ID. The differences are:
 //!
 //! - Renames are guessed, and not stated by the commit.
-//! - Every agent is renamed in place unless it is listed here, and is called with the old ID until the instance stops.
+//! - Every agent can be renamed in place unless it is listed here. It is called with the old ID until the instance
+//!   stops.
 //! - Every added or changed primitive (a *successor*) waits for all removed ones, even for unrelated ones.
+//! - A *twin* is a removed primitive that a successor waits for even if it cannot be stopped, because both manage the
+//!   same thing. Here, the only twin is the former ID of a resource whose rename is not in place.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -66,21 +71,22 @@ pub fn carry_out(status: &mut StatusMut<'_>, old: &Element) -> Renames {
     let guessed = guess(old, &new);
 
     let bound = bound_to_their_ids(&resources(old));
+    // The other guessed renames stop the old resource and start the new one.
     let mut in_place = guessed.clone();
     in_place.retain(|(id, heir)| !bound.contains(id) && is_at_rest(status.document(), id, heir));
     for (id, heir) in &in_place {
         status.rename_resource(id, heir, AgentSees::OldId);
     }
 
-    let renames = Renames::from_iter(guessed);
+    let all_renames = Renames::from_iter(guessed);
     // With the renames in place applied to the old configuration, their resources do not appear as removed.
-    let old = Renames::from_iter(in_place).applied_to(old);
+    let old_after_renames = Renames::from_iter(in_place).applied_to(old);
     if Properties::in_force(status.document()).stops_removed_resources()
-        && let Some(removal) = removal(&old, &new, &renames)
+        && let Some(removal) = removal(&old_after_renames, &new, &all_renames)
     {
         status.begin_removal(&removal);
     }
-    renames
+    all_renames
 }
 
 /// The resources that release 0.4 never renames in place.
@@ -116,7 +122,7 @@ fn removal(old: &Element, new: &Element, renames: &Renames) -> Option<Removal> {
     for (&id, resource) in &after {
         let is_added_or_changed = Identity::of_id(id, &before) != Identity::of_id(id, &after);
         if is_added_or_changed && definition::needs_orderly_stop(resource, &after) {
-            // The only twin that this release knows is the former ID of a resource that restarts for its rename.
+            // The former ID is among the removed ones only if the rename is not in place.
             let has_twin = old_ids.is_renamed(id) && removed.contains(old_ids.of(id));
             let awaited = Awaited::All { has_twin };
             successors.push(Successor { id: id.into(), awaited, renamed_from: None });
@@ -124,5 +130,7 @@ fn removal(old: &Element, new: &Element, renames: &Renames) -> Option<Removal> {
     }
 
     let order = order::around(old, &before, &removed);
-    Some(Removal { definitions, replaced: BTreeSet::new(), order, successors })
+    // Release 0.4 waits only for removed primitives, and never for one that stays configured.
+    let replaced = BTreeSet::new();
+    Some(Removal { definitions, replaced, order, successors })
 }

@@ -14,6 +14,9 @@ pub struct Removal {
     pub definitions: Element,
     /// Primitives that stay configured, but whose instances pass to other IDs. The scheduler stops them because their
     /// parameters have changed.
+    ///
+    /// For example, a commit gives `ip-a` another address, and adds `ip-b` with the former address of `ip-a`. Nothing
+    /// is removed, but `ip-a` is replaced: its running instance has to stop before `ip-b` starts.
     pub replaced: BTreeSet<String>,
     /// The start order in the old configuration, as `(first, then)` pairs. Resources stop in the reverse order.
     /// A name that begins with `#` is not a resource, but a junction between two sets of resources (see `order.rs`).

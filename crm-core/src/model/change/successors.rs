@@ -5,7 +5,8 @@
 //!
 //! - A *successor* is an added or changed primitive that has to wait. [`Awaited`] names what it waits for.
 //! - A *service* is a set of primitives that groups, order constraints or renames connect.
-//! - A primitive of the old configuration is *leaving* if its instances have to stop.
+//! - A primitive of the old configuration is *leaving* if its instances have to stop. Either it is removed, or it is
+//!   [replaced](super::removal::Removal::replaced): its ID stays configured, with another definition.
 //! - A *twin* of a successor is a leaving primitive that manages the same [`Thing`], or that was renamed to it.
 //! - A leaving primitive is *related* to an added one if it belongs to the same service, or if it has the same agent
 //!   and its thing is unknown.
@@ -15,6 +16,12 @@
 //! | changed, under the same ID | its twins |
 //! | added to an existing service, or added with a twin | its twins and the related primitives |
 //! | added as part of a new service, without a twin | all removals |
+//!
+//! For example, one commit removes `old-ip` from a group, and also removes the unrelated primitive `backup`:
+//!
+//! - It adds `new-ip` to that group, with the address of `old-ip`. `new-ip` waits only for its twin `old-ip`.
+//! - It adds `mail`, which has no group, order constraint or twin. `mail` is a new service, and waits for both.
+//! - It changes a parameter of `db`, which has no twin. `db` waits for nothing, and so is not a successor.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,8 +40,10 @@ const MAX_NAMED: usize = 64;
 /// The class and the type of an agent.
 type Agent = (String, String);
 
-/// The successors of a change. `leaving_ids` are the primitives of `old` whose instances have to stop, and `renames`
-/// are those that are not in place.
+/// The successors of a change. `leaving_ids` are the primitives of `old` whose instances have to stop.
+///
+/// `renames` has only the renames that stop the old resource and start the new one. Those *in place*, whose instances
+/// keep running under the new ID, are already applied to `old`.
 pub(super) fn of(
     old: &Element,
     new: &Element,
@@ -66,7 +75,8 @@ pub(super) fn of(
         if leaving_ids.contains(old_id) {
             twins.insert(old_id);
         }
-        // A primitive does not wait for itself.
+        // A replaced ID is both leaving (its old definition) and changed (its new one), so it may have been found as
+        // its own twin. A primitive does not wait for itself.
         twins.remove(id);
 
         let service = services.name(id);

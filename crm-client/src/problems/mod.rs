@@ -12,6 +12,8 @@
 //! - A [`Service`] is a top-level resource with its state. Its *protection* is whether it would survive the loss of a
 //!   node. That needs a simulation, so [`Assessment::with_protection`] adds it separately.
 //! - A *condition* is a fault that an agent reports about a running resource, such as a broken replication.
+//! - A *hold* in [`Daemon::holds`] is an offline node on which unmanaged resources may still run, with the list of
+//!   those resources. (In [`services`], the word means an operator's temporary instruction, such as standby or a ban.)
 //! - A user's [`Sight`] is how much of the CIB the access control lists let that user read.
 //!
 //! # When the cluster manages nothing
@@ -87,6 +89,10 @@ pub use survey::{Survey, renew_readiness};
 
 /// The subject to pass to [`Problem::new`] for a problem of the whole cluster, which has none.
 const NO_SUBJECT: &str = "";
+
+/// The budget that allows no time to simulate a large cluster: its protection is known only if the coordinator's
+/// prediction is current. A small cluster is simulated whatever the budget.
+const NO_SIMULATION_BUDGET: Duration = Duration::ZERO;
 
 /// Something that is not as it should be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -277,7 +283,7 @@ impl Assessment {
 
         // Each step reads the problems that the earlier ones have found.
         let mut problems = assessment.check_cluster(daemon, now, moment);
-        assessment.derive_services(daemon, &mut problems);
+        assessment.derive_services_and_excuse_stops(daemon, &mut problems);
 
         // These checks need the present time and the members' reports. A file may have been recorded at any time.
         if let Some(daemon) = daemon {
@@ -314,15 +320,20 @@ impl Assessment {
         problems
     }
 
-    /// Fills in `replicated` and `services`.
-    fn derive_services(&mut self, daemon: Option<&Daemon>, problems: &mut [Problem]) {
+    /// Fills in `replicated` and `services`. In `problems`, it replaces the critical problem of each resource that is
+    /// stopped on purpose with a notice.
+    fn derive_services_and_excuse_stops(
+        &mut self,
+        daemon: Option<&Daemon>,
+        problems: &mut [Problem],
+    ) {
         if let Some(daemon) = daemon {
             let plan = &self.schedule.plan;
             self.replicated =
                 replicas::all(&self.cluster, plan, &daemon.observed, &daemon.troubles());
         }
 
-        // This also replaces the critical problem of each resource that is stopped on purpose with a notice.
+        // This is the step that changes `problems`.
         self.services = serving::all(self, daemon, problems);
         // Sets a service to unknown if a weighted check of the VRRP router that places it fails on every node.
         vrrp::mark_services_unknown(self, daemon, problems);
@@ -340,7 +351,7 @@ impl Assessment {
     /// As [`new`](Assessment::new), but includes the protection, and allows for a user who can read only a part of the
     /// CIB. In that part, a hidden resource looks like an orphan, and hidden constraints and fence devices are missing.
     pub fn for_user(cib: &Element, sight: Sight, daemon: Option<&Daemon>, now: i64) -> Assessment {
-        Assessment::for_user_within(cib, sight, daemon, now, Duration::ZERO)
+        Assessment::for_user_within(cib, sight, daemon, now, NO_SIMULATION_BUDGET)
     }
 
     /// As [`for_user`](Assessment::for_user), and spends up to `budget` on the protection of a large cluster.
@@ -497,8 +508,7 @@ pub(crate) fn as_planned(cib: &Element, daemon: &Daemon) -> Element {
         override_value(&mut planned, name::FENCING, "true");
     }
 
-    // Each of these nodes is offline, and may still run the listed unmanaged resources. It is a member or a remote
-    // node.
+    // A hold names an offline member or remote node, and the unmanaged resources that may still run there.
     for (node, left_running) in daemon.holds() {
         // This makes the resources count as active on a remote node. It does nothing for a member.
         hold_on_remote_node(&mut planned, &node, |id| left_running.iter().any(|left| left == id));
@@ -565,7 +575,7 @@ pub fn of_document(cib: &Element, access: &mut dyn Access) -> Result<Vec<Problem
 /// # Errors
 /// The schema is unknown.
 pub fn assess(cib: &Element, access: &mut dyn Access) -> Result<Assessment, AccessError> {
-    assess_within(cib, access, Duration::ZERO)
+    assess_within(cib, access, NO_SIMULATION_BUDGET)
 }
 
 /// As [`assess`], and spends up to `budget` on the protection of a large cluster.

@@ -9,19 +9,24 @@
 //! *active* node is one that runs a resource of the check. What an [`Outcome`] means:
 //!
 //! - `Failed`: the subject is unusable. That is always a *defect*.
-//! - `Absent`: the node lacks the subject, which may be optional.
-//! - `Missing`: the node lacks the subject, and a start certainly needs it.
+//! - `Absent` (*perhaps optional*): the node lacks the subject, but a start may work without it.
+//! - `Missing` (*required*): the node lacks the subject, and a start certainly needs it.
 //! - `Present`, with a digest or a version. If the nodes disagree about that, it is a *difference*.
 //!
-//! Even a `Missing` subject may be on shared storage that only the active node has mounted. Whether a lack is a defect
+//! `Absent` and `Missing` thus report the same finding, and differ only in whether the subject is known to be required.
+//! Even a required subject may be on shared storage that only the active node has mounted. Whether a lack is a defect
 //! therefore depends on the other nodes:
 //!
-//! | What the other reports show                           | `Absent` | `Missing` |
-//! | ----------------------------------------------------- | -------- | --------- |
-//! | some node has the subject                             | defect   | defect    |
-//! | the active node reports it `Missing`                  | defect   | defect    |
-//! | the active node has neither checked it nor skipped it | none     | defect    |
-//! | anything else                                         | none     | none      |
+//! | What the other reports show                           | `Absent` (perhaps optional) | `Missing` (required) |
+//! | ----------------------------------------------------- | --------------------------- | -------------------- |
+//! | some node has the subject                             | defect                      | defect               |
+//! | the active node reports it `Missing`                  | defect                      | defect               |
+//! | the active node has neither checked it nor skipped it | none                        | defect               |
+//! | anything else                                         | none                        | none                 |
+//!
+//! The second and third rows rule out shared storage, because the active node lists a subject on that storage as
+//! skipped. In the third row, the active node does not need the subject at all, as when the nodes have different
+//! systemd units. The node that requires the subject thus cannot expect to receive it with the storage.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -170,12 +175,12 @@ impl<'a> Readiness<'a> {
             matches!(check.outcome, Outcome::Missing(_))
                 && runs_any(self.cib, node, &check.resources)
         });
-        let is_absence_a_defect = is_missing_on_active_node || !variants.is_empty();
+        let is_any_lack_a_defect = is_missing_on_active_node || !variants.is_empty();
 
         for &NodeCheck { node, check } in checks {
             let reason = match &check.outcome {
                 Outcome::Failed(reason) => reason.clone(),
-                Outcome::Absent(reason) | Outcome::Missing(reason) if is_absence_a_defect => {
+                Outcome::Absent(reason) | Outcome::Missing(reason) if is_any_lack_a_defect => {
                     reason.clone()
                 }
                 Outcome::Missing(reason) if self.active_node_does_without(check) => reason.clone(),

@@ -11,6 +11,21 @@
 //! 3. It is *recorded* with an event once it has qualified for its *minimum duration*.
 //! 4. A second event ends it when it is no longer present.
 //!
+//! Two times matter. The time since which a state has qualified (`States::qualified_since`) alone decides *when* it is
+//! recorded. Its beginning *dates* the event, whose `duration_ms` reaches back to it:
+//!
+//! | State              | Beginning                                           |
+//! | ------------------ | --------------------------------------------------- |
+//! | outage             | its time in `States::down`                          |
+//! | unmonitored period | its time in `States::unknown`, less [`LAG_S`]       |
+//! | agent's warning    | its time in `States::qualified_since`               |
+//!
+//! For example, a service goes down at 100, and the cluster is idle from 130. The outage is recorded at 145, with a
+//! duration of 45 s.
+//!
+//! A service is *unmonitored* if it is [`Serving::Unknown`], unless that is because it lacks a monitor. The ledger and
+//! the bulletin call the same services *unknown*.
+//!
 //! [`States`] is kept between the runs in the [ledger](super::ledger), whose *bulletin* is the part that clients read.
 //! Times are seconds of the epoch.
 
@@ -73,7 +88,7 @@ impl Changes {
 pub struct States {
     /// Since when each service with an outage has been down.
     down: BTreeMap<String, i64>,
-    /// Since when each unmonitored service has been in an unknown state.
+    /// Since when each unmonitored service has been unmonitored.
     unknown: BTreeMap<String, i64>,
     /// Since when each candidate has qualified, by its name. One that does not qualify at present has no entry.
     #[serde(rename = "candidates")]
@@ -89,9 +104,10 @@ struct Candidate {
     event: Event,
     /// How long it has to qualify before it is recorded.
     min_duration_s: i64,
-    /// Its beginning, if that precedes the time from which it qualifies.
-    since: Option<i64>,
-    /// Whether the present time counts towards that. If not, it only keeps a recorded state from ending.
+    /// Its beginning, which dates the event. If none, the time since which it has qualified is used.
+    began: Option<i64>,
+    /// Whether it qualifies in this run, so that the time counts towards `min_duration_s`. If not, the candidate only
+    /// keeps an already recorded state from ending.
     qualifies: bool,
     /// The text of the event that records its end.
     end_text: String,
@@ -142,6 +158,9 @@ impl States {
 
     /// Takes the beginning of each outage from the history, where that has one. The ledger is less reliable: it may be
     /// from the other side of a partition, or from before a blackout.
+    ///
+    /// The watch calls this after [`States::update`] and before [`States::publish`]. It thus corrects the times in the
+    /// bulletin and for the next run, but not the events that this run has already produced.
     pub fn date_outages(&mut self, down_since_ms: &BTreeMap<&str, u64>) {
         for (name, since) in &mut self.down {
             if let Some(since_ms) = down_since_ms.get(name.as_str())
@@ -165,7 +184,7 @@ impl States {
         self.down.keys().filter(|name| !is_wanted(name)).cloned().collect()
     }
 
-    /// Updates which services are down or unknown, and since when.
+    /// Updates which services are down or unmonitored, and since when.
     fn update_service_times(&mut self, situation: &Situation<'_>) {
         let Situation { services, now, .. } = *situation;
 
@@ -176,11 +195,11 @@ impl States {
         update_times(&mut self.down, down);
 
         // The lack of a monitor is permanent, so it is not a state with a beginning and an end.
-        let unknown = services
+        let unmonitored = services
             .iter()
             .filter(|service| service.serving == Serving::Unknown && !service.lacks_monitor)
             .map(|service| (&service.name, now));
-        update_times(&mut self.unknown, unknown);
+        update_times(&mut self.unknown, unmonitored);
     }
 
     /// Ends the outages of services that were disabled or deleted. The event is written even if the outage was too
@@ -259,15 +278,15 @@ impl States {
                 continue;
             }
 
-            let began = candidate.since.unwrap_or(qualified_since);
+            let began = candidate.began.unwrap_or(qualified_since);
             let duration_ms = (now - began).unsigned_abs() * 1000;
             self.recorded.insert(name.clone(), candidate.end_text);
             changes.events.push(Event { action: name, duration_ms, ..candidate.event });
         }
     }
 
-    /// The services that became unknown together are one state, whose name is a digest of their names. If some of them
-    /// are monitored again, that state ends, and the remaining services begin a new one.
+    /// The services that became unmonitored together are one state, whose name is a digest of their names. If some of
+    /// them are monitored again, that state ends, and the remaining services begin a new one.
     fn unmonitored_states(&self, situation: &Situation<'_>) -> Vec<Candidate> {
         let mut by_time: BTreeMap<i64, Vec<String>> = BTreeMap::new();
         for (name, since) in &self.unknown {
@@ -292,9 +311,10 @@ fn unmonitored(situation: &Situation<'_>, services: &[String], since: i64) -> Ca
 
     Candidate {
         name: format!("unmonitored {identity:x}"),
+        // `active` is the event's general list of resources. Here it has the unmonitored services.
         event: Event { active: services.to_vec(), ..event },
         min_duration_s: 0,
-        since: Some(since - LAG_S),
+        began: Some(since - LAG_S),
         qualifies: situation.is_idle,
         end_text: format!("the monitoring of {names} has changed"),
     }
@@ -318,9 +338,10 @@ fn outage(situation: &Situation<'_>, service: &Service, since: i64) -> Candidate
     let event = Event::new(EventCode::ServiceDown, NO_NODE, format!("{name} is down: {reason}"));
     Candidate {
         name: outage_name(name),
+        // `active` is the event's general list of resources. Here it has the parts of the service, running or not.
         event: Event { resource: name.clone(), reason, active: service.parts.clone(), ..event },
         min_duration_s: if is_stranded { STRANDED_MIN_DURATION_S } else { MIN_DURATION_S },
-        since: Some(since),
+        began: Some(since),
         qualifies: situation.is_idle,
         end_text: format!("the outage of {name} is no longer reported"),
     }
@@ -353,7 +374,7 @@ fn degradation(situation: &Situation<'_>, problem: &Problem) -> Option<Candidate
         name: format!("degraded {resource}"),
         event: Event { resource: resource.into(), reason: condition.text.clone(), ..event },
         min_duration_s: MIN_DURATION_S,
-        since: None,
+        began: None,
         qualifies: !is_part_of_outage && !is_being_repaired,
         end_text: format!("the agent of {resource} no longer reports a warning"),
     })

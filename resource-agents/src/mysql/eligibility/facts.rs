@@ -146,6 +146,13 @@ impl Facts {
     /// no divergence: MariaDB may have replicated past it, so that the position again ends with a transaction of the
     /// primary. The server has diverged if its position still goes beyond the primary's, or if an errant transaction
     /// has stopped the applier.
+    ///
+    /// For example, with MariaDB's GTIDs (`DOMAIN-SERVER-SEQUENCE`): this is server 2, which was the primary up to
+    /// `0-2-5`. Server 1 has taken over and reached `0-1-10`, when a client commits `0-2-11` here.
+    ///
+    /// - While this server's position ends with `0-2-11`, it is beyond the primary's: errant, and diverged.
+    /// - If the applier goes on to commit the primary's `0-1-11` and `0-1-12`, the position ends with `0-1-12`.
+    ///   `0-2-11` is still errant, but the server no longer counts as diverged.
     pub fn divergence(&self) -> Option<String> {
         let primary = self.primary.as_ref()?;
         if primary.node == self.node {
@@ -167,7 +174,12 @@ impl Facts {
     /// `gtid_strict_mode`, MariaDB keeps replicating after such a transaction.
     pub fn errant(&self) -> Vec<Surplus> {
         let Some(primary) = self.primary_transactions() else { return Vec::new() };
-        self.executed.surplus(&primary.known, primary.origin, self.has_sequence_conflict())
+
+        // A MariaDB primary that is further ahead and does not mention a server may only have forgotten it, through a
+        // restore from a backup. That server's transactions then count as errant only if the histories are known to
+        // have forked, and this server's position ends with one of them.
+        let has_forked = self.has_sequence_conflict();
+        self.executed.surplus(&primary.known, primary.origin, has_forked)
     }
 
     /// Whether `position` goes beyond the last primary's, through transactions of other origins.
@@ -202,9 +214,9 @@ impl Facts {
         Some(PrimaryTransactions { known, origin })
     }
 
-    /// The node whose tables this empty server lacks. Replication will not bring them, because they are older than the
-    /// binary log.
-    pub(super) fn node_with_missing_tables(&self) -> Option<&str> {
+    /// Another node that has tables, while this server has none and replication will not bring them: they are older
+    /// than the binary log, or the applier has failed.
+    pub(super) fn node_with_tables_absent_here(&self) -> Option<&str> {
         let Some(primary) = &self.primary else {
             // Before the first promotion, any node with tables is a better primary than this empty one.
             return self.populated.first().map(String::as_str);
@@ -214,8 +226,8 @@ impl Facts {
         }
         let published = self.others.get(&primary.node)?;
 
-        // The positions must be equal. A replica that is behind may yet receive the tables, and one that is ahead of
-        // the published position may have applied the removal of the last table.
+        // Unless the applier has failed, only equal positions are conclusive. A replica that is behind may yet receive
+        // the tables, and one that is ahead of the published position may have applied the removal of the last table.
         let is_at_same_position = self.executed.holds(published) && published.holds(&self.executed);
         let has_applied_everything = is_at_same_position && !self.has_backlog();
         let has_applier_failed = self.applier_error().is_some();

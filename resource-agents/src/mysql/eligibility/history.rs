@@ -86,7 +86,7 @@ impl History {
         self.checked_at = facts.now;
 
         // An empty server can have the primary's position without its tables, if those are older than the binary log.
-        if facts.node_with_missing_tables().is_some() {
+        if facts.node_with_tables_absent_here().is_some() {
             self.in_sync_with.clear();
             return;
         }

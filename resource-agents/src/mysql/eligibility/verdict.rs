@@ -148,7 +148,7 @@ impl Facts {
             return Some(Verdict { is_outdated: true, remedy: Some(Remedy::Reseed), ..refusal });
         }
 
-        if let Some(node) = self.node_with_missing_tables() {
+        if let Some(node) = self.node_with_tables_absent_here() {
             let reason = format!("this server is empty, and has not received the tables of {node}");
             let refusal = self.refusal(Defect::new(reason, NEEDS_COPY));
             let can_reseed = self.primary.as_ref().is_some_and(Primary::is_active);

@@ -8,9 +8,9 @@
 //!
 //! - [`Replication::publish_verdict`] takes facts that have been gathered. [`Stage::Routine`] selects the ordinary
 //!   rules, as opposed to the stricter ones just before a promotion.
-//! - [`Replication::judge`] takes the result of gathering them. If the cluster has not answered, it publishes nothing,
-//!   and returns a verdict with that problem instead of failing.
-//! - [`Replication::check_replica`] gathers new facts, and passes the result to `judge`.
+//! - [`Replication::publish_verdict_if_gathered`] takes the result of gathering them. If the cluster has not answered,
+//!   it publishes nothing, and returns a verdict with that problem instead of failing.
+//! - [`Replication::gather_and_publish_verdict`] gathers new facts first.
 //!
 //! Terms:
 //!
@@ -61,7 +61,8 @@ impl Replication<'_> {
     /// `is_password_accepted` is whether the local server accepts `replication_passwd`.
     pub fn monitor_replica(&self, is_password_accepted: bool) -> Result<Verdict, Failure> {
         let awaits_first_role = self.awaits_first_role()?;
-        self.judge(self.maintain_connection(awaits_first_role, is_password_accepted))
+        let gathered = self.maintain_connection(awaits_first_role, is_password_accepted);
+        self.publish_verdict_if_gathered(gathered)
     }
 
     /// Attaches the instance to a new primary, or reconnects it with a new password. Returns the facts after that.
@@ -188,7 +189,7 @@ impl Replication<'_> {
         if has_diverged_distrusting_relay_log(facts) {
             // Remove the replication settings. The verdict then reports the divergence.
             self.database.reset_replica()?;
-            return self.check_replica().map(drop);
+            return self.gather_and_publish_verdict().map(drop);
         }
 
         if let Some(semi_sync) = self.semi_sync()? {
@@ -227,11 +228,13 @@ impl Replication<'_> {
 }
 
 /// Whether this server has diverged from the new primary, judged only by that primary's recorded and published
-/// positions. An error of the applier is ignored too.
+/// positions. This server's replication status, with its relay log and any error of the applier, is ignored.
 ///
 /// [`Facts::divergence`] normally assumes that the primary has whatever the relay log has received from it. That is
 /// unsafe after a promotion. For example, primary A sends a transaction to replica B, which commits it. A then loses
 /// the transaction, and is promoted again. B's relay log still suggests that A has it, although B has diverged.
+///
+/// The applier's error belongs to the same status, which dates from before this attachment to the new primary.
 fn has_diverged_distrusting_relay_log(facts: Facts) -> bool {
     facts.without_replication_status().divergence().is_some()
 }

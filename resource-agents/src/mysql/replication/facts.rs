@@ -201,7 +201,10 @@ impl Replication<'_> {
     ///
     /// A query that the cluster does not answer fails with [`Code::Degraded`]. Nothing is published then, so the
     /// promotion score stays as it is, and the returned verdict has that failure as its problem.
-    pub(super) fn judge(&self, facts: Result<Facts, Failure>) -> Result<Verdict, Failure> {
+    pub(super) fn publish_verdict_if_gathered(
+        &self,
+        facts: Result<Facts, Failure>,
+    ) -> Result<Verdict, Failure> {
         match facts {
             Ok(facts) => self.publish_verdict(&facts, Stage::Routine),
             // This must not fail the monitor: a restart would not help, and would discard the relay log.
@@ -214,7 +217,7 @@ impl Replication<'_> {
     }
 
     /// Gathers the facts and publishes the verdict, without changing replication.
-    pub(super) fn check_replica(&self) -> Result<Verdict, Failure> {
-        self.judge(self.facts(None))
+    pub(super) fn gather_and_publish_verdict(&self) -> Result<Verdict, Failure> {
+        self.publish_verdict_if_gathered(self.facts(None))
     }
 }

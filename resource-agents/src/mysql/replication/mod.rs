@@ -231,7 +231,7 @@ impl<'a> Replication<'a> {
         if self.is_primary() {
             self.check_primary().map(drop)
         } else {
-            self.check_replica().map(drop)
+            self.gather_and_publish_verdict().map(drop)
         }
     }
 }

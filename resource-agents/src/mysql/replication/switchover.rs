@@ -12,6 +12,11 @@
 //! and *stranded* if that has stopped. The administrator can *choose* a node ([`Mode::Chosen`]) by writing its name
 //! into the record, which accepts the loss of what it lacks. [`overriding_locks`] runs a step, and disconnects the
 //! clients if a lock blocks it. *Other channels* are replication connections that the administrator has configured.
+//!
+//! With *semi-synchronous* replication, the primary's commits wait until a replica has received them. The
+//! [*commit guard*](crate::mysql::guard) is a background process that releases blocked commits while no monitor can.
+//!
+//! [`Replication::is_primary`] is the role at the start of the action: it does not change with the steps below.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -32,6 +37,9 @@ use crm_scalar::gtid::Position;
 
 /// The share of a promotion's timeout for which it waits for the relay log to be applied.
 const APPLY_SHARE: f64 = 0.8;
+
+/// Stands for an unknown number of instances. It is so high that this server never counts as compared with all of them.
+const UNKNOWN_INSTANCE_COUNT: usize = usize::MAX;
 
 /// Which server was the primary before this promotion.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -93,17 +101,22 @@ impl Replication<'_> {
         self.take_over_binary_log(&facts, predecessor)?;
         self.record_promotion(&facts)?;
 
-        // Drop the state of a replica.
+        // Drop the state of a replica: its settings, and the file that tracks whether it is in sync with the primary.
         self.database.reset_replica()?;
         self.history.remove()?;
 
-        // Semi-synchronous replication resumes when a replica has reached this position.
+        // The checkpoint file holds the position that a replica must reach to count as caught up. Semi-synchronous
+        // replication resumes when one has.
         self.checkpoint.write(&facts.executed.to_string())?;
         self.take_role(Role::Primary)?;
 
-        // A failure is only logged, because the monitor reports events that do not run.
-        let replaces_other = predecessor == Predecessor::Other;
-        warn_on_failure("cannot enable the replicated events", self.adopt_events(!replaces_other));
+        // Enable the scheduled events that were enabled on the last primary. A failure is only logged, because the
+        // monitor reports events that do not run.
+        let had_no_other_primary = predecessor != Predecessor::Other;
+        warn_on_failure(
+            "cannot enable the replicated events",
+            self.adopt_events(had_no_other_primary),
+        );
         self.warn_of_stopped_channels()?;
 
         self.begin_service()
@@ -154,7 +167,7 @@ impl Replication<'_> {
     }
 
     /// Records this server as the primary. Semi-synchronous replication begins suspended, until a replica has caught
-    /// up.
+    /// up. The record shows that as [`Mode::Alone`], in which no replica may be promoted.
     fn record_promotion(&self, facts: &Facts) -> Result<(), Failure> {
         if self.semi_sync()?.is_none() {
             return self.record_self(Mode::Async, BTreeSet::new());
@@ -162,9 +175,9 @@ impl Replication<'_> {
 
         // `covers` lists the former primaries of which this server has every acknowledged transaction; they may
         // truncate their binary log after a crash. A failed primary is listed only if this server was compared with
-        // every other replica. If the number of instances is unknown, `usize::MAX` makes that test fail.
+        // every other replica.
         let clone_max = self.context.meta("clone_max").and_then(|text| text.parse().ok());
-        let covers = truncation::covered(facts, clone_max.unwrap_or(usize::MAX));
+        let covers = truncation::covered(facts, clone_max.unwrap_or(UNKNOWN_INSTANCE_COUNT));
         self.record_self(Mode::Alone, covers)
     }
 
@@ -177,7 +190,9 @@ impl Replication<'_> {
 
     /// The last step of a promotion: accepts writes, starts the events, and publishes the new role.
     fn begin_service(&self) -> Result<(), Failure> {
-        self.note_role(true);
+        // Later monitors that cannot log in read the role from this note.
+        let is_primary = true;
+        self.note_role(is_primary);
         self.database.accept_writes()?;
 
         // A backup may hold a global read lock, which would block the applications' writes. The promotion runs inside
@@ -198,6 +213,7 @@ impl Replication<'_> {
     /// Stops accepting writes, and records the final position.
     pub fn demote(&self, server: &Server<'_>) -> Result<(), Failure> {
         let was_writable = self.is_primary();
+        // `wait_when_opened` is whether commits were set to wait for a replica when `semi_sync()` read the settings.
         let active_semi_sync =
             self.semi_sync()?.filter(|semi_sync| semi_sync.wait_when_opened != Wait::Off);
         if active_semi_sync.is_some() && was_writable {
@@ -226,7 +242,7 @@ impl Replication<'_> {
         }
 
         self.record_demotion(self.database.executed()?)?;
-        self.check_replica().map(drop)
+        self.gather_and_publish_verdict().map(drop)
     }
 
     /// Ends what could still change a primary that has become read-only, and saves the state for its successor.
@@ -240,7 +256,9 @@ impl Replication<'_> {
         warn_of_channels("the demotion has stopped these replication channels", &stopped);
 
         if self.scheduler().was_running {
-            warn_on_failure("cannot record the scheduled events", self.record_events(true));
+            // No event can change any more, so even one that was altered in this very second is recorded.
+            let is_final = true;
+            warn_on_failure("cannot record the scheduled events", self.record_events(is_final));
         }
         Ok(())
     }

@@ -1,13 +1,20 @@
 //! The directory for the copy and for the old files. It is inside the data directory, which may be a mount point.
 //!
-//! The copy is renamed at each stage, so that the next start can complete an exchange that was interrupted:
+//! A *reseed* replaces a replica's data with a copy of the primary's. The directories' names show how far it has got,
+//! so that the next start can complete it after an interruption:
 //!
-//! 1. `scratch/copy` is being received.
-//! 2. `ready` is committed. The old files move from the data directory to `leaving`.
-//! 3. `arriving` moves its files into the data directory, after `leaving` has become `old-TIME`.
+//! ```text
+//! the copy:       scratch/copy -> ready -> arriving -> data directory
+//! the old files:  data directory -> leaving -> old-TIME
+//! ```
 //!
-//! A *reseed* replaces a replica's data with a copy of the primary's. The copy is *committed* once it is complete and
-//! on disk, and the *exchange* is steps 2 and 3.
+//! The copy is received in `scratch/copy`. Once it is complete and on disk, it is *committed* by the rename to `ready`.
+//! The *exchange* then has these steps:
+//!
+//! 1. Move the old files from the data directory into `leaving`.
+//! 2. Rename `ready` to `arriving`, which records that all old files have left.
+//! 3. Rename `leaving` to `old-TIME`.
+//! 4. Move the files of `arriving` into the data directory, and remove `arriving`.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind};

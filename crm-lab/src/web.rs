@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use crate::{Doing, Result};
 
-/// Serves the `index.html` of `directory` on `port`, for ever.
+/// Serves the `index.html` of `directory` on `port`, for ever. Prints one line once it listens, for which a start script can wait.
 pub(crate) fn serve(directory: &Path, port: u16) -> Result<()> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))
         .doing(format!("listening on port {port}"))?;
+    writeln!(std::io::stdout(), "listening on port {port}").doing("reporting the start")?;
+
     for stream in listener.incoming().flatten() {
         // A client that breaks off is its own loss.
         let _ = answer(&stream, directory);

@@ -4,6 +4,8 @@ import re
 
 from lab import REPOSITORY, TOKEN, VIP, Host, LabTest, join_command, wait_until
 
+PASSWORD = "typed-at-the-prompt"
+
 # Stands in for the hardware: the BMC at 10.0.0.K switches the power of nodeK. A file records the answer "on".
 FENCE_IPMILAN = r"""#!/bin/sh
 input=$([ $# -gt 0 ] || cat)
@@ -11,10 +13,11 @@ if [ "$2" = metadata ] || echo "$input" | grep -qx action=metadata; then
     parameters=$(printf '<parameter name="%s"><content type="string"/></parameter>' ip username lanplus)
     fence_hosts -o metadata | sed "s/fence_hosts/fence_ipmilan/; s#<parameters>#&$parameters#"
 else
+    echo "$input" | grep -qx password=@PASSWORD@ || exit 1
     echo "$input" | sed -n '/^action=/p; s/^ip=10\.0\.0\./port=node/p' | fence_hosts || exit
     if echo "$input" | grep -qx action=status; then touch /run/peer-seen-on; fi
 fi
-"""
+""".replace("@PASSWORD@", PASSWORD)
 
 
 def steps() -> list[str]:
@@ -47,6 +50,8 @@ class Readme(LabTest):
                 first.run(f"crm corosync set totem.token {TOKEN}; crm corosync reload")
             elif "cluster join" in step:
                 second.run(step.replace("TOKEN", token))
+            elif "resource secret" in step:
+                first.run(f"echo {PASSWORD} | {step}")
             else:
                 first.run(step)
 
@@ -100,6 +105,9 @@ class Readme(LabTest):
         self.hosts[0].run("crm cluster wait; crm cluster health")
         for host in self.hosts:
             host.run("grep admin@example.com /dev/shm/mail")
+
+    def test_the_configuration_has_no_password(self) -> None:
+        self.assertNotIn(PASSWORD, self.hosts[0].run("crm cibadmin --query"))
 
     def test_crash_of_either_node(self) -> None:
         for host in self.hosts:

@@ -141,8 +141,10 @@ impl Configuration {
         }
     }
 
-    /// Constraints of a resource that is gone name the members that it had: a preference for nodes each of
-    /// them, others the first one.
+    /// Makes the constraints of a deleted container refer to its former members.
+    ///
+    /// A mandatory location applies to each member. One with a finite score goes to the first member only, because
+    /// the scores of colocated members add up, and the larger sum could move the service.
     fn drop_from_constraints(
         &mut self,
         id: &str,
@@ -154,6 +156,11 @@ impl Configuration {
             let kind = object.kind;
             let what = format!("{}:{name}", kind.keyword());
             let mut new = object.element.clone();
+            let members = if kind == Kind::Location && has_finite_score(&new) {
+                &members[..members.len().min(1)]
+            } else {
+                members
+            };
             if kind == Kind::Location && members.len() > 1 && new.attr("role").is_none() {
                 into_set(&mut new, id);
             }
@@ -406,6 +413,16 @@ fn keep_last(constraint: &mut Element, id: &str) {
         });
     }
     constraint.retain(|c| c.name() != "resource_set" || c.children().next().is_some());
+}
+
+/// Whether a location constraint, or one of its rules, has a score that may be finite.
+fn has_finite_score(location: &Element) -> bool {
+    let is_finite = |score: &str| score.trim_start_matches(['+', '-']) != "INFINITY";
+    let mut scored = std::iter::once(location).chain(location.children_named("rule"));
+
+    scored.any(|element| {
+        element.attr("score").is_some_and(is_finite) || element.attr("score-attribute").is_some()
+    })
 }
 
 /// Says of a set with one resource what a constraint says of the resource.

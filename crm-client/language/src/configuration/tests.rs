@@ -32,11 +32,13 @@ const BASE: &str = "primitive a Dummy\nprimitive b Dummy\nprimitive d Dummy\n";
 
 #[test]
 fn members_move_and_come_back() {
-    let mut c = configuration(&format!("{BASE}group g a b\nlocation l g 1: n1\n"));
+    let mut c =
+        configuration(&format!("{BASE}group g a b\nlocation l g 1: n1\nlocation m g -inf: n2\n"));
     assert_eq!(c.find("a").unwrap().parent.unwrap().id(), Some("g"));
     c.delete(&["g".into()]).unwrap();
     assert!(c.find("a").unwrap().parent.is_none());
-    assert!(listing(&c).contains("location l { a b } 1: n1"), "{}", listing(&c));
+    assert!(listing(&c).contains("location l a 1: n1"), "{}", listing(&c));
+    assert!(listing(&c).contains("location m { a b } -inf: n2"), "{}", listing(&c));
 }
 
 #[test]

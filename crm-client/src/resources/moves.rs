@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use crm_core::cib::Element;
+use crm_core::cib::requests::is_request;
 use crm_core::scalar::milliseconds;
 
 use crate::error::Error;
@@ -87,10 +88,14 @@ pub fn is_leftover(constraint: &Element, resource: &str, node: Option<&str>) -> 
     let is_named = id == preference_id(resource)
         || id == format!("cli-standby-{resource}")
         || id.starts_with(&ban_id(resource, ""));
+    // A request keeps its ID when it passes from a group to a member, or from a member to its new group.
+    let is_inherited = is_request(constraint) && constraint.attr("rsc") == Some(resource);
+
     let by_rule = || {
         constraint.descendants().find(|it| it.attr("attribute") == Some("#uname"))?.attr("value")
     };
-    is_named && (node.is_none() || constraint.attr("node").or_else(by_rule) == node)
+    (is_named || is_inherited)
+        && (node.is_none() || constraint.attr("node").or_else(by_rule) == node)
 }
 
 /// The constraint that a move to a node (score INFINITY) and a ban from it leave; with an `end`,

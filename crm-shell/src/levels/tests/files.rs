@@ -134,14 +134,30 @@ fn what_becomes_of_constraints_is_said() {
     let said = shell.good("configure delete g");
     for part in [
         "location:one is about a, b now",
-        "location:two is about a, b",
+        "location:two is about a now",
         "colocation:three is about a",
     ] {
         assert!(said.contains(part), "{part}: {said}");
     }
     let shown = shell.good("configure show");
     assert!(shown.contains("location one { a b } inf: n1"), "{shown}");
-    assert!(shown.contains("location two { a b } 5: n2"), "{shown}");
+    assert!(shown.contains("location two a 5: n2"), "{shown}");
+}
+
+#[test]
+fn a_ban_can_be_cleared_after_its_resource_was_regrouped() {
+    for (before, banned, change, cleared) in
+        [("group g a b\n", "g", "delete g", "a"), ("", "a", "group g a b", "g")]
+    {
+        let mut shell = Shell::new();
+        shell.load(&format!("primitive a Dummy\nprimitive b Dummy\n{before}"));
+        shell.good(&format!("resource ban {banned} n1"));
+        shell.good(&format!("configure {change}"));
+        assert!(shell.stored().contains("cli-ban-"), "{change}");
+
+        shell.good(&format!("resource clear {cleared}"));
+        assert!(!shell.stored().contains("cli-ban-"), "{change}");
+    }
 }
 
 #[test]

@@ -28,7 +28,8 @@ const PARTLY_UP_S: i64 = 15;
 pub const REPETITION_S: i64 = 1800;
 /// An alarm that has ended so often within that time stays open.
 const MAX_ENDS: usize = 3;
-/// The least time between two updates for outages of a service that are over.
+/// The least time between two updates for outages of a service that are over, and the time for which a repetition of
+/// a warning must last to be reported.
 const UPDATE_PAUSE_S: i64 = 300;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -272,7 +273,7 @@ impl Alarm {
         Some(self.send(label, &text, cause, view))
     }
 
-    /// What repeats stays told, so that its return is silent.
+    /// What repeats stays told, so that a short return is silent.
     fn retell(&mut self, facts: Vec<Current>) {
         let episode = &mut self.episode;
         let is_repeating = episode.is_repeating;
@@ -348,11 +349,19 @@ impl Alarm {
             let since = known.get(fact).copied().unwrap_or(now);
             self.episode.facts.push((fact.clone(), since));
 
-            if let Some(hold_s) = hold_s.filter(|_| !self.episode.told.contains(fact)) {
+            let Some(hold_s) = *hold_s else { continue };
+            if !self.episode.told.contains(fact) {
                 is_due |= timer.has_lasted(since, hold_s);
+            } else if self.is_repetition(since) {
+                is_due |= timer.has_lasted(since, hold_s.max(UPDATE_PAUSE_S));
             }
         }
         is_due
+    }
+
+    /// Whether a reported fact that is true `since` then has come back after the last message, in an alarm that repeats.
+    fn is_repetition(&self, since: i64) -> bool {
+        self.episode.is_repeating && self.last_message.is_some_and(|sent| since > sent)
     }
 
     /// The loss of a node and a new outage are reported at once. Only the repetitions of a service's failure are limited.

@@ -148,10 +148,11 @@ pub fn improved(account: &Account<'_>) -> Text {
 pub fn repeating(account: &Account<'_>, count: usize) -> Text {
     let minutes = REPETITION_S / 60;
     let doing = format!(
-        "has recovered, and ends this alarm after {minutes} minutes without a repetition. Until then it reports only lasting outages"
+        "has recovered, and ends this alarm after {minutes} minutes without a repetition. Until then it reports only what lasts"
     );
 
-    let subject = format!("{count} times within {minutes} minutes: {}", account.title);
+    let subject =
+        format!("{count} times within {minutes} minutes, most recently: {}", account.title);
     let lines = [
         ("Affected", account.states()),
         ("Since", account.since.map(offset_time)),

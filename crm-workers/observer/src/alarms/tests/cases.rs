@@ -61,7 +61,7 @@ fn an_unseen_reset_is_reported_although_it_may_have_preceded_the_last_message() 
 
     assert_eq!(
         play(&phases)[1..],
-        ["103 node/n1 WARNING: 2 times within 30 minutes: n1 lost power"]
+        ["103 node/n1 WARNING: 2 times within 30 minutes, most recently: n1 lost power"]
     );
 }
 

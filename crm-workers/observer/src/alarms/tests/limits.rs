@@ -30,7 +30,7 @@ fn its_repetition_is_an_alarm_that_reports_only_a_lasting_outage() {
         play(&phases),
         [
             "3 service/web RECOVERED: web failed on n1; web was down for 2s",
-            "18 service/web WARNING: 2 times within 30 minutes: web failed on n1",
+            "18 service/web WARNING: 2 times within 30 minutes, most recently: web failed on n1",
             "150 service/web PROBLEM: web is down: web failed on n1",
             "195 service/web WARNING: up again: web",
             "1990 service/web RESOLVED: web is up; it was: web failed on n1",
@@ -60,8 +60,32 @@ fn a_warning_that_flaps_is_limited_and_a_new_outage_is_not() {
         messages[6..],
         [
             "330 disk/n2 WARNING: low",
-            "360 disk/n2 WARNING: 4 times within 30 minutes: low",
+            "360 disk/n2 WARNING: 4 times within 30 minutes, most recently: low",
             "5000 node/n1 PROBLEM: n1 lost power; web was down for 2s",
+        ]
+    );
+}
+
+#[test]
+fn a_repeated_warning_is_reported_once_it_lasts() {
+    let crashes = [crash(0), crash(15)];
+    let not_ready = || repaired(&crashes).not_ready("web");
+
+    let messages = play(&[
+        (15, repaired(&crashes[..1])),
+        (85, repaired(&crashes)),
+        (50, not_ready()),
+        (50, repaired(&crashes)),
+        (50, not_ready()),
+        (50, repaired(&crashes)),
+        (9000, not_ready()),
+    ]);
+
+    assert_eq!(
+        messages[2..],
+        [
+            "130 service/web WARNING: n2 is not ready for web",
+            "600 service/web WARNING: n2 is not ready for web",
         ]
     );
 }

@@ -1,7 +1,7 @@
 //! Text to words: the quoting rules of the POSIX shell, with the place of every word.
 //!
 //! A statement is one logical line: a `\` at the end of a line continues it. Lines that begin with
-//! `#` are comments. A statement that begins with `xml <` is not split: its XML is one raw word,
+//! `#` are comments, and so is the rest of a line after ` # `. A statement that begins with `xml <` is not split: its XML is one raw word,
 //! so that a dump with `xml` blocks loads as it was printed. Batches split it all the same
 //! ([`Line::split`]), as crmsh does: a word is a word there.
 
@@ -56,7 +56,7 @@ impl Line {
         if raw_xml(text, self.span.start).is_none() {
             return self;
         }
-        let content = match words(text, self.span.start) {
+        let content = match split_words(text, self.span.start, skip_blank_and_comments) {
             Ok(words) => Content::Words(words),
             Err(at) => Content::OpenQuote(at),
         };
@@ -109,7 +109,7 @@ fn content(source: &str, span: Range<usize>) -> Content {
     if let Some(words) = raw_xml(text, span.start) {
         return Content::Words(words);
     }
-    match words(text, span.start) {
+    match split_words(text, span.start, skip_blank_and_comments) {
         Ok(words) if words.is_empty() => Content::Blank,
         Ok(words) => Content::Words(words),
         Err(at) => Content::OpenQuote(at),
@@ -143,15 +143,23 @@ fn without_continuation(line: &str) -> &str {
     text.map_or(line, |text| text.strip_suffix(' ').unwrap_or(text))
 }
 
-/// Splits one logical line into words.
+/// Splits one logical line into words, including those of its comments.
 ///
 /// # Errors
 /// The byte offset (plus `base`) of a quote that is never closed.
 pub fn words(text: &str, base: usize) -> Result<Vec<Word>, usize> {
+    split_words(text, base, skip_blank)
+}
+
+fn split_words(
+    text: &str,
+    base: usize,
+    skip_separator: fn(&str) -> &str,
+) -> Result<Vec<Word>, usize> {
     let mut out = Vec::new();
     let mut rest = text;
     loop {
-        rest = skip_blank(rest);
+        rest = skip_separator(rest);
         if rest.is_empty() {
             return Ok(out);
         }
@@ -180,6 +188,25 @@ fn skip_blank(text: &str) -> &str {
     ))
     .parse(text);
     blank.map_or(text, |(rest, _)| rest)
+}
+
+fn skip_blank_and_comments(text: &str) -> &str {
+    let mut rest = skip_blank(text);
+    while let Some(length) = comment_length(rest) {
+        rest = skip_blank(&rest[length..]);
+    }
+    rest
+}
+
+/// The length of the comment at the beginning of `text`, which ends with its physical line.
+///
+/// It needs a blank and some text after the `#`, because `#uname` is an attribute, and a final `#` can be a value.
+fn comment_length(text: &str) -> Option<usize> {
+    let line = text.split('\n').next()?;
+    let remark = line.strip_prefix('#')?.strip_prefix(is_blank)?.trim();
+
+    let has_text = !remark.is_empty() && remark != "\\";
+    has_text.then_some(line.len())
 }
 
 /// A backslash at the end of a physical line, or of the whole text.
@@ -271,7 +298,7 @@ pub fn quote(value: &str) -> String {
 pub fn quote_word(word: &str) -> String {
     let splits =
         word.is_empty() || word.contains(|c: char| c.is_whitespace() || "\"'\\".contains(c));
-    if splits { quote(word) } else { word.to_string() }
+    if splits || word == "#" { quote(word) } else { word.to_string() }
 }
 
 /// True if the value needs no quotes: letters, digits, `_`, `.` and `-` only.
@@ -306,6 +333,20 @@ mod tests {
         let Content::Words(words) = &all[1].content else { panic!("words") };
         let spans: Vec<&str> = words.iter().map(|w| &source[w.span.clone()]).collect();
         assert_eq!(spans, ["two", "\"th ree\"", "four"]);
+    }
+
+    #[test]
+    fn a_comment_may_follow_a_statement() {
+        for (source, expected) in [
+            ("a b=1 # c=2, isn't it", &["a", "b=1"][..]),
+            ("a \\\n # b \\\n c # d \\\n e", &["a", "c", "e"]),
+            ("rule #uname eq a#b", &["rule", "#uname", "eq", "a#b"]),
+            ("a b='1 # 2' '#' c", &["a", "b=1 # 2", "#", "c"]),
+            ("set separator # ", &["set", "separator", "#"]),
+        ] {
+            let Content::Words(words) = lines(source).remove(0).content else { panic!("{source}") };
+            assert_eq!(Vec::from_iter(words.iter().map(|word| &word.text)), expected);
+        }
     }
 
     #[test]

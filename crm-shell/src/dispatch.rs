@@ -350,6 +350,9 @@ impl Session {
         if let Err(failure) = outcome {
             self.report(failure, None);
         }
+        if let Some(file) = self.edited.take().filter(|_| self.failed > 0) {
+            crate::levels::configure::load::set_aside(self, file);
+        }
         if let skipped @ 2.. = std::mem::take(&mut self.skipped) {
             self.warn(format!(
                 "{skipped} commands were not run, because an earlier one has failed"

@@ -81,6 +81,8 @@ pub struct Session {
     pub editor: Option<Editor>,
     /// The CIB that `why` or `simulate` was last asked about.
     pub asked_about: Option<Snapshot>,
+    /// The text of an `edit` outside the prompt, which is kept if its commit fails.
+    pub edited: Option<tempfile::NamedTempFile>,
     /// The line that is carried out, without secrets; empty between two lines.
     pub line: String,
     /// Errors in this batch so far; a batch with errors commits nothing.
@@ -121,6 +123,7 @@ impl Session {
             levels: vec![Level::Root],
             editor: None,
             asked_about: None,
+            edited: None,
             line: String::new(),
             failed: 0,
             skipped: 0,

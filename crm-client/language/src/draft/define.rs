@@ -122,8 +122,10 @@ impl Editing<'_> {
         words: &[Word],
         source: &Rc<Source>,
     ) -> Result<String> {
-        // At the prompt and on the command line, an unknown member is a typing error.
-        self.refuse_missing(&statement, source, source.name.is_none())?;
+        // At the prompt and on the command line, an unknown member is a typing error. A running cluster would start the
+        // other members without it.
+        let is_strict = source.name.is_none() || (self.is_live && !self.force);
+        self.refuse_missing(&statement, source, is_strict)?;
         let origin = Origin { file: source.name.as_deref(), place: None };
         let marks = self.fill_in(&mut statement, &origin, Unreadable::Tolerated)?;
         // As with other errors of a definition, the object stays in the draft, and a forced commit keeps it.

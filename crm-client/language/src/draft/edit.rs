@@ -51,6 +51,29 @@ impl Editing<'_> {
         self.revise(ids, loaded, Seen::Whole)
     }
 
+    /// As [`replace`](Self::replace), for the output of an editor or a filter. People empty a file to abort an edit, and a
+    /// mistaken filter prints nothing, so that does not delete the resources of a running cluster.
+    ///
+    /// # Errors
+    /// The same, or the text defines nothing.
+    pub fn replace_unless_emptied(
+        &mut self,
+        ids: &[String],
+        text: String,
+        xml: bool,
+    ) -> Result<()> {
+        let loaded = if xml { self.parse_xml(NAME, &text)? } else { self.parse_text(NAME, text)? };
+
+        let has_resources = ids.iter().any(|id| self.draft.now.find_resource(id).is_some());
+        if loaded.is_empty() && has_resources && self.is_live && !self.force {
+            let message = Message::error("the edited text is empty, so nothing was changed");
+            return Err(message
+                .help("to delete these objects, use 'delete', 'erase' or -F")
+                .into());
+        }
+        self.revise(ids, loaded, Seen::Whole)
+    }
+
     /// As [`replace`](Self::replace), for a statement from a form. The object keeps its comments and empty sets.
     ///
     /// # Errors

@@ -212,3 +212,18 @@ fn an_edit_can_reorder_and_insert() {
         assert_eq!(masked(&now, id).replace(" \\\n\t", " "), text);
     }
 }
+
+#[test]
+fn an_emptied_text_deletes_no_resource_of_a_running_cluster() {
+    let start = configuration("primitive a Dummy\nlocation home a 5: n1\n");
+    let emptied = |id: &str, force: bool| {
+        edited(&start, |editing| {
+            (editing.is_live, editing.force) = (true, force);
+            editing.replace_unless_emptied(&[id.into()], "# nothing\n".into(), false)
+        })
+    };
+
+    assert!(emptied("a", false).is_err());
+    assert!(emptied("a", true).unwrap().find("a").is_none());
+    assert!(emptied("home", false).unwrap().find("home").is_none());
+}

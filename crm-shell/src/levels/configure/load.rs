@@ -133,7 +133,7 @@ fn text_of(
 }
 
 fn put_back(session: &mut Session, text: String, names: &[String], xml: bool) -> Outcome {
-    editor::edit(session, |editing| editing.replace(names, text, xml))
+    editor::edit(session, |editing| editing.replace_unless_emptied(names, text, xml))
 }
 
 /// `filter <program> [xml] [<id> ...]`
@@ -219,7 +219,10 @@ pub fn edit(session: &mut Session, call: &Call<'_>) -> Outcome {
         session.printer.colour = colour;
         session.printer.print(&said);
         match outcome {
-            Ok(()) => return Ok(()),
+            Ok(()) => {
+                session.edited = (!session.interactive).then_some(file);
+                return Ok(());
+            }
             Err(_) => {
                 match session.decide("Edit again") {
                     Some(true) => {}

@@ -1,5 +1,7 @@
 """A cluster that is managed from files: removals, renames, guards, secrets and date rules."""
 
+import re
+
 from lab import VIP, Inbox, LabTest, wait_until
 
 POWER = "primitive power stonith:fence_hosts params pcmk_host_list=node1,node2 pcmk_delay_max=2s\nrsc_defaults resource-stickiness=100\n"
@@ -47,6 +49,23 @@ class Changes(FilesTest):
             self.assertEqual(self.two.run("cat /storage/vol/journal; findmnt /srv/data || true"), "clean", route)
         self.assertNotIn("STILL DOWN", self.one.attempt("crm incident").output)
         self.assert_nobody_fenced()
+
+    def test_a_batch_with_a_missing_member_commits_nothing(self):
+        result = self.one.attempt("crm configure", "primitive front Dummy\ngroup site front backend\n")
+
+        self.assertEqual(result.status, 1, result.output)
+        self.assertNotIn("front", self.one.run("crm configure show"))
+
+    def test_the_text_of_a_conflicting_edit_is_kept(self):
+        self.apply("primitive job ocf:heartbeat:Dummy params fake=old")
+        editor = '#!/bin/sh\nsed -i s/old/mine/ "$1"\ncrm resource param job set fake theirs < /dev/null\n'
+        self.one.write("/root/editor", editor, "755")
+
+        output = self.one.attempt("yes | EDITOR=/root/editor script -qec 'crm configure edit job' /dev/null").output
+
+        kept = re.search(r"kept in (/\S+\.crm)", output)
+        self.assertTrue(kept, output)
+        self.assertIn("fake=mine", self.one.run(f"cat {kept[1]}"))
 
     def test_a_rename_restarts_nothing_and_keeps_holds(self):
         self.start_db(0)

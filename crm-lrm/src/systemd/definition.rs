@@ -29,6 +29,9 @@ pub struct UnitDefinition {
     pub files: Vec<PathBuf>,
     /// The mount points of the mount units that it starts.
     pub mounts: Vec<PathBuf>,
+    /// If it runs no process of its own: the services that it starts as its parts, and whose end neither stops it nor
+    /// is repaired by systemd.
+    pub unwatched_parts: Vec<String>,
     /// What it runs; none for a unit that is no service.
     pub service: Option<ServiceDefinition>,
 }
@@ -102,17 +105,52 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<UnitDefinition> {
     let mut files: Vec<String> = properties.take("DropInPaths")?;
     files.extend(properties.text("FragmentPath")?);
 
-    let mut mounts = Vec::new();
-    for relation in ["Requires", "BindsTo", "Wants"] {
-        let units: Vec<String> = properties.take(relation)?;
-        mounts.extend(units.iter().filter_map(|unit| mount_point(unit)));
-    }
+    let required: Vec<String> = properties.take("Requires")?;
+    let bound: Vec<String> = properties.take("BindsTo")?;
+    let wanted: Vec<String> = properties.take("Wants")?;
+    let started = required.iter().chain(&bound).chain(&wanted);
+    let mounts = started.filter_map(|unit| mount_point(unit)).collect();
 
     let is_service = load == Load::Usable && unit_type(unit) == "service";
     let service = if is_service { service(&mut properties)? } else { None };
 
+    let mut unwatched_parts = Vec::new();
+    if runs_no_process(unit, service.as_ref()) {
+        let mut parts: Vec<String> = properties.take("ConsistsOf")?;
+        parts.retain(|part| required.contains(part) || wanted.contains(part));
+        // The end of a unit that it is bound to stops it.
+        parts.retain(|part| !bound.contains(part));
+
+        for part in parts {
+            if stays_down_after_a_crash(bus, &part).await? {
+                unwatched_parts.push(part);
+            }
+        }
+        unwatched_parts.sort();
+    }
+
     let files = files.into_iter().map(PathBuf::from).collect();
-    Ok(UnitDefinition { id: status.id, load, files, mounts, service })
+    Ok(UnitDefinition { id: status.id, load, files, mounts, unwatched_parts, service })
+}
+
+/// Whether a unit only groups others, as a target and Debian's postgresql.service do.
+fn runs_no_process(unit: &str, service: Option<&ServiceDefinition>) -> bool {
+    match service {
+        Some(service) => matches!(service.program.as_str(), "/bin/true" | "/usr/bin/true" | "true"),
+        None => unit_type(unit) == "target",
+    }
+}
+
+/// Whether a unit is a daemon that systemd does not restart.
+async fn stays_down_after_a_crash(bus: &Bus, unit: &str) -> Reply<bool> {
+    if unit_type(unit) != "service" || unit.contains("@.") {
+        return Ok(false);
+    }
+
+    let path = bus.status(unit).await?.path;
+    let kind: String = bus.property(&path, "Service", "Type").await?;
+    let restart: String = bus.property(&path, "Service", "Restart").await?;
+    Ok(kind != "oneshot" && restart == "no")
 }
 
 fn load(properties: &mut Properties) -> Reply<Load> {
@@ -187,5 +225,16 @@ mod tests {
     fn a_bound_socket_hides_no_files() {
         assert!(!may_hold_files("/dev/log"));
         assert!(may_hold_files("/srv/app"));
+    }
+
+    #[test]
+    fn a_target_and_a_service_that_only_succeeds_run_no_process() {
+        let service =
+            |program: &str| ServiceDefinition { program: program.into(), ..Default::default() };
+
+        assert!(runs_no_process("stack.target", None));
+        assert!(runs_no_process("postgresql.service", Some(&service("/bin/true"))));
+        assert!(!runs_no_process("nginx.service", Some(&service("/usr/sbin/nginx"))));
+        assert!(!runs_no_process("job.timer", None));
     }
 }

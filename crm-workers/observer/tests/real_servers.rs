@@ -243,6 +243,7 @@ fn haproxy() {
         load: Load::Usable,
         files: Vec::new(),
         mounts: Vec::new(),
+        unwatched_parts: Vec::new(),
         service: Some(service),
     };
     let known = serde_json::json!({ "fingerprint": systemd::fingerprint("crm-test", &[]), "definition": definition });

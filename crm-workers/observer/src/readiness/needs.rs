@@ -142,6 +142,10 @@ impl<'a> Survey<'a> {
             Load::Invalid(reason) => unusable(format!("systemd cannot load {}: {reason}", unit.id)),
             Load::Usable => {
                 let mut jobs = only(installed(&name, true));
+                if let Some(reason) = self.units.blind_spot(unit) {
+                    let subject = format!("the monitoring of {}", unit.id);
+                    jobs.push(Job::found(Finding::unknown(Need::Resource, &subject, &reason)));
+                }
                 if let Some(service) = &unit.service {
                     jobs.extend(units::service_jobs(
                         &resource.xml_id,

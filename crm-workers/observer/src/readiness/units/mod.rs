@@ -114,6 +114,22 @@ impl Units {
         }
     }
 
+    /// Why the cluster would not notice that the processes behind a unit have died. A part that is a resource too has
+    /// its own monitor.
+    pub fn blind_spot(&self, unit: &UnitDefinition) -> Option<String> {
+        let is_resource = |part: &str| self.known.values().any(|known| known.definition.id == part);
+        let mut parts = Vec::from_iter(unit.unwatched_parts.iter().map(String::as_str));
+        parts.retain(|part| !is_resource(part));
+
+        let first = parts.first()?;
+        let agent = first.strip_suffix(".service").unwrap_or(first);
+        Some(format!(
+            "{} runs no process and stays active after a crash of {}; manage systemd:{agent} instead",
+            unit.id,
+            parts.join(" or ")
+        ))
+    }
+
     /// The directories that systemd mounts when one of the units starts.
     pub fn mounts(&self) -> Vec<PathBuf> {
         self.known.values().flat_map(|known| known.definition.mounts.clone()).collect()
@@ -144,6 +160,7 @@ mod tests {
             load: Load::Usable,
             files: files.clone(),
             mounts: Vec::new(),
+            unwatched_parts: Vec::new(),
             service: None,
         };
         let known = [(KIND.to_string(), Known { fingerprint, definition })].into();
@@ -158,5 +175,26 @@ mod tests {
 
         std::fs::write(&files[0], "").unwrap();
         assert!(!is_cached(false));
+    }
+
+    #[test]
+    fn a_part_of_a_unit_without_a_process_needs_a_resource_of_its_own() {
+        let unit = |id: &str, unwatched_parts| UnitDefinition {
+            id: id.into(),
+            load: Load::Usable,
+            files: Vec::new(),
+            mounts: Vec::new(),
+            unwatched_parts,
+            service: None,
+        };
+        let umbrella = unit("db.service", vec!["db@main.service".into()]);
+        let part = unit("db@main.service", Vec::new());
+
+        let mut units = Units::default();
+        assert_eq!(units.blind_spot(&part), None);
+        assert!(units.blind_spot(&umbrella).unwrap().ends_with("manage systemd:db@main instead"));
+
+        units.known.insert("db@main".into(), Known { fingerprint: 0, definition: part });
+        assert_eq!(units.blind_spot(&umbrella), None);
     }
 }

@@ -29,6 +29,8 @@ pub struct UnitDefinition {
     pub files: Vec<PathBuf>,
     /// The mount points of the mount units that it starts.
     pub mounts: Vec<PathBuf>,
+    /// The units that it requires, directly or not, and that have no file or are masked. systemd then refuses its start.
+    pub missing_requirements: Vec<String>,
     /// If it runs no process of its own: the services that it starts as its parts, and whose end neither stops it nor
     /// is repaired by systemd.
     pub unwatched_parts: Vec<String>,
@@ -62,6 +64,8 @@ pub struct ServiceDefinition {
     pub user: Option<String>,
     /// `Group=`.
     pub group: Option<String>,
+    /// `SupplementaryGroups=`.
+    pub supplementary_groups: Vec<String>,
     /// systemd allocates the user and the group at each start.
     pub has_dynamic_user: bool,
     /// `WorkingDirectory=`, if it must exist before the start.
@@ -129,8 +133,40 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<UnitDefinition> {
         unwatched_parts.sort();
     }
 
+    let missing_requirements = missing_requirements(bus, &[required, bound].concat()).await?;
+
     let files = files.into_iter().map(PathBuf::from).collect();
-    Ok(UnitDefinition { id: status.id, load, files, mounts, unwatched_parts, service })
+    Ok(UnitDefinition {
+        id: status.id,
+        load,
+        files,
+        mounts,
+        missing_requirements,
+        unwatched_parts,
+        service,
+    })
+}
+
+/// Those of the `required` units, and of what they require in turn, that systemd cannot start.
+async fn missing_requirements(bus: &Bus, required: &[String]) -> Reply<Vec<String>> {
+    let direct = Vec::from_iter(required.iter().map(String::as_str));
+    let indirect = bus.related(&direct, &["Requires", "BindsTo"]).await?;
+
+    let mut missing = Vec::new();
+    for unit in required.iter().chain(&indirect) {
+        // The unit of a mount or a device needs no file, and may appear when another resource starts.
+        let needs_file = matches!(unit_type(unit), "service" | "socket" | "target");
+        if !needs_file || unit.contains("@.") {
+            continue;
+        }
+
+        let path = bus.status(unit).await?.path;
+        let state: String = bus.property(&path, "Unit", "LoadState").await?;
+        if matches!(state.as_str(), "not-found" | "masked") {
+            missing.push(unit.clone());
+        }
+    }
+    Ok(missing)
 }
 
 /// Whether a unit only groups others, as a target and Debian's postgresql.service do.
@@ -188,6 +224,7 @@ fn service(properties: &mut Properties) -> Reply<Option<ServiceDefinition>> {
         preparations: preparations.into_iter().map(|(program, ..)| program).collect(),
         user: properties.text("User")?,
         group: properties.text("Group")?,
+        supplementary_groups: properties.take("SupplementaryGroups")?,
         has_dynamic_user: properties.take("DynamicUser")?,
         working_directory: working_directory(properties)?,
         environment: properties.take("Environment")?,

@@ -243,6 +243,7 @@ fn haproxy() {
         load: Load::Usable,
         files: Vec::new(),
         mounts: Vec::new(),
+        missing_requirements: Vec::new(),
         unwatched_parts: Vec::new(),
         service: Some(service),
     };

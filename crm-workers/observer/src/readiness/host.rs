@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use crm_api::observation::{Check, Need, Outcome, Unchecked};
 use crm_client::notifications::is_executable;
-use nix::unistd::User;
+use nix::unistd::{Group, User};
 use sha2::{Digest as _, Sha256};
 
 use super::command;
@@ -18,6 +18,8 @@ const PLACES: [&str; 7] =
     ["/usr/sbin", "/usr/libexec", "/usr/local/sbin", "/usr/bin", "/usr/local/bin", "/sbin", "/bin"];
 /// How much of a file is read.
 const MAX_FILE: u64 = 1 << 20;
+/// How much of a script's first line the kernel reads.
+const MAX_SHEBANG: u64 = 256;
 
 /// What one check has found. It names no resource yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,6 +172,35 @@ impl<'a> Host<'a> {
         found
     }
 
+    /// Checks the program in the `#!` line of a script.
+    pub fn interpreter(&mut self, program: &Path) {
+        let mut head = Vec::new();
+        match File::open(program).and_then(|file| file.take(MAX_SHEBANG).read_to_end(&mut head)) {
+            Ok(_) => {
+                if let Some(interpreter) = shebang(&head) {
+                    self.program(&[interpreter]);
+                }
+            }
+            // A binary can be executed without the right to read it.
+            Err(error) => {
+                let subject = format!("the interpreter of {}", program.display());
+                self.skip(Need::Resource, &subject, &format!("the file cannot be read: {error}"));
+            }
+        }
+    }
+
+    pub fn group(&mut self, subject: &str, name: &str) {
+        match Group::from_name(name) {
+            Ok(group) => {
+                let reason = format!("the group {name} does not exist");
+                self.expect(Need::Resource, subject, group.is_some(), reason);
+            }
+            Err(error) => {
+                self.give_up(Need::Resource, subject, &format!("the lookup has failed: {error}"))
+            }
+        }
+    }
+
     pub fn user(&mut self, name: &str) {
         match User::from_name(name) {
             Ok(user) => self.expect(
@@ -237,6 +268,13 @@ impl<'a> Host<'a> {
             _ => self.add(Need::File, name, Outcome::Missing(reason)),
         }
     }
+}
+
+/// The absolute path in the `#!` line at the beginning of a file.
+fn shebang(head: &[u8]) -> Option<&str> {
+    let line = head.strip_prefix(b"#!")?.split(|&byte| byte == b'\n').next()?;
+    let first_word = str::from_utf8(line).ok()?.split_whitespace().next()?;
+    first_word.starts_with('/').then_some(first_word)
 }
 
 /// The beginning of a text file in any encoding.

@@ -60,12 +60,22 @@ impl Job {
 
     pub fn program(name: &str) -> Job {
         let owned = name.to_string();
-        Job::new(Need::Program, name, move |host| _ = host.program(&[&owned]))
+        Job::new(Need::Program, name, move |host| {
+            if let Some(program) = host.program(&[&owned]) {
+                host.interpreter(&program);
+            }
+        })
     }
 
     pub fn user(name: &str) -> Job {
         let owned = name.to_string();
         Job::new(Need::User, name, move |host| host.user(&owned))
+    }
+
+    pub fn group(name: &str) -> Job {
+        let subject = format!("the group {name}");
+        let name = name.to_string();
+        Job::new(Need::Resource, &subject.clone(), move |host| host.group(&subject, &name))
     }
 
     /// Compares the IDs of a user if one of its paths is on storage that moves.

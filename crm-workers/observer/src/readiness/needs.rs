@@ -142,6 +142,7 @@ impl<'a> Survey<'a> {
             Load::Invalid(reason) => unusable(format!("systemd cannot load {}: {reason}", unit.id)),
             Load::Usable => {
                 let mut jobs = only(installed(&name, true));
+                jobs.extend(units::missing_requirements(unit).map(Job::found));
                 if let Some(reason) = self.units.blind_spot(unit) {
                     let subject = format!("the monitoring of {}", unit.id);
                     jobs.push(Job::found(Finding::unknown(Need::Resource, &subject, &reason)));

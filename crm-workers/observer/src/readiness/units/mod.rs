@@ -10,7 +10,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crm_api::observation::Order;
+use crm_api::observation::{Need, Order, Outcome};
 use crm_client::describe::agent_name;
 use crm_core::scheduler::model::Agent;
 use crm_lrm::Catalog;
@@ -20,6 +20,7 @@ use crm_lrm::systemd::{self, Systemd, SystemdError, SystemdPlaces, UnitDefinitio
 use serde::{Deserialize, Serialize};
 
 pub use self::service::jobs as service_jobs;
+use super::host::Finding;
 use crate::program::block_on;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,6 +32,14 @@ pub fn is_unit(catalog: &Catalog, agent: &Agent) -> bool {
         || AgentName::parse(&agent_name(agent)).and_then(|name| catalog.resolve(&name).ok());
     matches!(&*agent.class, "systemd" | "service")
         && resolve().is_some_and(|found| found.interface == Interface::Systemd)
+}
+
+/// A failure for each unit without which systemd refuses to start this one.
+pub fn missing_requirements(unit: &UnitDefinition) -> impl Iterator<Item = Finding> {
+    unit.missing_requirements.iter().map(|required| {
+        let reason = format!("the required unit {required} is not installed, or is masked");
+        Finding::new(Need::Program, required, Outcome::Failed(reason))
+    })
 }
 
 #[derive(Serialize, Deserialize)]
@@ -65,7 +74,9 @@ impl Units {
         let mut changed = Vec::new();
         for kind in BTreeSet::from_iter(kinds) {
             let is_current = |known: &Known| {
-                known.fingerprint == systemd::fingerprint(kind, &known.definition.files)
+                // The fingerprint does not cover the file of a required unit, which may have been installed since.
+                known.definition.missing_requirements.is_empty()
+                    && known.fingerprint == systemd::fingerprint(kind, &known.definition.files)
             };
             match earlier.remove(kind).filter(is_current) {
                 Some(known) => _ = units.known.insert(kind.into(), known),
@@ -160,6 +171,7 @@ mod tests {
             load: Load::Usable,
             files: files.clone(),
             mounts: Vec::new(),
+            missing_requirements: Vec::new(),
             unwatched_parts: Vec::new(),
             service: None,
         };
@@ -184,6 +196,7 @@ mod tests {
             load: Load::Usable,
             files: Vec::new(),
             mounts: Vec::new(),
+            missing_requirements: Vec::new(),
             unwatched_parts,
             service: None,
         };
@@ -196,5 +209,30 @@ mod tests {
 
         units.known.insert("db@main".into(), Known { fingerprint: 0, definition: part });
         assert_eq!(units.blind_spot(&umbrella), None);
+    }
+
+    #[test]
+    fn a_missing_required_unit_is_a_failure_and_is_not_cached() {
+        // No unit can have this name, so only the cache has a definition for it.
+        const KIND: &str = "template@.service";
+        let definition = UnitDefinition {
+            id: KIND.into(),
+            load: Load::Usable,
+            files: Vec::new(),
+            mounts: Vec::new(),
+            missing_requirements: vec!["cache.service".into()],
+            unwatched_parts: Vec::new(),
+            service: None,
+        };
+
+        let reason = "the required unit cache.service is not installed, or is masked";
+        let failure = Finding::new(Need::Program, "cache.service", Outcome::Failed(reason.into()));
+        assert_eq!(Vec::from_iter(missing_requirements(&definition)), [failure]);
+
+        let fingerprint = systemd::fingerprint(KIND, &[]);
+        let known = [(KIND.to_string(), Known { fingerprint, definition })].into();
+        let cache = Units { known, ..Units::default() }.cache().unwrap();
+        let units = Units::read([KIND].into_iter(), &Order { cache, ..Order::default() }).unwrap();
+        assert!(!matches!(units.get(KIND), Answer::Defined(_)));
     }
 }

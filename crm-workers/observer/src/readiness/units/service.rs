@@ -29,6 +29,11 @@ pub fn jobs(id: &str, unit: &str, service: &ServiceDefinition, moves: bool) -> V
         .filter(|name| !service.has_dynamic_user && name.parse::<u32>().is_err());
     jobs.extend(user.map(|name| Job::user(name).required()));
 
+    let own_group = service.group.iter().filter(|_| !service.has_dynamic_user);
+    let groups = own_group.chain(&service.supplementary_groups);
+    let named_groups = groups.filter(|name| name.parse::<u32>().is_err());
+    jobs.extend(named_groups.map(|name| Job::group(name).required()));
+
     let files = service
         .environment_files
         .iter()
@@ -246,6 +251,51 @@ mod tests {
     use crate::readiness::jobs::{self, Jobs};
     use crate::readiness::storage::Storage;
 
+    /// The subjects that a unit certainly needs, and that this machine lacks.
+    fn missing(service: &ServiceDefinition) -> Vec<String> {
+        let mut all = Jobs::default();
+        all.add((), jobs("api", "api.service", service, true), false);
+
+        let found = all.run(Storage::default(), Vec::new(), jobs::TIMEOUT);
+        let missing = found.into_iter().filter_map(|((), finding)| match finding {
+            Finding::Result(check) if matches!(check.outcome, Outcome::Missing(_)) => {
+                Some(check.subject)
+            }
+            _ => None,
+        });
+        missing.collect()
+    }
+
+    #[test]
+    fn the_interpreter_of_a_script_is_needed() {
+        let directory = tempfile::tempdir().unwrap();
+        let script = directory.path().join("serve");
+        let program = script.to_str().unwrap().to_string();
+        let service = ServiceDefinition { program, ..ServiceDefinition::default() };
+
+        let missing_with = |text: &str| {
+            std::fs::write(&script, text).unwrap();
+            std::fs::set_permissions(&script, std::fs::Permissions::from_mode(0o755)).unwrap();
+            missing(&service)
+        };
+        assert_eq!(missing_with("#! /no-such-venv/python -u\n"), ["/no-such-venv/python"]);
+        assert!(missing_with("#!/bin/sh -e\n/no-such-venv/python\n").is_empty());
+    }
+
+    #[test]
+    fn the_groups_of_a_unit_are_needed_unless_systemd_allocates_them() {
+        let mut service = ServiceDefinition {
+            program: "/bin/sh".into(),
+            group: Some("no-such-own".into()),
+            supplementary_groups: ["root", "54321", "no-such-other"].map(String::from).into(),
+            ..ServiceDefinition::default()
+        };
+        assert_eq!(missing(&service), ["the group no-such-own", "the group no-such-other"]);
+
+        service.has_dynamic_user = true;
+        assert_eq!(missing(&service), ["the group no-such-other"]);
+    }
+
     #[test]
     fn the_script_the_directory_and_the_environment_file_of_a_unit_are_needed() {
         let service = ServiceDefinition {
@@ -258,20 +308,7 @@ mod tests {
             ],
             ..ServiceDefinition::default()
         };
-        let mut all = Jobs::default();
-        all.add((), jobs("api", "api.service", &service, true), false);
-
-        let found = all.run(Storage::default(), Vec::new(), jobs::TIMEOUT);
-        let missing = found.into_iter().filter_map(|((), finding)| match finding {
-            Finding::Result(check) if matches!(check.outcome, Outcome::Missing(_)) => {
-                Some(check.subject)
-            }
-            _ => None,
-        });
-        assert_eq!(
-            Vec::from_iter(missing),
-            ["/no-such-api/env", "/no-such-api", "/no-such-api/run.sh"]
-        );
+        assert_eq!(missing(&service), ["/no-such-api/env", "/no-such-api", "/no-such-api/run.sh"]);
     }
 
     #[test]

@@ -461,6 +461,9 @@ pub struct Commit {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// A resource agent has made it. This affects only its event.
+    #[prost(bool, tag = "18")]
+    pub by_agent: bool,
 }
 /// The sender has this configuration on disk.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -28,6 +28,24 @@ fn a_reset_by_fencing_is_no_crash_and_the_id_survives_the_return() {
 }
 
 #[test]
+fn a_failback_is_not_blamed_on_the_record_of_an_agent() {
+    let (mut story, loss) = Story::failover();
+    story.start(90_000, "n1", "reset");
+    let join = story.by(ALL).add(91_000, Code::Joined, "n1", &[loss]).id;
+    let record = story.add(91_100, Code::Commit, "n2", &[]);
+    record.action = Event::RECORDED.into();
+    let record = record.id;
+
+    let plan = story.plan(91_200, &[join, record]);
+    story.op(91_400, "stop", "app", "n2", plan);
+    story.op(91_800, "start", "app", "n1", plan);
+
+    let incidents = story.analyze().incidents;
+    let is_of_commit = |incident: &Incident| matches!(incident.cause, Cause::Commit { .. });
+    assert!(!incidents.is_empty() && !incidents.iter().any(is_of_commit), "{incidents:?}");
+}
+
+#[test]
 fn a_start_that_is_recorded_just_after_its_join_is_no_second_incident() {
     let (mut story, loss) = Story::failover();
     story.add(90_000, Code::Joined, "n1", &[loss]);

@@ -13,7 +13,7 @@ use std::collections::{BTreeSet, HashMap};
 pub enum Kind {
     /// Something that the history does not have.
     Unknown,
-    /// An attribute, an orderly start or a join.
+    /// An attribute, an agent's record, an orderly start or a join.
     Routine,
     /// An administrator or another client.
     Request,

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 
 use crm_api::event::{Code, PreviousEnd};
+use crm_api::proto::Event;
 
 use super::{Kind, Thread, Threads, blackout};
 use crate::incident::contact::Contacts;
@@ -163,6 +164,7 @@ impl<'a> Tracer<'_, 'a> {
                     None => self.unknown(at),
                 }
             }
+            Code::Commit if fact.action == Event::RECORDED => self.begin(at, Kind::Routine),
             Code::Commit | Code::Cleanup | Code::TicketChanged => self.begin(at, Kind::Request),
             Code::StopRequested | Code::RestartAnnounced | Code::Left => {
                 inherited.unwrap_or_else(|| self.begin(at, Kind::Request))

@@ -62,6 +62,9 @@ impl Event {
     /// The action of a membership event for a node that was removed from the node list.
     pub const REMOVED: &str = "removed";
 
+    /// The action of a commit that a resource agent has made, and no administrator.
+    pub const RECORDED: &str = "recorded";
+
     /// The field `action`, also for an event that was recorded by a release without that field.
     pub fn action(&self) -> &str {
         if self.action.is_empty() { legacy::event_action(self) } else { &self.action }

@@ -203,7 +203,9 @@ fn history_event(entry: &LogEntry, commit: &Commit, origin: &str) -> HistoryEven
         text.push_str(&format!(" ({})", commit.reason));
     }
 
+    let action = if commit.by_agent { HistoryEvent::RECORDED } else { "" };
     HistoryEvent {
+        action: action.into(),
         author: commit.author.clone(),
         reason: commit.reason.clone(),
         detail: command.clone(),

@@ -336,6 +336,7 @@ fn metadata_of(request: &CommitRequest, new: &Element) -> Commit {
         orderly: request.orderly,
         renames: request.renames.clone(),
         reverts_since_ms: request.reverts_since_ms,
+        by_agent: request.by_agent,
         ..Commit::default()
     }
 }
@@ -348,7 +349,7 @@ fn metadata_of_attribute(update: &AttributeUpdate) -> Commit {
         update.command.clone()
     };
 
-    Commit { author: author.to_string(), command, ..Commit::default() }
+    Commit { author: author.to_string(), command, by_agent: update.by_agent, ..Commit::default() }
 }
 
 /// Classifies the change from `base` to `new` that a request asks for.

@@ -138,11 +138,11 @@ impl Monitor<'_> {
     }
 
     /// The result if the PID file names no running server of this resource.
+    ///
+    /// The promotion score stays until the stop. Without it, the cluster would order a demotion before it has the
+    /// result of this monitor, and would report that demotion as the failure.
     fn check_without_process(&self) -> Outcome {
         let Self { context, server, .. } = *self;
-        if context.is_promotable() && !context.is_probe() {
-            attribute::promotion(context, None);
-        }
 
         if let Some(pid) = server.processes()?.pop() {
             // If the PID file belongs to a server on another data directory, that is the more precise failure.

@@ -117,7 +117,8 @@ impl Baseline {
             }
         }
         let obstacles = obstacles::apply(&mut cib, &cluster, settings);
-        let rules = Rules::new(&cib, &cluster, settings)?;
+        let mut rules = Rules::new(&cib, &cluster, settings)?;
+        rules.fencing.obstacles.clone_from(&obstacles);
         if settings.conf.is_none() {
             let votes = if rules.voting.is_two_node() { "two_node" } else { "one vote per node" };
             assumptions.push(format!(

@@ -12,7 +12,7 @@ use crm_lrm::stonith::{HostCheck, host_check, is_static_host, listed, word};
 use crm_messaging::group::NodeId;
 use crm_rules::fencing::{Device, fence_levels};
 
-use crate::defects::FailedTest;
+use crate::defects::{FailedTest, Obstacle};
 use crate::devices::{failures, fences_nothing, machine, shortcoming};
 use crate::quorum::Voting;
 use crate::report::Cause;
@@ -48,6 +48,8 @@ pub struct Fencing {
     /// By device, the nodes on which it has already failed.
     pub failed: BTreeMap<String, Nodes>,
     failed_tests: Vec<FailedTest>,
+    /// The reasons for the bans that the prediction has added to the configuration.
+    pub obstacles: Vec<Obstacle>,
     /// The agent and the parameters of each device that has target-role=Stopped.
     disabled: BTreeMap<Name, (String, Params)>,
     /// A node without quorum is reset by its watchdog. One that can read an sbd disk is not.
@@ -141,6 +143,7 @@ impl Fencing {
             levels: cluster.nodes.iter().map(|n| (n.name.clone(), Default::default())).collect(),
             device_time: settings.fence_time.map(ms),
             failed_tests: settings.failed_tests.clone(),
+            obstacles: Vec::new(),
             watchdog,
             has_idle_watchdog: configured.is_some() && voting.is_two_node(),
             resets_without_quorum: watchdog.is_some() && !has_sbd,
@@ -215,6 +218,22 @@ impl Fencing {
                 format!("repair {id}, then run 'crm resource cleanup {id}'"),
             )
         })
+    }
+
+    /// Why none of the `others` may run a device against the target, and the remedy.
+    fn why_stranded(&self, id: &str, target: &str, others: &[&Name]) -> (String, String) {
+        let keeps_it_away = |obstacle: &&Obstacle| {
+            obstacle.resource == id && others.iter().any(|node| ***node == *obstacle.node)
+        };
+        if let Some(obstacle) = self.obstacles.iter().find(keeps_it_away) {
+            return (obstacle.reason.clone(), obstacle.remedy.clone());
+        }
+
+        let reason = format!("{id} may not run on {}", list(others));
+        let remedy = format!(
+            "change the location constraints of {id}, so that a node other than {target} may run it"
+        );
+        (reason, remedy)
     }
 
     /// Another node whose device controls the same machine as this one.
@@ -294,11 +313,9 @@ impl Fencing {
                 sum.saturating_add(ms(device.delay)).saturating_add(self.time_of(device))
             });
             if let Some(Device { id, .. }) = level.iter().find(is_stranded) {
-                cause.reasons.push(format!(
-                    "{target} cannot be fenced: {id} may not run on {}",
-                    list(&others)
-                ));
-                cause.remedies.push(format!("change the location constraints of {id}, so that a node other than {target} may run it"));
+                let (reason, remedy) = self.why_stranded(id, target, &others);
+                cause.reasons.push(format!("{target} cannot be fenced: {reason}"));
+                cause.remedies.push(remedy);
             } else if let Some((reason, remedy)) =
                 level.iter().find_map(|device| self.defect(device, &ids, request))
             {

@@ -323,6 +323,24 @@ fn fencing_needs_a_device_that_a_survivor_may_run() {
 }
 
 #[test]
+fn a_missing_fence_agent_is_not_blamed_on_constraints() {
+    let mut layout = Layout::web(2);
+    layout.constraints += "<rsc_location id='device' rsc='power' node='n1' score='50'/>";
+    let missing = Obstacle {
+        resource: "power".into(),
+        node: "n2".into(),
+        reason: "n2 lacks fence_x".into(),
+        remedy: "install it on n2".into(),
+    };
+    let settings = Settings { obstacles: vec![missing], ..layout.settings() };
+
+    let baseline = Baseline::new(&layout.cib(), &settings).unwrap();
+    let cause = baseline.why_unfenceable(&"n1".into(), &[]).unwrap();
+    assert_eq!(cause.reasons, ["n1 cannot be fenced: n2 lacks fence_x"]);
+    assert_eq!(cause.remedies, ["install it on n2"]);
+}
+
+#[test]
 fn a_second_fencing_level_removes_a_fatal_pair() {
     let mut layout = Layout::web(3);
     let is_fatal = |layout: &Layout| {

@@ -6,6 +6,9 @@ use super::bus::{Bus, Reply};
 use super::files::unit_type;
 use super::state::Activity;
 
+/// The `UnitFileState` of a unit that only links in /run refer to, such as those of a generator.
+const ENABLED_AT_RUNTIME: &str = "enabled-runtime";
+
 /// How a unit is set up on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnitSettings {
@@ -15,7 +18,8 @@ pub struct UnitSettings {
     pub enabled: bool,
     /// It is running, starting or stopping.
     pub active: bool,
-    /// Active units that start it as a dependency or on an event. Targets are not included.
+    /// Active units that start it as a dependency or on an event, and the enabled ones to which a generator has added it.
+    /// Targets are not included.
     pub started_by: Vec<String>,
     /// It is masked, or has `RefuseManualStart=yes` or `RefuseManualStop=yes`.
     pub refuses_jobs: bool,
@@ -53,19 +57,23 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
         dependents.into_iter().partition(|unit| unit_type(unit) == "target");
     let drop_ins: Vec<String> = bus.property(path, "Unit", "DropInPaths").await?;
     let is_guarded = drop_ins.iter().any(|file| file.ends_with(super::BOOT_GUARD));
-    let enabled = match bus.property::<String>(path, "Unit", "UnitFileState").await?.as_str() {
-        _ if is_guarded => false,
-        "enabled" | "enabled-runtime" => true,
-        // From fstab or an init script, whose generator also adds it to a boot target.
-        "generated" => !targets.is_empty(),
-        _ => false,
-    };
+    let file_state: String = bus.property(path, "Unit", "UnitFileState").await?;
+
     let mut started_by = Vec::new();
+    let mut has_enabled_starter = false;
     for other in others {
-        if bus.status(&other).await?.activity == Activity::Active {
+        let starter = bus.status(&other).await?;
+        let is_enabled = file_state == ENABLED_AT_RUNTIME
+            && bus.property::<String>(&starter.path, "Unit", "UnitFileState").await? == "enabled";
+
+        has_enabled_starter |= is_enabled;
+        if is_enabled || starter.activity == Activity::Active {
             started_by.push(other);
         }
     }
+    let enabled =
+        !is_guarded && starts_at_boot(&file_state, !targets.is_empty(), has_enabled_starter);
+
     let mut refuses_jobs = bus.property::<String>(path, "Unit", "LoadState").await? == "masked";
     for name in ["RefuseManualStart", "RefuseManualStop"] {
         refuses_jobs |= bus.property::<bool>(path, "Unit", name).await?;
@@ -80,4 +88,29 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
         start_timeout,
         stop_timeout,
     }))
+}
+
+/// Whether systemd starts a unit with this `UnitFileState` at boot.
+fn starts_at_boot(file_state: &str, is_in_target: bool, has_enabled_starter: bool) -> bool {
+    match file_state {
+        "enabled" => true,
+        // Debian's generator adds each database to postgresql.service, whether or not that is enabled.
+        ENABLED_AT_RUNTIME => is_in_target || has_enabled_starter,
+        // From fstab or an init script, whose generator also adds it to a boot target.
+        "generated" => is_in_target,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_generated_link_counts_only_if_the_unit_that_has_it_starts_at_boot() {
+        assert!(!starts_at_boot(ENABLED_AT_RUNTIME, false, false));
+        assert!(starts_at_boot(ENABLED_AT_RUNTIME, false, true));
+        assert!(starts_at_boot(ENABLED_AT_RUNTIME, true, false));
+        assert!(starts_at_boot("enabled", false, false));
+    }
 }

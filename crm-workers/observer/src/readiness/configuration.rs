@@ -4,11 +4,19 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crm_api::observation::{Need, Outcome};
+use jiff::Timestamp;
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, RootCertStore};
 
 use super::host::Host;
 
 /// The most files of one configuration.
 const MAX_FILES: usize = 200;
+/// Where applications create their own directories, which a node lacks until they have run there.
+const APPLICATION_STATE: [&str; 3] = ["/var/lib", "/var/cache", "/var/tmp"];
 
 /// A configuration with everything that it includes.
 #[derive(Debug, Default)]
@@ -54,16 +62,49 @@ impl Host<'_> {
                     "includeoptional" if !value.contains('*') => {}
                     "include" | "includeoptional" | "!include" => waiting.push(root.join(value)),
                     "!includedir" => waiting.push(root.join(value).join("*.cnf")),
-                    // A certificate that was renewed on one node only passes every test.
-                    "ssl_certificate" | "sslcertificatefile" => {
-                        _ = self.file(&root.join(value), |_| true)
-                    }
+                    // The servers' own tests accept an expired certificate and a missing document root.
+                    "ssl_certificate" | "sslcertificatefile" => self.certificate(&root.join(value)),
+                    "root" | "documentroot" => self.document_root(Path::new(value)),
                     _ => {}
                 }
             }
             content.lines.extend(lines);
         }
         content
+    }
+
+    /// An expired certificate counts only if another node has a valid one, because a takeover then makes matters worse.
+    fn certificate(&mut self, path: &Path) {
+        // Without lines, the check of the file has the reason.
+        let lines = self.file(path, |_| true);
+        if lines.is_empty() {
+            return;
+        }
+
+        let subject = format!("the expiry date of {}", path.display());
+        match expiry(&lines.join("\n")) {
+            Expiry::Ahead => self.add(Need::Resource, &subject, Outcome::Present(String::new())),
+            Expiry::Past(time) => {
+                let date = time.strftime("%Y-%m-%d");
+                let reason = format!("the certificate {} expired on {date}", path.display());
+                self.add(Need::Resource, &subject, Outcome::Absent(reason));
+            }
+            Expiry::Unknown => self.skip(Need::Resource, &subject, "its format is not understood"),
+        }
+    }
+
+    /// A missing one counts only if another node has it.
+    fn document_root(&mut self, path: &Path) {
+        let name = path.to_string_lossy();
+        if !path.is_absolute() || !self.can_reach(Need::File, &name, path) {
+            return;
+        }
+
+        let is_state = APPLICATION_STATE.iter().any(|directory| path.starts_with(directory));
+        if (self.may_be_prepared || is_state) && !path.exists() {
+            return self.skip(Need::File, &name, "it may be created when the service starts");
+        }
+        self.path(path);
     }
 
     /// The files of a pattern with one `*` in its last component. Their names are compared between the nodes.
@@ -88,6 +129,36 @@ impl Host<'_> {
     }
 }
 
+/// When a certificate expires.
+enum Expiry {
+    Ahead,
+    Past(Timestamp),
+    Unknown,
+}
+
+/// For the first certificate in a PEM text.
+fn expiry(pem: &str) -> Expiry {
+    let Ok(encoded) = CertificateDer::from_pem_slice(pem.as_bytes()) else {
+        return Expiry::Unknown;
+    };
+    let Ok(certificate) = ParsedCertificate::try_from(&encoded) else { return Expiry::Unknown };
+
+    // Without an authority this always fails, but it checks the period of validity first.
+    let authorities = RootCertStore::empty();
+    let now = UnixTime::now();
+    match verify_server_cert_signed_by_trust_anchor(&certificate, &authorities, &[], now, &[]) {
+        Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
+            not_after,
+            ..
+        })) => Timestamp::from_second(not_after.as_secs().cast_signed())
+            .map_or(Expiry::Unknown, Expiry::Past),
+        Err(rustls::Error::InvalidCertificate(
+            CertificateError::BadEncoding | CertificateError::Expired,
+        )) => Expiry::Unknown,
+        _ => Expiry::Ahead,
+    }
+}
+
 fn directives(line: &str) -> impl Iterator<Item = (String, &str)> {
     line.split('#').next().unwrap_or_default().split([';', '{', '}']).filter_map(directive)
 }
@@ -104,8 +175,57 @@ fn directive(statement: &str) -> Option<(String, &str)> {
 
 #[cfg(test)]
 mod tests {
+    use crm_api::observation::Check;
+
     use super::*;
+    use crate::readiness::host::Finding;
     use crate::readiness::storage::Storage;
+
+    /// The reasons for what this machine lacks of a configuration.
+    fn absences(text: &str, may_be_prepared: bool) -> Vec<String> {
+        let main = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&main, text).unwrap();
+
+        let storage = Storage::default();
+        let mut host = Host { may_be_prepared, ..Host::new(&storage, &[]) };
+        host.configuration(main.path(), |_| true);
+
+        let reasons = host.found.into_iter().filter_map(|finding| match finding {
+            Finding::Result(Check { outcome: Outcome::Absent(reason), .. }) => Some(reason),
+            _ => None,
+        });
+        reasons.collect()
+    }
+
+    #[test]
+    fn a_document_root_is_expected_unless_the_service_may_create_it() {
+        let nginx = "server { root /no-such-site; location /a { root /; } }";
+        assert_eq!(absences(nginx, false), ["/no-such-site does not exist"]);
+        assert_eq!(absences("DocumentRoot \"/no-such-site\"", false), absences(nginx, false));
+
+        assert!(absences(nginx, true).is_empty());
+        assert!(
+            absences("root html; root /srv/$host; root /var/lib/no-such-app;", false).is_empty()
+        );
+    }
+
+    #[test]
+    fn an_expired_certificate_is_found() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let path = file.path().display();
+
+        let absences_if_it_ends_in = |year| {
+            let mut params = rcgen::CertificateParams::new(["shop.example".to_string()]).unwrap();
+            params.not_after = rcgen::date_time_ymd(year, 3, 1);
+            let certificate = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+
+            std::fs::write(&file, certificate.pem()).unwrap();
+            absences(&format!("ssl_certificate {path};"), false)
+        };
+        let expired = format!("the certificate {path} expired on 2020-03-01");
+        assert_eq!(absences_if_it_ends_in(2020), [expired]);
+        assert!(absences_if_it_ends_in(2200).is_empty());
+    }
 
     #[test]
     fn included_files_are_compared_and_comments_do_not_count() {

@@ -8,7 +8,7 @@ use crm_core::scheduler::{self, Input};
 use crm_lrm::stonith::{HostCheck, host_check, is_static_host};
 
 use super::remote::is_deleted;
-use super::{Assessment, Code, Problem};
+use super::{Assessment, Code, Daemon, Problem};
 
 pub(super) fn check(it: &Assessment, now: Moment, all: &mut Vec<Problem>) {
     let options = &it.cluster.options;
@@ -29,6 +29,31 @@ pub(super) fn check(it: &Assessment, now: Moment, all: &mut Vec<Problem>) {
         all.iter_mut()
             .filter(|it| it.code == Code::NodeUnclean)
             .for_each(|problem| ask_operator(&it.cib, now, problem));
+    }
+}
+
+/// The cluster fences no node in maintenance mode, so the wait for that would never end.
+pub(super) fn check_maintenance(
+    assessment: &Assessment,
+    daemon: Option<&Daemon>,
+    problems: &mut [Problem],
+) {
+    let options = &assessment.cluster.options;
+    if !options.fencing || !options.maintenance || assessment.quorate == Some(false) {
+        return;
+    }
+
+    // An administrator can still have a node fenced.
+    let under_way = daemon.and_then(Daemon::state).map_or(&[][..], |state| &state.fencing);
+    let is_being_fenced = |node: &String| under_way.iter().any(|fencing| fencing.target == *node);
+
+    for problem in problems.iter_mut().filter(|problem| problem.code == Code::NodeUnclean) {
+        let Some(node) = problem.subject.clone().filter(|node| !is_being_fenced(node)) else {
+            continue;
+        };
+        let text = format!("{node} is lost, and is not fenced while maintenance mode is on");
+        let help = "'crm maintenance off' lets the cluster fence it and recover its resources";
+        *problem = Problem::new(Code::FencingFailed, &node, text, help);
     }
 }
 

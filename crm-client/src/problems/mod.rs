@@ -308,6 +308,7 @@ impl Assessment {
         nodes::check(self, daemon, now, &mut problems);
         if self.needs_fence_devices(&problems) {
             fencing::check(self, moment, &mut problems);
+            fencing::check_maintenance(self, daemon, &mut problems);
         }
 
         resources::check(self, daemon, &mut problems);
@@ -462,7 +463,9 @@ impl Assessment {
         let is_maintenance_requested = self.cluster.options.maintenance && !self.manages_nothing;
         if is_maintenance_requested {
             let text = "maintenance mode is on: resources are not monitored or recovered";
-            let help = if has_code(problems, Code::ConfigurationReadOnly) {
+            // With quorum, the end of a hold is accepted even while other changes are not.
+            let is_read_only = has_code(problems, Code::ConfigurationReadOnly);
+            let help = if is_read_only && has_code(problems, Code::NoQuorum) {
                 "it can be ended once the configuration can be changed again"
             } else {
                 "'crm maintenance off' ends it"

@@ -51,6 +51,20 @@ class Survival(LabTest):
         self.assertEqual(coordinator.run(DAEMON), daemon)
         self.assert_recovers()
 
+    def test_a_loss_in_maintenance_mode_is_recovered_as_advised(self) -> None:
+        survivor, lost = self.hosts
+        self.serve_on(lost)
+        survivor.run("crm -w maintenance on")
+
+        lost.crash()
+        await_problem(survivor, "node2 is lost, and is not fenced while maintenance mode is on")
+        self.assertNotIn("can be ended once", survivor.attempt("crm status").output)
+
+        survivor.run("crm maintenance off")
+        survivor.wait_for("systemctl is-active nginx")
+        lost.wait_for_boot()
+        self.assert_recovers(lost)
+
     def test_a_node_without_a_carrier_loses_the_race_that_it_would_win(self) -> None:
         unplugged, other = self.hosts
         self.serve_on(unplugged)

@@ -138,7 +138,7 @@ pub fn improved(account: &Account<'_>) -> Text {
     let lines = [
         ("Affected", account.states()),
         ("Since", account.since.map(offset_time)),
-        ("Why", beyond(&subject, [account.title.into()])),
+        ("It was", beyond(&subject, [account.title.into()])),
         ("The cluster", Some("keeps this alarm open until everything has stayed right".into())),
     ];
     Text::new(subject, &lines)

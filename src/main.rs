@@ -85,6 +85,14 @@ const SUBCOMMANDS: &[&str] = &[
 const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
 
 fn main() -> ExitCode {
+    let status = run();
+    let Some(error) = crm_client::stdout::failure() else { return status };
+
+    report(&format!("ERROR: the output is incomplete, because it could not be written: {error}"));
+    if status == ExitCode::SUCCESS { ExitCode::FAILURE } else { status }
+}
+
+fn run() -> ExitCode {
     crm_client::access::on_slow_request(crm_shell::progress::report_slow_request);
     crm_client::access::on_provisional_commit(|notice| report(&format!("WARNING: {notice}")));
     let words: Vec<String> =

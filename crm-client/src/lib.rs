@@ -79,6 +79,7 @@ pub mod replicas;
 pub mod resources;
 pub mod revisions;
 pub mod service;
+pub mod stdout;
 pub mod summary;
 pub mod sys;
 pub mod systemd;

@@ -3,6 +3,7 @@
 use std::io::{IsTerminal as _, Write as _};
 
 use crm_client::failure::Outcome;
+use crm_client::stdout;
 use crm_language::message::{Message, Severity};
 use crm_language::visible::visible;
 
@@ -65,11 +66,8 @@ impl Printer {
             captured.push_str(end);
             return;
         }
-        let mut out = std::io::stdout().lock();
-        let text = if out.is_terminal() { visible(text) } else { text.into() };
-        // A reader that went away is no reason to complain.
-        let _ = out.write_all(text.as_bytes()).and_then(|()| out.write_all(end.as_bytes()));
-        let _ = out.flush();
+        // A failure is reported when the process ends.
+        let _ = stdout::write(&format!("{text}{end}"));
     }
 
     /// Prints a line at once, for output that has no end. False if nobody reads any more.
@@ -79,9 +77,7 @@ impl Printer {
             captured.push('\n');
             return true;
         }
-        let mut out = std::io::stdout().lock();
-        let text = if out.is_terminal() { visible(text) } else { text.into() };
-        writeln!(out, "{text}").and_then(|()| out.flush()).is_ok()
+        stdout::write(&format!("{text}\n")).is_ok()
     }
 
     /// Prints a value as one line of JSON.

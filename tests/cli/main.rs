@@ -4,6 +4,7 @@
 
 mod import;
 mod operations;
+mod output;
 mod reference;
 mod reimport;
 mod shell_prompt;

@@ -28,14 +28,13 @@ pub struct Process;
 
 impl Sink for Process {
     fn write(&mut self, stream: Stream, text: &str) -> io::Result<()> {
-        fn write(mut stream: impl Write + IsTerminal, text: &str) -> io::Result<()> {
-            let text = if stream.is_terminal() { visible(text) } else { text.into() };
-            stream.write_all(text.as_bytes())
+        if stream == Stream::Out {
+            return crm_client::stdout::write(text);
         }
-        match stream {
-            Stream::Out => write(io::stdout().lock(), text),
-            Stream::Err => write(io::stderr().lock(), text),
-        }
+
+        let mut stderr = io::stderr().lock();
+        let text = if stderr.is_terminal() { visible(text) } else { text.into() };
+        stderr.write_all(text.as_bytes())
     }
 }
 

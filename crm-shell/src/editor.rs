@@ -151,6 +151,8 @@ pub fn commit(session: &mut Session, force: bool) -> Outcome {
         }
         return Ok(());
     }
+    pass_holds(session)?;
+
     let force = force || session.options.force;
     let verdict = verify(session, false)?;
     let may_ask = session.interactive && verdict.shape == 0 && verdict.other > 0;
@@ -169,6 +171,20 @@ pub fn commit(session: &mut Session, force: bool) -> Outcome {
         editor.pending = Some(editor.now.clone());
     }
     if batch { Ok(()) } else { flush(session) }
+}
+
+/// This is left until the commit, because the statements after a `delete` may put the members into another group.
+fn pass_holds(session: &mut Session) -> Outcome {
+    if !session.access.is_live() {
+        return Ok(());
+    }
+
+    let editor = open(session)?;
+    let before = editor.pending.as_ref().unwrap_or(&editor.start).clone();
+    if let Some(note) = draft::pass_holds(&before, &mut editor.now) {
+        session.printer.say(&note);
+    }
+    Ok(())
 }
 
 /// Writes what was committed. With `-w`, each `commit` of a batch is carried out before the next one is written.

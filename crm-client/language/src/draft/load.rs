@@ -191,6 +191,7 @@ impl Editing<'_> {
         }
         self.mark(marks, false);
         if self.is_live {
+            self.messages.extend(super::pass_holds(&before, &mut self.draft.now));
             let ended = keep_holds_and_records(before.root(), &mut self.draft.now.root().clone())
                 .join(", ");
             self.messages.extend((!ended.is_empty()).then(|| {

@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use crm_core::model::change::Renames;
+use crm_core::model::ownership;
 pub use declare::{Declaration, Declared};
 pub use load::Method;
 pub use references::{Secret, SecretReader, visit_values};
@@ -180,6 +181,14 @@ pub fn erased(gone: Vec<(String, String)>, place: Option<Place>) -> impl Iterato
         let text = format!("object {id} does not exist any more: it was deleted with {with}");
         Message::error(text).at(place.clone())
     })
+}
+
+/// Keeps the resources that an edit takes out of a stopped or unmanaged container in that state, and says so.
+pub fn pass_holds(before: &Configuration, edited: &mut Configuration) -> Option<Message> {
+    let passed = edited.edit(|root| ownership::pass_holds_to_former_members(before.root(), root));
+
+    let text = format!("the former members keep their container's state: {}", passed.join(", "));
+    (!passed.is_empty()).then(|| Message::info(text))
 }
 
 /// The note about the records that a load or a reversion has left as they are.

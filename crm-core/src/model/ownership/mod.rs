@@ -206,6 +206,36 @@ pub fn keep_holds_and_records(current: &Element, wanted: &mut Element) -> Vec<St
     keep(current, wanted, &[Kind::Hold, Kind::Record, Kind::Fact], Kind::Hold)
 }
 
+/// Gives each resource that `wanted` takes out of all groups and clones the holds, such as `target-role=Stopped`, that
+/// it has had through them, unless it has its own value. Returns those holds.
+pub fn pass_holds_to_former_members(current: &Element, wanted: &mut Element) -> Vec<String> {
+    let given = wanted.clone();
+    let top_level = given.child("resources").into_iter().flat_map(Element::children);
+    let top_level: BTreeSet<&str> = top_level.filter_map(Element::id).collect();
+
+    let own_entries = recognize::entries(&given, &resources(&given));
+    let mut taken: BTreeSet<_> = own_entries.iter().map(Entry::key).collect();
+
+    let current_resources = resources(current);
+    let mut passed = Vec::new();
+    for hold in recognize::entries(current, &current_resources) {
+        let (Holder::Resource(holder), Kind::Hold, true) =
+            (hold.holder, hold.kind, hold.is_binding)
+        else {
+            continue;
+        };
+        let Some(container) = current_resources.get(holder) else { continue };
+
+        let parts = container.descendants().filter_map(Element::id);
+        for member in parts.filter(|id| *id != holder && top_level.contains(id)) {
+            if taken.insert((Holder::Resource(member), hold.name())) {
+                passed.extend(hold.pass_to(member, wanted));
+            }
+        }
+    }
+    passed
+}
+
 /// Gives `wanted` the facts of `current`, and no others.
 pub fn keep_facts(current: &Element, wanted: &mut Element) {
     keep(current, wanted, &[Kind::Fact], Kind::Fact);

@@ -136,6 +136,31 @@ fn a_hold_prevails_and_its_release_only_fills_a_gap() {
 }
 
 #[test]
+fn a_resource_that_leaves_a_stopped_group_stays_stopped() {
+    let with = |resources: &str| {
+        parse(&format!("<configuration><resources>{resources}</resources></configuration>"))
+            .unwrap()
+    };
+    let stopped = set("meta_attributes", "m", "target-role=Stopped");
+    let started = set("meta_attributes", "s", "target-role=Started");
+    let [a, b] = ["<primitive id='a' type='A'/>", "<primitive id='b' type='B'/>"];
+    let current = with(&format!("<group id='g'>{stopped}{a}{b}</group>"));
+
+    for (resources, members) in [
+        (format!("{a}{b}"), &["a", "b"][..]),
+        (format!("<group id='g'>{stopped}{a}</group>{b}"), &["b"]),
+        (format!("{a}<primitive id='b' type='B'>{started}</primitive>"), &["a"]),
+        (format!("<group id='other'>{a}{b}</group>"), &[]),
+    ] {
+        let mut wanted = with(&resources);
+        let holds = members.iter().map(|member| format!("target-role=Stopped of {member}"));
+
+        assert_eq!(pass_holds_to_former_members(&current, &mut wanted), Vec::from_iter(holds));
+        assert!(pass_holds_to_former_members(&current, &mut wanted).is_empty(), "{resources}");
+    }
+}
+
+#[test]
 fn the_members_of_a_dissolved_group_inherit_its_ban() {
     let members = "<primitive id='a' type='A'/><primitive id='b' type='B'/>";
     let ban = |id: &str| {

@@ -50,6 +50,13 @@ class Changes(FilesTest):
         self.assertNotIn("STILL DOWN", self.one.attempt("crm incident").output)
         self.assert_nobody_fenced()
 
+    def test_the_members_of_a_stopped_group_do_not_start_without_it(self):
+        for change in ("delete web", "modgroup web remove nginx"):
+            self.apply(WEB)
+            self.one.run(f"crm -w resource start vip nginx; crm -w resource stop web; crm -w configure {change}")
+            for host in self.hosts:
+                host.run("! systemctl is-active nginx")
+
     def test_a_batch_with_a_missing_member_commits_nothing(self):
         result = self.one.attempt("crm configure", "primitive front Dummy\ngroup site front backend\n")
 

@@ -56,6 +56,12 @@ pub fn mounts() -> io::Result<Vec<Mount>> {
     Ok(String::from_utf8_lossy(&table).lines().filter_map(Mount::parse).collect())
 }
 
+/// The absolute paths in a program's message.
+pub fn paths_in(message: &str) -> impl Iterator<Item = &Path> {
+    let words = message.split(|c: char| c.is_whitespace() || "\"'`<>()[]:,=".contains(c));
+    words.filter(|word| word.starts_with('/')).map(Path::new)
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Storage {
     /// What the cluster mounts or links.
@@ -131,9 +137,7 @@ impl Storage {
 
     /// The first absolute path in a program's message that cannot be checked in advance.
     pub fn unreachable_in<'m>(&self, message: &'m str) -> Option<&'m Path> {
-        let words = message.split(|c: char| c.is_whitespace() || "\"'`<>()[]:,=".contains(c));
-        let mut paths = words.filter(|word| word.starts_with('/')).map(Path::new);
-        paths.find(|path| self.obstacle(path).is_some())
+        paths_in(message).find(|path| self.obstacle(path).is_some())
     }
 
     /// Whether a path leads to storage that moves with a service.

@@ -10,6 +10,7 @@ use nix::errno::Errno;
 use super::command::{self, Exit};
 use super::host::{Finding, Host};
 use super::sandbox::{self, Sandbox};
+use super::storage::paths_in;
 
 /// How often a test is repeated with another empty file in place of one on a volume.
 const MAX_STAND_INS: usize = 16;
@@ -211,8 +212,7 @@ impl Host<'_> {
             return self.skip(Need::Test, subject, &reason);
         }
 
-        if complaint.contains(Errno::EROFS.desc()) {
-            let reason = format!("the test may not write to a disk: {complaint}");
+        if let Some(reason) = self.limit_of_sandbox(&complaint) {
             // nginx opens its logs after it has accepted the configuration.
             if output.contains("syntax is ok") {
                 self.add(Need::Test, subject, Outcome::Present(String::new()));
@@ -230,6 +230,17 @@ impl Host<'_> {
         let is_doubtful = is_partial || !stand_ins.is_empty() || server.account.is_some();
         let outcome = if is_doubtful { Outcome::Absent(reason) } else { self.failure(reason) };
         self.add(Need::Test, subject, outcome);
+    }
+
+    /// Why a test's complaint is due to its view of the machine, if it is.
+    fn limit_of_sandbox(&self, complaint: &str) -> Option<String> {
+        if complaint.contains(Errno::EROFS.desc()) {
+            return Some(format!("the test may not write to a disk: {complaint}"));
+        }
+
+        let mut paths = paths_in(complaint).filter_map(|path| self.storage.follow(path));
+        let hidden = paths.find(|path| sandbox::hides(path))?;
+        Some(format!("the test cannot see {}", hidden.display()))
     }
 }
 

@@ -17,7 +17,7 @@ use super::storage::{self, Mount, Storage};
 
 /// Where servers create files, and how many levels of subdirectories are copied.
 const SCRATCH: [(&str, usize); 4] =
-    [("/run", 1), ("/var/log", 3), ("/var/lib/nginx", 1), ("/var/cache/nginx", 1)];
+    [("/run", 1), ("/var/log", 6), ("/var/lib/nginx", 1), ("/var/cache/nginx", 1)];
 /// The most entries that are copied of each.
 const MAX_ENTRIES: usize = 5000;
 /// The beginnings of the types of file systems that are left alone, because a remount could hang.
@@ -84,6 +84,20 @@ impl Sandbox {
             && path.components().all(|part| part != Component::ParentDir);
         is_on_volume && !path.exists() && create_file(path, b"").is_ok()
     }
+}
+
+/// Whether this machine has a path, or the directory for it, that the view does not copy. An error of a test about that
+/// path says nothing about the machine.
+pub fn hides(path: &Path) -> bool {
+    SCRATCH.iter().any(|&(top, depth)| is_left_out(Path::new(top), depth, path))
+}
+
+/// [`hides`] for one directory that is copied to this depth.
+fn is_left_out(top: &Path, depth: usize, path: &Path) -> bool {
+    let Ok(inner) = path.strip_prefix(top) else { return false };
+    let is_parent_too_deep = inner.components().count() > depth + 1;
+
+    path.exists() || is_parent_too_deep && path.parent().is_some_and(Path::is_dir)
 }
 
 fn create_file(path: &Path, content: &[u8]) -> io::Result<()> {
@@ -162,5 +176,23 @@ fn list(directory: &Path, depth: usize, entries: &mut Vec<Entry>) {
                 list(&path, depth - 1, entries);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_and_deep_directories_are_left_out_of_a_copy() {
+        let top = tempfile::tempdir().unwrap();
+        create_file(&top.path().join("ssl/site.pem"), b"").unwrap();
+        fs::create_dir_all(top.path().join("proxy/site")).unwrap();
+        let is_hidden = |name: &str| is_left_out(top.path(), 1, &top.path().join(name));
+
+        assert!(is_hidden("ssl/site.pem"));
+        assert!(is_hidden("proxy/site/static"));
+        assert!(!is_hidden("ssl/missing.pem"));
+        assert!(!is_hidden("proxy/missing/static"));
     }
 }

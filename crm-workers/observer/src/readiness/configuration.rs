@@ -64,7 +64,7 @@ impl Host<'_> {
                     "!includedir" => waiting.push(root.join(value).join("*.cnf")),
                     // The servers' own tests accept an expired certificate and a missing document root.
                     "ssl_certificate" | "sslcertificatefile" => self.certificate(&root.join(value)),
-                    "root" | "documentroot" => self.document_root(Path::new(value)),
+                    "root" | "documentroot" => self.directory(Path::new(value)),
                     _ => {}
                 }
             }
@@ -93,8 +93,21 @@ impl Host<'_> {
         }
     }
 
+    /// Checks the directories of nginx's logs, for a test that has ended before it opened all of them.
+    pub fn log_directories(&mut self, content: &Content) {
+        let all = content.lines.iter().flat_map(|line| directives(line));
+        let logs =
+            all.filter(|(keyword, _)| matches!(keyword.as_str(), "access_log" | "error_log"));
+        let directories: BTreeSet<&Path> =
+            logs.filter_map(|(_, log)| Path::new(log).parent()).collect();
+
+        for directory in directories {
+            self.directory(directory);
+        }
+    }
+
     /// A missing one counts only if another node has it.
-    fn document_root(&mut self, path: &Path) {
+    fn directory(&mut self, path: &Path) {
         let name = path.to_string_lossy();
         if !path.is_absolute() || !self.can_reach(Need::File, &name, path) {
             return;
@@ -207,6 +220,21 @@ mod tests {
         assert!(
             absences("root html; root /srv/$host; root /var/lib/no-such-app;", false).is_empty()
         );
+    }
+
+    #[test]
+    fn the_directory_of_each_log_is_expected() {
+        let line = "access_log /a.log; access_log off; error_log syslog:server=a; error_log /no-such-logs/b.log warn;";
+        let storage = Storage::default();
+        let mut host = Host::new(&storage, &[]);
+        host.log_directories(&Content { lines: vec![line.into()], is_partial: false });
+
+        let absent = Outcome::Absent("/no-such-logs does not exist".into());
+        let expected = [
+            Finding::new(Need::File, "/", Outcome::Present(String::new())),
+            Finding::new(Need::File, "/no-such-logs", absent),
+        ];
+        assert_eq!(host.found, expected);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use crm_api::observation::{Need, Outcome};
 use nix::errno::Errno;
 
 use super::command::{self, Exit};
+use super::configuration::Content;
 use super::host::{Finding, Host};
 use super::sandbox::{self, Sandbox};
 use super::storage::paths_in;
@@ -169,9 +170,11 @@ impl Host<'_> {
         if configs.is_empty() {
             configs.push(Path::new(server.kind.usual_config()));
         }
-        let mut is_partial = false;
+        let mut content = Content::default();
         for path in &configs {
-            is_partial |= self.configuration(path, |_| true).is_partial;
+            let part = self.configuration(path, |_| true);
+            content.is_partial |= part.is_partial;
+            content.lines.extend(part.lines);
         }
 
         // The check of the program has the reason.
@@ -183,7 +186,7 @@ impl Host<'_> {
         }
 
         match sandbox::run(self.storage, |sandbox| server.try_out(&program, self, sandbox)) {
-            Ok(Ok(trial)) => self.judge(server, &subject, &trial, is_partial),
+            Ok(Ok(trial)) => self.judge(server, &subject, &trial, &content),
             Ok(Err(reason)) => self.give_up(Need::Test, &subject, &reason),
             Err(error) => {
                 let reason = format!("it cannot be isolated from the running services: {error}");
@@ -194,8 +197,7 @@ impl Host<'_> {
         }
     }
 
-    /// `is_partial`: some of the configuration is on storage that the test has not seen.
-    fn judge(&mut self, server: &WebServer, subject: &str, trial: &Trial, is_partial: bool) {
+    fn judge(&mut self, server: &WebServer, subject: &str, trial: &Trial, content: &Content) {
         let Trial { exit, stand_ins } = trial;
         for path in stand_ins {
             self.can_reach(Need::File, &path.to_string_lossy(), path);
@@ -216,6 +218,7 @@ impl Host<'_> {
             // nginx opens its logs after it has accepted the configuration.
             if output.contains("syntax is ok") {
                 self.add(Need::Test, subject, Outcome::Present(String::new()));
+                self.log_directories(content);
                 return self.skip(
                     Need::File,
                     &format!("the files that '{subject}' creates"),
@@ -227,7 +230,7 @@ impl Host<'_> {
 
         let reason = format!("{} rejects its configuration: {complaint}", server.kind.name());
         // The test may have lacked a definition or a privilege. That is ruled out if it passes on another node.
-        let is_doubtful = is_partial || !stand_ins.is_empty() || server.account.is_some();
+        let is_doubtful = content.is_partial || !stand_ins.is_empty() || server.account.is_some();
         let outcome = if is_doubtful { Outcome::Absent(reason) } else { self.failure(reason) };
         self.add(Need::Test, subject, outcome);
     }

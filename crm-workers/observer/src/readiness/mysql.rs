@@ -1,5 +1,6 @@
 //! Whether MariaDB or MySQL accepts its configuration, which version it has, and whether all its files move with it.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -61,6 +62,8 @@ pub struct Database {
     pub config: Option<String>,
     /// The command line of a server that runs on one node at a time.
     pub moving: Option<String>,
+    /// systemd starts it as the user mysql, and nothing corrects the owner of its files before that.
+    pub is_unprivileged: bool,
 }
 
 /// The two servers differ in how they test a configuration.
@@ -220,6 +223,31 @@ impl Host<'_> {
         for directory in options.path("tmpdir").into_iter().flat_map(|list| list.split(':')) {
             self.path(Path::new(directory));
         }
+        for directory in outer_directories(&options) {
+            self.path(&directory);
+        }
+        if database.is_unprivileged {
+            self.data_owner(places::data_directory(&options));
+        }
+    }
+
+    /// A data directory that only root may change, as after a restore, counts if that of another node is in order.
+    fn data_owner(&mut self, directory: &Path) {
+        let subject = format!("the owner of {}", directory.display());
+        if !self.can_reach(Need::Resource, &subject, directory) {
+            return;
+        }
+
+        match directory.metadata() {
+            Ok(metadata) => {
+                let is_usable = !is_reserved_for_root(metadata.uid(), metadata.mode());
+                let reason = format!("only root may write to {}", directory.display());
+                self.expect(Need::Resource, &subject, is_usable, reason);
+            }
+            Err(error) => {
+                self.skip(Need::Resource, &subject, &format!("it cannot be read: {error}"))
+            }
+        }
     }
 }
 
@@ -247,6 +275,21 @@ fn startup_files(options: &Options) -> impl Iterator<Item = &Path> {
     let names = ["file-key-management-filename", "ssl-cert", "ssl-key", "ssl-ca", "init-file"];
     let files = names.into_iter().filter_map(|name| options.path(name));
     files.map(Path::new).filter(|file| file.is_absolute())
+}
+
+/// The directories for logs and tables outside the data directory.
+fn outer_directories(options: &Options) -> Vec<PathBuf> {
+    let data = places::data_directory(options);
+    let mut outer = places::all(options);
+    // The server creates some of the auxiliary ones by itself.
+    outer.retain(|place| place.content != places::Content::Auxiliary);
+    outer.retain(|place| !place.directory.starts_with(data));
+    outer.into_iter().map(|place| place.directory).collect()
+}
+
+/// An access control list that lets anybody else write shows in the bits of the group.
+fn is_reserved_for_root(owner: u32, mode: u32) -> bool {
+    owner == 0 && mode & 0o022 == 0
 }
 
 /// Whether a binary log is enabled, and nobody has chosen when it is flushed. MariaDB then never does that.
@@ -353,5 +396,20 @@ mod tests {
                 Some(Outcome::Failed(reason))
             );
         }
+    }
+
+    #[test]
+    fn the_directory_of_a_binary_log_outside_the_data_directory_is_needed() {
+        let outer = |text: &str| outer_directories(&Options(text.into()));
+        assert_eq!(outer("--datadir=/data --log_bin=/logs/bin"), [Path::new("/logs")]);
+        assert!(outer("--datadir=/data --log_bin=bin --rocksdb_datadir=/rocks").is_empty());
+        assert!(outer("--log_bin=/logs/bin --skip-log-bin").is_empty());
+    }
+
+    #[test]
+    fn a_directory_of_root_may_be_open_to_the_server() {
+        assert!(is_reserved_for_root(0, 0o755));
+        assert!(!is_reserved_for_root(0, 0o770));
+        assert!(!is_reserved_for_root(105, 0o700));
     }
 }

@@ -190,6 +190,7 @@ impl<'a> Survey<'a> {
                     config: get("config").map(String::from),
                     moving: (!self.is_cloned(rsc))
                         .then(|| format!("--datadir={data} {additional}")),
+                    is_unprivileged: false,
                 };
                 vec![Job::user(user), Job::owner(id, user, vec![data.into()]), Job::mysql(database)]
             }

@@ -147,6 +147,7 @@ fn database(id: &str, service: &ServiceDefinition, moves: bool) -> Option<Databa
             .find_map(|word| word.strip_prefix("--defaults-file="))
             .map(String::from),
         moving: moves.then(|| options.join(" ")),
+        is_unprivileged: service.preparations.is_empty(),
     })
 }
 

@@ -74,6 +74,8 @@ pub struct ServiceDefinition {
     pub environment: Vec<String>,
     /// Each `EnvironmentFile=`, and whether it is optional.
     pub environment_files: Vec<(String, bool)>,
+    /// The paths without which a condition or an assertion prevents its start.
+    pub expected_paths: Vec<PathBuf>,
     /// It has a root directory or mounts of its own, so its paths need not be those of the host.
     pub has_own_files: bool,
 }
@@ -82,6 +84,10 @@ pub struct ServiceDefinition {
 type Exec = (String, Vec<String>, bool, u64, u64, u64, u64, u32, i32, i32);
 /// An entry of `BindPaths=`: source, destination, whether it is optional, and flags.
 type Bind = (String, String, bool, u64);
+
+/// A condition or an assertion: its name, whether it is one of several alternatives, whether it is negated, its
+/// argument, and its last result.
+type Condition = (String, bool, bool, String, i32);
 
 struct Properties(HashMap<String, OwnedVariant>);
 
@@ -218,6 +224,9 @@ fn service(properties: &mut Properties) -> Reply<Option<ServiceDefinition>> {
         has_own_files |= binds.iter().any(|(source, ..)| may_hold_files(source));
     }
 
+    let mut conditions: Vec<Condition> = properties.take("Conditions")?;
+    conditions.extend(properties.take::<Vec<Condition>>("Asserts")?);
+
     Ok(Some(ServiceDefinition {
         program,
         arguments: arguments.into_iter().skip(1).collect(),
@@ -229,8 +238,18 @@ fn service(properties: &mut Properties) -> Reply<Option<ServiceDefinition>> {
         working_directory: working_directory(properties)?,
         environment: properties.take("Environment")?,
         environment_files: properties.take("EnvironmentFiles")?,
+        expected_paths: conditions.into_iter().filter_map(expected_path).collect(),
         has_own_files,
     }))
+}
+
+/// The path that must exist for a condition to hold.
+fn expected_path((name, is_alternative, is_negated, path, _): Condition) -> Option<PathBuf> {
+    const TESTS: [&str; 5] =
+        ["PathExists", "PathIsDirectory", "DirectoryNotEmpty", "FileNotEmpty", "FileIsExecutable"];
+
+    let needs_path = TESTS.iter().any(|test| name.ends_with(test));
+    (needs_path && !is_alternative && !is_negated).then(|| path.into())
 }
 
 /// A device or a socket of systemd hides no file that a start reads. Debian's HAProxy binds `/dev/log` into its chroot.
@@ -273,5 +292,18 @@ mod tests {
         assert!(runs_no_process("postgresql.service", Some(&service("/bin/true"))));
         assert!(!runs_no_process("nginx.service", Some(&service("/usr/sbin/nginx"))));
         assert!(!runs_no_process("job.timer", None));
+    }
+
+    #[test]
+    fn only_a_plain_condition_needs_its_path() {
+        let path = |name: &str, is_alternative, is_negated| {
+            expected_path((name.into(), is_alternative, is_negated, "/etc/app".into(), 0))
+        };
+
+        assert_eq!(path("ConditionPathExists", false, false), Some("/etc/app".into()));
+        assert_eq!(path("AssertFileNotEmpty", false, false), Some("/etc/app".into()));
+        assert_eq!(path("ConditionPathExists", true, false), None);
+        assert_eq!(path("ConditionPathExists", false, true), None);
+        assert_eq!(path("ConditionPathExistsGlob", false, false), None);
     }
 }

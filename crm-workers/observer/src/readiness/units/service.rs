@@ -18,6 +18,7 @@ type Variables = BTreeMap<String, String>;
 /// The programs whose first argument that is no option must exist, without their version numbers.
 const INTERPRETERS: [&str; 9] =
     ["sh", "bash", "dash", "python", "perl", "ruby", "php", "node", "java"];
+const SCRIPT_EXTENSIONS: [&str; 8] = ["sh", "py", "pl", "rb", "php", "js", "mjs", "jar"];
 
 /// `id` is that of the resource. It `moves` if it runs on one node at a time.
 pub fn jobs(id: &str, unit: &str, service: &ServiceDefinition, moves: bool) -> Vec<Job> {
@@ -39,6 +40,8 @@ pub fn jobs(id: &str, unit: &str, service: &ServiceDefinition, moves: bool) -> V
         .iter()
         .filter(|(path, is_optional)| !is_optional && !path.contains('*'));
     jobs.extend(files.map(|(path, _)| Job::path(Path::new(path)).required()));
+    // A condition is tested only at the start, so the active node may lack its path by now.
+    jobs.extend(service.expected_paths.iter().map(|path| Job::path(path)));
 
     if service.has_own_files {
         let reason = "it has a root directory or mounts of its own";
@@ -61,6 +64,8 @@ pub fn jobs(id: &str, unit: &str, service: &ServiceDefinition, moves: bool) -> V
         }));
     } else {
         jobs.extend(script(service).map(|path| Job::path(path).required()));
+        // The interpreter may also search other directories.
+        jobs.extend(relative_script(service).map(|path| Job::path(&path)));
         jobs.extend(user.filter(|name| *name != "root").map(|name| access(unit, name, service)));
     }
     jobs
@@ -153,6 +158,20 @@ fn database(id: &str, service: &ServiceDefinition, moves: bool) -> Option<Databa
 
 /// The file that an interpreter is to run.
 fn script(service: &ServiceDefinition) -> Option<&Path> {
+    script_argument(service).map(Path::new).filter(|path| path.is_absolute())
+}
+
+/// The same for a name in the working directory. Without a script's extension, it may name a module or a class.
+fn relative_script(service: &ServiceDefinition) -> Option<PathBuf> {
+    let name = Path::new(script_argument(service)?);
+    let extension = name.extension()?.to_str()?;
+    let directory = service.working_directory.as_ref()?;
+
+    (name.is_relative() && SCRIPT_EXTENSIONS.contains(&extension)).then(|| directory.join(name))
+}
+
+/// An interpreter's first argument that is no option, if that can be a path.
+fn script_argument(service: &ServiceDefinition) -> Option<&str> {
     let name = service
         .program
         .rsplit('/')
@@ -160,8 +179,8 @@ fn script(service: &ServiceDefinition) -> Option<&Path> {
         .trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
     let first = service.arguments.iter().find(|word| !word.starts_with('-'))?;
 
-    let is_one_path = first.starts_with('/') && !first.contains([' ', '$', ':', '*', ';']);
-    (INTERPRETERS.contains(&name) && is_one_path).then(|| Path::new(first))
+    let is_one_path = !first.contains([' ', '$', ':', '*', ';']);
+    (INTERPRETERS.contains(&name) && is_one_path).then_some(first.as_str())
 }
 
 /// Has a web server test the command line and the environment of its unit.
@@ -281,6 +300,22 @@ mod tests {
         };
         assert_eq!(missing_with("#! /no-such-venv/python -u\n"), ["/no-such-venv/python"]);
         assert!(missing_with("#!/bin/sh -e\n/no-such-venv/python\n").is_empty());
+    }
+
+    #[test]
+    fn a_relative_script_is_in_the_working_directory() {
+        let script_of = |arguments: &str| {
+            relative_script(&ServiceDefinition {
+                program: "/usr/bin/python3".into(),
+                arguments: arguments.split(' ').map(String::from).collect(),
+                working_directory: Some("/opt/api".into()),
+                ..ServiceDefinition::default()
+            })
+        };
+
+        assert_eq!(script_of("-u app.py"), Some("/opt/api/app.py".into()));
+        assert_eq!(script_of("-m http.server"), None);
+        assert_eq!(script_of("/srv/app.py"), None);
     }
 
     #[test]

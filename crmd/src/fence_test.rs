@@ -9,13 +9,15 @@ use crm_lrm::fencing::{Doubt, PowerStatus, Surveys};
 use crm_lrm::stonith::allows_status_query;
 use crm_lrm::{FenceDevice, Lrm, Survey};
 use crmd_core::controller::{Controller, called_off};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// How long a device may take for everything that it is asked.
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// Another member may have the only session of a device, so a failed query is repeated after this time.
 const PAUSE: Duration = Duration::from_secs(2);
+/// How often a device is tried while this node's other requests use it.
+const BUSY_PAUSE: Duration = Duration::from_millis(250);
 
 /// What a test needs to know of the cluster.
 pub(crate) struct Cluster {
@@ -109,19 +111,34 @@ async fn query_outlets(
 
     let mut answers = Vec::new();
     for host in survey.hosts.iter().filter(|host| *host != local) {
-        let query = async {
-            let first = lrm.power_status(device, host, LIMIT).await;
-            if !matches!(first, PowerStatus::Failed(_) | PowerStatus::Busy) {
-                return first;
-            }
-            sleep(PAUSE).await;
-            lrm.power_status(device, host, LIMIT).await
-        };
-        let status =
-            if Instant::now() < deadline { timeout_at(deadline, query).await.ok() } else { None };
+        let status = query_outlet(|| lrm.power_status(device, host, LIMIT), deadline).await;
         answers.push((host.clone(), status));
     }
     answers
+}
+
+/// Asks for one outlet, and repeats a failed query once. Returns the last answer, if there was one before the deadline.
+///
+/// A busy device has not answered: the cluster's own queries use it too, above all just after a change or a failure.
+async fn query_outlet<Answer: Future<Output = PowerStatus>>(
+    mut query: impl FnMut() -> Answer,
+    deadline: Instant,
+) -> Option<PowerStatus> {
+    let mut failure = None;
+
+    while Instant::now() < deadline {
+        let Ok(status) = timeout_at(deadline, query()).await else { break };
+        let pause = match status {
+            PowerStatus::Busy => BUSY_PAUSE,
+            PowerStatus::Failed(_) if failure.is_none() => {
+                failure = Some(status);
+                PAUSE
+            }
+            _ => return Some(status),
+        };
+        sleep_until(deadline.min(Instant::now() + pause)).await;
+    }
+    failure
 }
 
 /// `status` is none if the time was over. An outlet that was not checked stays as the device's list has it.
@@ -136,10 +153,7 @@ fn record_outlet(survey: &mut Survey, node: String, is_online: bool, status: Opt
             survey.hosts.retain(|it| *it != node);
             reason
         }
-        Some(PowerStatus::Busy) => {
-            "its outlet was not checked, because the device was busy; repeat the test".into()
-        }
-        Some(PowerStatus::TimedOut(_)) | None => {
+        Some(PowerStatus::Busy | PowerStatus::TimedOut(_)) | None => {
             format!("its outlet was not checked within {} s; --for-real tests it", LIMIT.as_secs())
         }
     };
@@ -149,6 +163,23 @@ fn record_outlet(survey: &mut Survey, node: String, is_online: bool, status: Opt
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_busy_device_is_awaited_and_hides_no_failure() {
+        use PowerStatus::{Busy, On};
+        let failed = || PowerStatus::Failed("no such plug".into());
+
+        for (answers, expected) in [
+            (vec![Busy, Busy, Busy, failed(), Busy, failed(), On], Some(failed())),
+            (vec![failed(), Busy, On], Some(On)),
+        ] {
+            let mut answers = answers.into_iter();
+            let query = || std::future::ready(answers.next().unwrap_or(Busy));
+
+            let deadline = Instant::now() + Duration::from_hours(1);
+            assert_eq!(query_outlet(query, deadline).await, expected);
+        }
+    }
 
     #[test]
     fn an_outlet_that_was_not_checked_is_named() {

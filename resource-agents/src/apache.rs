@@ -303,7 +303,8 @@ impl<'a> Server<'a> {
             return format!("http://{local}:{port}");
         }
         let words = self.config.all("Listen").filter_map(|words| words.first());
-        match words.filter_map(|word| config::listens_on(word)).next() {
+        let first = words.filter_map(|word| config::listens_on(word)).next();
+        match first.or_else(|| config::apache_address(&self.file, &self.variables)) {
             Some(address) if !address.ip().is_unspecified() => config::base_url(address),
             Some(address) => format!("http://{local}:{}", address.port()),
             None => format!("http://{local}:80"),

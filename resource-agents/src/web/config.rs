@@ -164,10 +164,27 @@ fn nginx_tokens(text: &str) -> Vec<Token> {
 
 /// Reads a configuration of Apache; `variables` are those of its environment.
 pub fn apache(file: &Path, variables: &BTreeMap<String, String>) -> Result<Config, String> {
+    read_apache(file, None, variables)
+}
+
+/// The first address of a configuration without `ServerRoot`, such as Debian's, whose relative includes are beside it.
+///
+/// [`apache`] leaves those files out. This reader does not evaluate `<IfModule>`, so it would take Debian's conditional
+/// `Listen 443` for a port that has to be free.
+pub fn apache_address(file: &Path, variables: &BTreeMap<String, String>) -> Option<SocketAddr> {
+    let config = read_apache(file, file.parent(), variables).ok()?;
+    config.all("Listen").find_map(|words| listens_on(words.first()?))
+}
+
+fn read_apache(
+    file: &Path,
+    root: Option<&Path>,
+    variables: &BTreeMap<String, String>,
+) -> Result<Config, String> {
     let mut reader = Apache {
         config: Config::default(),
         variables: variables.clone(),
-        root: None,
+        root: root.map(Path::to_path_buf),
         open: vec![],
     };
     reader.read(file, 0)?;
@@ -390,6 +407,16 @@ mod tests {
         assert_eq!(config.first("Listen").unwrap(), ["8080"]);
         assert_eq!(config.location_of(&["SetHandler", "server-status"]), Some("/server-status"));
         assert_eq!(config.first("ErrorLog").unwrap(), ["${UNKNOWN}/log"]);
+    }
+
+    #[test]
+    fn the_address_of_apache_is_found_without_a_server_root() {
+        let place = tempfile::tempdir().unwrap();
+        let main = place.path().join("apache2.conf");
+        fs::write(&main, "#ServerRoot /etc/apache2\nInclude ports.conf\n").unwrap();
+        fs::write(place.path().join("ports.conf"), "Listen 192.0.2.1:8082\nListen 8443\n").unwrap();
+
+        assert_eq!(apache_address(&main, &BTreeMap::new()), listens_on("192.0.2.1:8082"));
     }
 
     #[test]

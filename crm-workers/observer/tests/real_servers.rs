@@ -190,6 +190,12 @@ fn nginx_has_no_side_effects() {
     site.write("sites/a", "server { access_log DIR/volume/logs/a.log; access_log DIR/a.log; }");
     site.passes();
 
+    // The test ends at the first log, because the disk is read-only.
+    site.write("sites/a", "server { access_log DIR/a.log; access_log /no-such-logs/b.log; }");
+    let checks = site.check().checks.unwrap();
+    let directory = checks.iter().find(|check| check.subject == "/no-such-logs").unwrap();
+    assert!(matches!(directory.outcome, Outcome::Absent(_)));
+
     for path in ["/run/crm-test.pid", "/var/log/crm-test.log", "a.log", "volume/logs"] {
         assert!(!site.path(path).exists(), "{path}");
     }
@@ -223,6 +229,12 @@ fn apache() {
     site.write("envvars", "export PORT=81");
     site.write("httpd.conf", &valid);
     site.passes();
+
+    // The agent creates this directory, which a node lacks after a boot.
+    site.write("envvars", "export PORT=81 APACHE_PID_FILE=/run/crm-test/httpd.pid");
+    site.write("httpd.conf", &format!("{valid}DefaultRuntimeDir /run/crm-test"));
+    site.passes();
+    assert!(!Path::new("/run/crm-test").exists());
 
     site.write("httpd.conf", &(valid + "DocumentRot /srv"));
     site.fails("DocumentRot");

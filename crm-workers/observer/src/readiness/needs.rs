@@ -22,7 +22,7 @@ use super::host::{Finding, Host};
 use super::jobs::Job;
 use super::mysql::Database;
 use super::units::{self, Answer, Units};
-use super::web_server::{Kind, WebServer};
+use super::web_server::{DEBIAN_VARIABLES, Kind, WebServer};
 
 pub type Params = BTreeMap<String, String>;
 
@@ -326,7 +326,7 @@ fn web_server(id: &str, kind: Kind, params: &Params) -> Job {
     let mut server = WebServer::new(kind, owned(programs), owned(arguments));
     if kind == Kind::Apache {
         server.arguments.push("-DSTATUS".into());
-        server.scripts = Some(get("envfiles").unwrap_or("/etc/apache2/envvars").into());
+        server.scripts = Some(get("envfiles").unwrap_or(DEBIAN_VARIABLES).into());
 
         let directory = config.and_then(|path| Path::new(path).parent()?.to_str());
         server.variables.extend(directory.map(|path| ("APACHE_CONFDIR".into(), path.into())));

@@ -15,9 +15,16 @@ use super::storage::paths_in;
 
 /// How often a test is repeated with another empty file in place of one on a volume.
 const MAX_STAND_INS: usize = 16;
-/// Reads the files in its first argument, as the agent `apache` does, and runs the other arguments.
-const WITH_SCRIPTS: &str =
-    r#"for file in $1; do [ ! -f "$file" ] || . "$file" > /dev/null; done; shift; exec "$@""#;
+/// Does what the agent `apache` does before a start: it reads the files in its first argument, and creates the directory
+/// of the PID file, which is gone after a boot. Then it runs the other arguments.
+const WITH_SCRIPTS: &str = r#"
+    for file in $1; do [ ! -f "$file" ] || . "$file" > /dev/null; done
+    [ -z "$APACHE_PID_FILE" ] || mkdir -p "$(dirname "$APACHE_PID_FILE")" 2> /dev/null
+    shift
+    exec "$@"
+"#;
+/// Debian's script with the variables of Apache's configuration.
+pub const DEBIAN_VARIABLES: &str = "/etc/apache2/envvars";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -114,6 +121,11 @@ impl WebServer {
 
     /// The test in words that an administrator can run. Other arguments may be secret.
     fn subject(&self, program: &Path) -> String {
+        // Debian's server rejects its configuration without the variables that the wrapper sets.
+        let needs_wrapper = program == Path::new("/usr/sbin/apache2")
+            && self.scripts.as_deref() == Some(DEBIAN_VARIABLES);
+        let program = if needs_wrapper { Path::new("/usr/sbin/apache2ctl") } else { program };
+
         let options =
             self.configs().into_iter().map(|path| format!(" {} {path}", self.kind.config_option()));
         format!("{} {}{}", program.display(), self.kind.test_option(), String::from_iter(options))
@@ -261,5 +273,13 @@ mod tests {
 
         let apache = "[Fri Jan 01 03:00:00 2027] [core:crit] [pid 7] AH00000: no\n";
         assert_eq!(Kind::Apache.complaint(apache), "AH00000: no");
+    }
+
+    #[test]
+    fn the_test_of_debians_apache_is_named_with_its_wrapper() {
+        let mut server = WebServer::new(Kind::Apache, Vec::new(), Vec::new());
+        server.scripts = Some(DEBIAN_VARIABLES.into());
+        assert_eq!(server.subject(Path::new("/usr/sbin/apache2")), "/usr/sbin/apache2ctl -t");
+        assert_eq!(server.subject(Path::new("/usr/sbin/httpd")), "/usr/sbin/httpd -t");
     }
 }

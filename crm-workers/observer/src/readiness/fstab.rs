@@ -20,7 +20,7 @@ impl Host<'_> {
         match host::read(Path::new(fstab)) {
             Ok(table) if mounts_at_boot(&table, directory) => {
                 let reason = format!(
-                    "{fstab} mounts {directory} at boot, outside the cluster's control; its line needs the option noauto"
+                    "{fstab} mounts {directory} at boot, outside the cluster's control; its line needs the option noauto, and no x-systemd.automount"
                 );
                 self.add(Need::File, &subject, Outcome::Failed(reason));
             }
@@ -36,11 +36,13 @@ fn mounts_at_boot(table: &str, directory: &str) -> bool {
     table.lines().any(|line| {
         let fields = Vec::from_iter(line.split_whitespace());
         let [device, mount_point, ref rest @ ..] = fields[..] else { return false };
-        let mut options = rest.get(1).into_iter().flat_map(|list| list.split(','));
+        let options = Vec::from_iter(rest.get(1).into_iter().flat_map(|list| list.split(',')));
+        // systemd sets up an automount at boot even with noauto.
+        let is_manual = options.contains(&"noauto") && !options.contains(&"x-systemd.automount");
 
         !device.starts_with('#')
             && Path::new(&mount_point.replace(r"\040", " ")) == Path::new(directory)
-            && !options.any(|option| option == "noauto")
+            && !is_manual
     })
 }
 
@@ -64,5 +66,10 @@ mod tests {
         let found = ["/srv/my db", "/old", "/held", "/srv"]
             .map(|directory| mounts_at_boot(table, directory));
         assert_eq!(found, [true, false, false, false]);
+    }
+
+    #[test]
+    fn noauto_does_not_prevent_an_automount() {
+        assert!(mounts_at_boot("/dev/a /srv xfs noauto,x-systemd.automount 0 0", "/srv"));
     }
 }

@@ -62,7 +62,7 @@ pub struct Database {
     pub config: Option<String>,
     /// The command line of a server that runs on one node at a time.
     pub moving: Option<String>,
-    /// systemd starts it as the user mysql, and nothing corrects the owner of its files before that.
+    /// systemd starts it as the user mysql, and nothing creates its directories or corrects their owner before that.
     pub is_unprivileged: bool,
 }
 
@@ -223,10 +223,10 @@ impl Host<'_> {
         for directory in options.path("tmpdir").into_iter().flat_map(|list| list.split(':')) {
             self.path(Path::new(directory));
         }
-        for directory in outer_directories(&options) {
-            self.path(&directory);
-        }
         if database.is_unprivileged {
+            for directory in outer_directories(&options) {
+                self.path(&directory);
+            }
             self.data_owner(places::data_directory(&options));
         }
     }

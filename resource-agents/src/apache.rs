@@ -37,7 +37,8 @@ pub const AGENT: Agent = Agent {
     stands_in_for: &["heartbeat"],
     short: "The Apache HTTP server",
     long: "Starts Apache and monitors its status page, or accepts any response if there is none. \
-           Check level 10 requests a page of your choice.",
+           Check level 10 requests a page of your choice. Debian's logrotate reloads Apache only through its unit, so \
+           set copytruncate in /etc/logrotate.d/apache2, or use systemd:apache2.",
     parameters: &[
         Parameter {
             name: "configfile",

@@ -38,6 +38,44 @@ pub struct Settings {
     pub has_device: bool,
 }
 
+/// What corosync-qdevice does for a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeviceState {
+    /// It does not run, or has stopped answering Corosync.
+    Absent,
+    /// It runs, but does not give the node its vote.
+    Abstaining,
+    /// The node has its vote.
+    Voting,
+}
+
+impl DeviceState {
+    const REGISTERED: u32 = 64;
+    const ALIVE: u32 = 128;
+    const CASTS_VOTE: u32 = 256;
+
+    /// Asks Corosync, over a connection of its own.
+    ///
+    /// # Errors
+    /// The library is missing, or Corosync does not answer.
+    pub fn query(node: NodeId) -> Result<DeviceState, Error> {
+        let flags = sys::VoteClient::connect()?.flags(node.0)?;
+        Ok(DeviceState::of_flags(flags))
+    }
+
+    fn of_flags(flags: u32) -> DeviceState {
+        let has = |flag: u32| flags & flag != 0;
+
+        if !has(Self::REGISTERED) || !has(Self::ALIVE) {
+            DeviceState::Absent
+        } else if has(Self::CASTS_VOTE) {
+            DeviceState::Voting
+        } else {
+            DeviceState::Abstaining
+        }
+    }
+}
+
 /// A member of the process group that also tracks quorum.
 pub struct Connection(sys::Client);
 
@@ -137,5 +175,20 @@ impl Connection {
             return Err(Error::NotRunning);
         }
         self.0.dispatch(!ready[0].is_empty(), !ready[1].is_empty(), BATCH)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_device_that_is_alive_has_a_vote() {
+        // Without corosync-qdevice, after it was killed, without its server, and with it.
+        let states = [0x2, 0x142, 0xc2, 0x1c2].map(DeviceState::of_flags);
+
+        let [absent, abstaining, voting] =
+            [DeviceState::Absent, DeviceState::Abstaining, DeviceState::Voting];
+        assert_eq!(states, [absent, absent, abstaining, voting]);
     }
 }

@@ -4,6 +4,7 @@
 //! block indefinitely, so neither holds the lock meanwhile, and the lease expires on time whatever they do.
 
 mod client;
+mod device;
 mod status;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -208,8 +209,9 @@ pub fn start(config: &EngineConfig, incarnation: u64) -> Result<Connection, Stri
         .spawn(move || timer.keep_time())
         .and_then(|_| thread("cpg-disk").spawn(move || disk.store_numbers(&directory, &to_store)))
         .map_err(|error| format!("cannot start a thread: {error}"))?;
+    let device = client.settings.has_device.then(|| device::watch(config.local)).transpose()?;
     client.run(Arc::clone(&shared));
-    Ok(Connection { engine: shared, events: Box::new(events), device: None })
+    Ok(Connection { engine: shared, events: Box::new(events), device })
 }
 
 impl Engine for Shared {

@@ -1,4 +1,4 @@
-//! The C interfaces of libcpg, libquorum and libcmap, as of Corosync 3.1.
+//! The C interfaces of libcpg, libquorum, libcmap and libvotequorum, as of Corosync 3.1.
 
 use std::cell::RefCell;
 use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
@@ -144,6 +144,15 @@ struct QuorumModel {
     on_nodes: Option<extern "C" fn()>,
 }
 
+#[repr(C)]
+struct VoteInfo {
+    /// The node's ID, state, votes and expected votes; the highest expected votes, the total votes and the quorum.
+    counts: [c_uint; 7],
+    flags: c_uint,
+    device_votes: c_uint,
+    device_name: [c_char; 255],
+}
+
 thread_local! {
     /// What the callbacks have received. They run on the thread that dispatches.
     static RECEIVED: RefCell<Vec<Notice>> = const { RefCell::new(Vec::new()) };
@@ -225,14 +234,14 @@ fn symbol(library: &CStr, name: &str) -> Result<*mut c_void, Error> {
 
 /// Declares the functions of the libraries, which all return a `cs_error_t`.
 macro_rules! functions {
-    ($($library:literal { $($name:ident($($argument:ty),*);)* })*) => {
-        struct Functions {
+    ($table:ident: $($library:literal { $($name:ident($($argument:ty),*);)* })*) => {
+        struct $table {
             $($($name: unsafe extern "C" fn($($argument),*) -> Status,)*)*
         }
 
-        impl Functions {
-            fn load() -> Result<Functions, Error> {
-                Ok(Functions {
+        impl $table {
+            fn load() -> Result<$table, Error> {
+                Ok($table {
                     $($($name: {
                         let address = symbol($library, stringify!($name))?;
                         // SAFETY: the library's version fixes the signature of this function.
@@ -245,6 +254,7 @@ macro_rules! functions {
 }
 
 functions! {
+    Functions:
     c"libcpg.so.4" {
         cpg_model_initialize(*mut Handle, c_int, *const CpgModel, *mut c_void);
         cpg_finalize(Handle);
@@ -267,6 +277,15 @@ functions! {
         cmap_finalize(Handle);
         cmap_get(Handle, *const c_char, *mut u8, *mut usize, *mut c_int);
         cmap_set_uint8(Handle, *const c_char, u8);
+    }
+}
+
+functions! {
+    VoteFunctions:
+    c"libvotequorum.so.8" {
+        votequorum_initialize(*mut Handle, *const c_void);
+        votequorum_finalize(Handle);
+        votequorum_getinfo(Handle, c_uint, *mut VoteInfo);
     }
 }
 
@@ -418,5 +437,37 @@ impl Drop for Client {
         let _ = (self.open > 2).then(|| call!(self, cmap_finalize(self.cmap)));
         let _ = (self.open > 1).then(|| call!(self, quorum_finalize(self.quorum)));
         let _ = (self.open > 0).then(|| call!(self, cpg_finalize(self.cpg)));
+    }
+}
+
+/// A connection of libvotequorum.
+pub struct VoteClient {
+    functions: VoteFunctions,
+    handle: Handle,
+}
+
+impl VoteClient {
+    pub fn connect() -> Result<VoteClient, Error> {
+        let functions = VoteFunctions::load()?;
+        let mut client = VoteClient { functions, handle: 0 };
+
+        call!(client, votequorum_initialize(&mut client.handle, std::ptr::null()))?;
+        Ok(client)
+    }
+
+    /// The `VOTEQUORUM_INFO_*` flags of a node.
+    pub fn flags(&self, node: u32) -> Result<u32, Error> {
+        let mut info =
+            VoteInfo { counts: [0; 7], flags: 0, device_votes: 0, device_name: [0; 255] };
+
+        call!(self, votequorum_getinfo(self.handle, node, &mut info))?;
+        Ok(info.flags)
+    }
+}
+
+impl Drop for VoteClient {
+    fn drop(&mut self) {
+        // The library rejects the handle of a connection that has failed or ended.
+        let _ = call!(self, votequorum_finalize(self.handle));
     }
 }

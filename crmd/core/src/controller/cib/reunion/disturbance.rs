@@ -196,7 +196,36 @@ fn changes_fence_device(before: &Element, after: &Element) -> bool {
     let old = before.child("configuration").map(resources).unwrap_or_default();
     let new = after.child("configuration").map(resources).unwrap_or_default();
 
+    let is_device = |resource: &Element| {
+        let template = resource.attr("template").and_then(|id| old.get(id).copied());
+        template.unwrap_or(resource).attr("class") == Some("stonith")
+    };
+
     old.iter()
-        .filter(|(_, resource)| resource.attr("class") == Some("stonith"))
+        .filter(|(_, resource)| is_device(resource))
         .any(|(id, device)| new.get(id) != Some(device))
+}
+
+#[cfg(test)]
+mod tests {
+    use crm_core::cib::parse;
+
+    use super::*;
+
+    #[test]
+    fn a_device_from_a_template_is_a_fence_device() {
+        let cib = |class: &str, address: &str| {
+            let text = format!(
+                "<cib><configuration><resources><template id='t' class='{class}' type='x'/>\
+                 <primitive id='bmc' template='t'><instance_attributes id='i'>\
+                 <nvpair id='ip' name='ip' value='{address}'/></instance_attributes></primitive>\
+                 </resources></configuration></cib>"
+            );
+            parse(&text).unwrap()
+        };
+
+        assert!(changes_fence_device(&cib("stonith", "old"), &cib("stonith", "new")));
+        assert!(!changes_fence_device(&cib("stonith", "old"), &cib("stonith", "old")));
+        assert!(!changes_fence_device(&cib("lsb", "old"), &cib("lsb", "new")));
+    }
 }

@@ -227,7 +227,11 @@ impl Alarm {
 
         let title = failure.map(|failure| failure.title.clone());
         let episode = &mut self.episode;
-        episode.title = title.unwrap_or_else(|| text::title(cause));
+        let title = title.unwrap_or_else(|| text::title(cause));
+        // A failure can disappear from the view, as when a returning node's history gives its incident another cause.
+        if !title.is_empty() {
+            episode.title = title;
+        }
         episode.services = services.cloned().collect();
         episode.proofs = episode.services.iter().cloned().map(Proof::Serves).collect();
     }

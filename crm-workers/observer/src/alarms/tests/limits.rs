@@ -20,6 +20,13 @@ fn a_repaired_failure_is_one_message() {
 }
 
 #[test]
+fn a_failure_that_leaves_the_history_keeps_its_title() {
+    let messages = play(&[(1, healthy().after(&[crash(0)])), (100, healthy())]);
+
+    assert_eq!(messages, ["3 service/web RECOVERED: web failed on n1"]);
+}
+
+#[test]
 fn its_repetition_is_an_alarm_that_reports_only_a_lasting_outage() {
     let crashes: Vec<Failure> = (0..7).map(|count| crash(count * 15)).collect();
     let mut phases: Vec<_> = (1..=6).map(|count| (15, repaired(&crashes[..count]))).collect();

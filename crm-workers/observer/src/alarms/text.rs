@@ -151,8 +151,9 @@ pub fn repeating(account: &Account<'_>, count: usize) -> Text {
         "has recovered, and ends this alarm after {minutes} minutes without a repetition. Until then it reports only what lasts"
     );
 
-    let subject =
-        format!("{count} times within {minutes} minutes, most recently: {}", account.title);
+    // The title of a finding is in the present tense, although it is over.
+    let latest = account.failure.map_or(account.title, |failure| &failure.title);
+    let subject = format!("{count} times within {minutes} minutes, most recently: {latest}");
     let lines = [
         ("Affected", account.states()),
         ("Since", account.since.map(offset_time)),

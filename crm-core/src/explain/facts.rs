@@ -450,7 +450,10 @@ pub(super) fn obstacle(plan: &Plan, rsc: RscIx, node: NodeIx) -> Step {
         return (Some(Clause::new(text, Origin::Rule { rule: "P-68" })), None);
     }
     let own = ban(plan, rsc, node).map(|step| (rsc, step));
-    if own.is_none() && !plan[node].available() {
+    // A location can depend on the attributes of resources that the standby itself has stopped.
+    let is_location = own.is_some_and(|(_, step)| matches!(step.cause, Cause::Location(_)));
+    let yields_to_standby = is_location && plan[node].standby;
+    if (own.is_none() || yields_to_standby) && !plan[node].available() {
         return (None, Some(Reason::Node(node, NodeFact::Unavailable)));
     }
     if own.is_none() && plan[rsc].allowed.get(node).is_none() {

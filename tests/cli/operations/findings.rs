@@ -91,6 +91,19 @@ fn all_nodes_in_standby_are_reported_before_their_consequences() {
 }
 
 #[test]
+fn a_standby_is_blamed_before_a_rule_that_follows_from_it() {
+    let nodes = vec![Node::Online, Node::Standby, Node::Standby];
+    let constraints = "<rsc_location id='elected' rsc='web'><rule id='r' score='-INFINITY'>\
+        <expression id='e' attribute='#uname' operation='ne' value='n1'/></rule></rsc_location>";
+    let layout = Layout { nodes, constraints: constraints.into(), ..Layout::web() };
+
+    let health = layout.cluster().run("cluster health").text;
+
+    assert!(health.contains("web would not survive"), "{health}");
+    assert!(!health.contains("remove the location constraint"), "{health}");
+}
+
+#[test]
 fn the_health_check_names_each_flaw_of_a_unit_once() {
     let mut layout = Layout::web();
     layout.resources += "<primitive id='one' class='systemd' type='one'/>";

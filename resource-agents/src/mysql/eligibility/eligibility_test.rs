@@ -115,6 +115,30 @@ fn a_slow_applier_is_eligible_once_it_has_applied_the_relay_log() {
 }
 
 #[test]
+fn a_deferred_promotion_is_not_tried_again_before_the_backlog_is_applied() {
+    let mut scene = Scene::in_sync();
+    scene.replica().received = at("a:1-6");
+    assert_eq!(scene.check("a:1-5", Some("a:1-6")).obstacle, None);
+
+    scene.0.is_promotion_deferred = true;
+    assert!(scene.check("a:1-5", Some("a:1-6")).obstacle.is_some());
+}
+
+#[test]
+fn a_connection_is_kept_only_if_the_primary_has_all_that_it_has_sent() {
+    let mut scene = Scene::new("n1 async a a:1-6");
+    scene.replica().received = at("a:1-6");
+    assert!(scene.0.can_keep_connection());
+
+    scene.replica().received = at("a:1-7");
+    assert!(!scene.0.can_keep_connection());
+
+    scene.replica().received = at("a:1-6");
+    scene.replica().applying = false;
+    assert!(!scene.0.can_keep_connection());
+}
+
+#[test]
 fn a_backup_delays_only_the_last_step_of_a_promotion() {
     let mut scene = Scene::in_sync();
     scene.replica().received = at("a:1-99");

@@ -42,6 +42,8 @@ pub struct Facts {
     pub populated: BTreeSet<String>,
     /// This server's data is older than a [reset of the primary's binary log](crate::mysql::log_reset).
     pub predates_log_reset: bool,
+    /// A promotion was given up because of a backlog, and that backlog has not been applied yet.
+    pub is_promotion_deferred: bool,
     /// The permitted lag, in seconds.
     pub max_lag: u64,
     /// Seconds on a monotonic clock.
@@ -112,6 +114,14 @@ impl Facts {
     pub fn is_connected(&self) -> bool {
         let Some(primary) = &self.primary else { return false };
         self.replica_of(&primary.node).is_some_and(|replica| replica.connected)
+    }
+
+    /// Whether replication from the recorded primary works, and has received nothing that this primary lacks.
+    pub fn can_keep_connection(&self) -> bool {
+        let Some(primary) = &self.primary else { return false };
+        let is_applying = self.replica.as_ref().is_some_and(|replica| replica.applying);
+
+        self.is_connected() && is_applying && primary.position.holds(&self.stored())
     }
 
     /// The online primary to which this server has yet to be attached.

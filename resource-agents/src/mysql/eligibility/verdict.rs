@@ -193,7 +193,9 @@ impl Facts {
         }
 
         // Under writes, a connected replica is always a little behind the other nodes. That must not cost it its score.
-        let may_trail = stage == Stage::Routine && self.is_connected();
+        // After a deferred promotion it does, or the cluster would demote the primary again, only to give up once more.
+        let may_trail =
+            stage == Stage::Routine && self.is_connected() && !self.is_promotion_deferred;
         if may_trail {
             return None;
         }

@@ -186,6 +186,9 @@ impl Replication<'_> {
         self.log_mark.remove()?;
         self.take_role(Role::Replica)?;
 
+        // A reconnection rolls back the statement that is being applied, so a long one might never finish.
+        let can_keep_connection = facts.has_backlog() && facts.can_keep_connection();
+
         if has_diverged_distrusting_relay_log(facts) {
             // Remove the replication settings. The verdict then reports the divergence.
             self.database.reset_replica()?;
@@ -197,7 +200,9 @@ impl Replication<'_> {
             semi_sync.suspend()?;
             semi_sync.acknowledge()?;
         }
-        self.replicate_from(source)?;
+        if !can_keep_connection {
+            self.replicate_from(source)?;
+        }
 
         let facts = self.wait_until(self.catch_up_time(), |facts| {
             has_receiver_failed(facts) || has_caught_up_with(facts, source)

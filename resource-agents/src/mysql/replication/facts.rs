@@ -91,8 +91,9 @@ impl Replication<'_> {
             primary: self.read_or_correct_record(new_source.or(current_source))?,
             executed: self.database.executed()?,
             replica,
-            // Only the verdict needs this, so `publish_verdict` fills it in.
+            // Only the verdict needs these, so `publish_verdict` fills them in.
             blockage: None,
+            is_promotion_deferred: false,
             predates_log_reset: self.stale_nodes()?.contains(&self.node),
             others,
             populated: content::populated_peers(self.context, &self.data)?,
@@ -177,6 +178,21 @@ impl Replication<'_> {
         attribute::cluster_status(self.context).is_ok_and(|status| !status.is_absent(node))
     }
 
+    /// Notes a backlog that prevents a promotion. Returns whether such a backlog has yet to be applied.
+    fn update_deferral(&self, facts: &Facts, stage: Stage) -> Result<bool, Failure> {
+        if !facts.has_backlog() {
+            self.deferral.remove()?;
+            return Ok(false);
+        }
+        if stage == Stage::Promotion {
+            self.deferral.write(&facts.stored().to_string())?;
+            return Ok(true);
+        }
+
+        let awaited = self.deferral.read()?.and_then(|text| Position::read(&text));
+        Ok(awaited.is_some_and(|position| !facts.executed.holds(&position)))
+    }
+
     /// Judges a read-only instance, and publishes its position and promotion score.
     pub(super) fn publish_verdict(&self, facts: &Facts, stage: Stage) -> Result<Verdict, Failure> {
         let mut facts = facts.clone();
@@ -184,6 +200,8 @@ impl Replication<'_> {
             let sessions = Sessions::list(self.client())?.with_row_locks(self.client());
             facts.blockage = sessions.blocking_replication();
         }
+
+        facts.is_promotion_deferred = self.update_deferral(&facts, stage)?;
 
         let history = self.update_history(&facts)?;
         let verdict = facts.verdict(&history, stage);

@@ -68,6 +68,8 @@ pub struct Replication<'a> {
     process: Option<String>,
     /// Holds the position that a primary had at its previous check. A replica that has reached it counts as caught up.
     checkpoint: StateFile,
+    /// Holds the position that a replica had received when its backlog prevented a promotion, until that is applied.
+    deferral: StateFile,
     /// Exists while the [event scheduler](super::scheduler) is off only because the server is not the primary.
     scheduler_paused: StateFile,
     /// Exists from the start of the server until it is first promoted, or attached to a primary.
@@ -109,6 +111,7 @@ impl<'a> Replication<'a> {
             observed_process: server.note("observed"),
             process: server.process().and_then(identity::stamp),
             checkpoint: server.note("checkpoint"),
+            deferral: server.note("deferred"),
             scheduler_paused: server.note("scheduler"),
             without_role: server.note("restarted"),
             role: server.note("primary"),

@@ -75,6 +75,9 @@ impl Replication<'_> {
         let facts = if is_promoted_here {
             // Only this instance disconnects the clients that block its applier.
             overriding_locks(self.client(), apply_relay_log)?
+        } else if self.deferral.read()?.is_some() {
+            // The wait for this backlog has failed before, and another one would only prolong the outage.
+            self.facts(None)?
         } else {
             apply_relay_log()?
         };

@@ -33,10 +33,11 @@ const PROGRAM_DIRECTORIES: [&str; 5] =
 /// The configuration file of Debian and its derivatives, and that of other distributions.
 const CONFIGS: [&str; 2] = ["/etc/mysql/my.cnf", "/etc/my.cnf"];
 /// The names of the notes that are valid for one run of the server.
-const NOTES: [&str; 10] = [
+const NOTES: [&str; 11] = [
     HUNG,
     "history",
     "checkpoint",
+    "deferred",
     "no-login",
     "scheduler",
     "restarted",

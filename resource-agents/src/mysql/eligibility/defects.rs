@@ -21,6 +21,8 @@ use crate::mysql::primary::Mode;
 
 /// The receiver's error when nothing answers at the primary's port.
 pub(super) const CANNOT_CONNECT: u32 = 2003;
+/// The receiver's error if the source's name does not resolve.
+const UNKNOWN_HOST: u32 = 2005;
 /// The advice for a replica that needs only time.
 const CATCHES_UP: &str = "it catches up by itself";
 
@@ -226,6 +228,12 @@ impl Facts {
         }
         if errno == CANNOT_CONNECT {
             text += "; it must listen on the port in replication_port";
+        }
+
+        if errno == UNKNOWN_HOST {
+            let advice =
+                format!("make the name {primary} resolve on {}, as in /etc/hosts", self.node);
+            return Defect::new(text, advice);
         }
 
         // If the primary's node has failed, there is nothing to repair on this replica.

@@ -73,6 +73,15 @@ fn a_replica_in_sync_survives_the_primary() {
 }
 
 #[test]
+fn a_name_that_does_not_resolve_needs_a_repair() {
+    let mut scene = Scene::in_sync();
+    (scene.replica().connected, scene.replica().receiver_errno) = (false, 2005);
+
+    let problem = scene.check("a:1-5", Some("a:1-5")).problem.unwrap();
+    assert!(problem.advice.starts_with("make the name n1 resolve on n2"), "{problem}");
+}
+
+#[test]
 fn a_replica_that_never_connected_is_not_promoted() {
     let mut scene = Scene::new("n1 async a");
     scene.replica().connected = false;

@@ -207,6 +207,16 @@ fn check_shared(
     }
 }
 
+/// The units that have to be disabled so that one no longer starts at boot. Debian starts an instance such as
+/// postgresql@15-main.service through the unit that is named after its template.
+fn units_to_disable(name: &str, settings: &unit_query::Unit) -> String {
+    let umbrella = name.split_once('@').map(|(template, _)| format!("{template}.service"));
+    match umbrella.filter(|umbrella| settings.started_by.contains(umbrella)) {
+        Some(umbrella) => format!("{umbrella} {name}"),
+        None => name.into(),
+    }
+}
+
 fn check(
     it: &Assessment,
     rsc: RscIx,
@@ -217,11 +227,12 @@ fn check(
     let (id, name) = (&*it.cluster[rsc].xml_id, &unit.name);
     let installed = found.iter().filter_map(|(node, units)| Some((&**node, units.get(name)?)));
     let installed: Vec<_> = installed.filter(|(node, _)| is_probed_on(it, rsc, node)).collect();
-    for (node, _) in installed.iter().filter(|(_, settings)| settings.enabled) {
+    for (node, settings) in installed.iter().filter(|(_, settings)| settings.enabled) {
         let text = format!(
             "{name} is enabled on {node}: systemd starts it at boot, although the cluster manages it as {id}"
         );
-        let help = format!("run 'systemctl disable {name}' on {node}");
+        let help =
+            format!("run 'systemctl disable {}' on {node}", units_to_disable(name, settings));
         survey.problems.push(Problem::new(Code::UnitEnabled, id, text, help));
     }
     if unit.is_script {

@@ -53,6 +53,19 @@ fn an_enabled_unit_is_a_warning_with_its_node() {
 }
 
 #[test]
+fn an_instance_is_disabled_with_the_unit_that_starts_it() {
+    let mut running = cluster("", everywhere(quick()), |layout| {
+        layout.resources = layout.resources.replace("type='mariadb'", "type='db@main'");
+    });
+    let instance = Unit { started_by: vec!["db.service".into()], ..enabled() };
+    let units = Units::from([("db@main.service".into(), instance)]);
+    running.replies[1].content = serde_json::to_vec(&units).unwrap().into();
+
+    let help = "unit-enabled: run 'systemctl disable db.service db@main.service' on n2";
+    assert_eq!(advice(&running), [help]);
+}
+
+#[test]
 fn a_unit_that_the_cluster_leaves_alone_may_be_enabled() {
     let watched = pairs("meta_attributes", "own", &[("is-managed", "false")]);
     assert_eq!(advice(&cluster(&watched, everywhere(enabled()), |_| ())), [""; 0]);

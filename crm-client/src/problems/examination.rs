@@ -67,6 +67,11 @@ impl Examination {
         let mut notes = units.notes;
         let unchecked = report_gaps(&assessment, &gaps, &mut notes);
 
+        // A member that has not answered would delay this query too.
+        if unchecked.is_empty() {
+            notes.extend(units::boot_note(&assessment, access));
+        }
+
         // The replies are newer than the members' regular reports, and replace them if all members have replied.
         if has_all_units {
             assessment.problems.retain(|problem| problem.code != Code::UnitEnabled);

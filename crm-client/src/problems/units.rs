@@ -24,6 +24,39 @@ use crate::access::Access;
 use crate::describe::node_list;
 use crate::service::Observed;
 
+/// The unit of the daemon.
+const DAEMON_UNIT: &str = "crm.service";
+
+/// A note about the other members on which systemd runs the daemon, but would not start it at boot. The shell checks the
+/// local node. A member that does not answer is left out, because a cluster without units does not depend on D-Bus.
+pub(super) fn boot_note(assessment: &Assessment, access: &mut dyn Access) -> Option<String> {
+    if !access.is_live() {
+        return None;
+    }
+    let local_node = access.state(None).ok()?.local_node;
+    let (found, _) =
+        ask::<unit_query::Unit>(assessment, access, Topic::Units, &BTreeSet::from([DAEMON_UNIT]));
+
+    // Another unit, such as a timer, may start it.
+    let stays_down = |unit: &unit_query::Unit| {
+        unit.active == Some(true) && !unit.enabled && unit.started_by.is_empty()
+    };
+    let mut nodes = Vec::new();
+    for (node, units) in &found {
+        if *node != local_node && units.get(DAEMON_UNIT).is_some_and(stays_down) {
+            nodes.push(node.as_str());
+        }
+    }
+    if nodes.is_empty() {
+        return None;
+    }
+
+    let nodes = node_list(nodes, ", ");
+    Some(format!(
+        "the cluster does not start at boot on {nodes}; 'crm cluster enable' there changes that"
+    ))
+}
+
 /// Asks every online member for its units. Nothing is sent if no resource manages one or competes with one.
 pub(super) fn survey(it: &Assessment, access: &mut dyn Access) -> Survey {
     let managed = managed(it);

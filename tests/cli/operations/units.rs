@@ -113,6 +113,27 @@ fn a_node_of_an_older_release_is_named_and_is_no_problem() {
 }
 
 #[test]
+fn another_member_that_does_not_start_at_boot_is_mentioned() {
+    let health = |daemon: Unit| {
+        let mut running = cluster("", everywhere(quick()), |_| ());
+        let daemon = Unit { active: Some(true), ..daemon };
+        let units =
+            Units::from([("mariadb.service".into(), quick()), ("crm.service".into(), daemon)]);
+        running.replies[1].content = serde_json::to_vec(&units).unwrap().into();
+        running.run("cluster health")
+    };
+    let note = "the cluster does not start at boot on n2";
+
+    let said = health(Unit::default());
+    assert!(said.status == 0 && said.text.contains(note), "{said:?}");
+
+    let timed = Unit { started_by: vec!["crm.timer".into()], ..Unit::default() };
+    for daemon in [enabled(), timed] {
+        assert!(!health(daemon).text.contains(note));
+    }
+}
+
+#[test]
 fn an_offline_node_is_not_asked() {
     let partial =
         cluster("", [quick(), quick(), enabled()], |layout| layout.nodes[2] = Node::Offline);

@@ -177,6 +177,7 @@ impl<'a> Readiness<'a> {
         });
         let is_any_lack_a_defect = is_missing_on_active_node || !variants.is_empty();
 
+        let earlier_defects = self.defects.len();
         for &NodeCheck { node, check } in checks {
             let reason = match &check.outcome {
                 Outcome::Failed(reason) => reason.clone(),
@@ -185,21 +186,51 @@ impl<'a> Readiness<'a> {
                 }
                 Outcome::Missing(reason) if self.active_node_does_without(check) => reason.clone(),
                 Outcome::Absent(_) | Outcome::Missing(_) => continue,
-                Outcome::Present(ids) => match correct_owner {
-                    Some(correct) if ids != correct.digest => format!(
-                        "the user {} has {ids} there, but {} on {}",
+                Outcome::Present(digest) => match correct_owner {
+                    Some(correct) if digest != correct.digest => format!(
+                        "the user {} has {digest} there, but {} on {}",
                         check.subject, correct.digest, correct.node
                     ),
-                    _ => continue,
+                    _ => match self.missing_sites(node, check, digest, &variants) {
+                        Some(reason) => reason,
+                        None => continue,
+                    },
                 },
             };
             self.defects.push(Defect { node, check, reason });
         }
 
         // With a correct owner, the nodes that deviate have got a defect instead.
-        if differs && correct_owner.is_none() {
+        let lacks_sites = first.need == Need::Directory && self.defects.len() > earlier_defects;
+        if differs && correct_owner.is_none() && !lacks_sites {
             self.differences.push(Difference { check: first, variants });
         }
+    }
+
+    /// Why a standby with this `listing` of a directory would not serve all sites of the active web server. If it has
+    /// sites of its own, they may be the same ones under other names, which is only a difference.
+    fn missing_sites(
+        &self,
+        node: &str,
+        check: &Check,
+        listing: &str,
+        variants: &[Variant<'_>],
+    ) -> Option<String> {
+        let lists_sites =
+            check.need == Need::Directory && check.subject.contains("/sites-enabled/");
+        if !lists_sites || runs_any(self.cib, node, &check.resources) {
+            return None;
+        }
+        let active =
+            variants.iter().find(|other| runs_any(self.cib, other.node, &check.resources))?;
+
+        let own = sites(listing);
+        let served = sites(active.digest);
+        if own == served || !own.is_subset(&served) {
+            return None;
+        }
+        let names = Vec::from_iter(served.difference(&own).copied()).join(", ");
+        Some(format!("{} includes {names} only on {}", check.subject, active.node))
     }
 
     /// Whether a node runs one of the check's resources without needing the check's subject at all. That happens when
@@ -226,6 +257,19 @@ impl<'a> Readiness<'a> {
             }
         }
     }
+}
+
+/// The names in the digest of a [`Need::Directory`], without the distribution's default sites and backup copies.
+fn sites(listing: &str) -> BTreeSet<&str> {
+    const DEFAULTS: [&str; 3] = ["default", "000-default.conf", "default-ssl.conf"];
+    const BACKUPS: [&str; 5] = ["~", ".bak", ".old", ".orig", ".save"];
+
+    let is_backup =
+        |name: &str| name.contains(".dpkg-") || BACKUPS.iter().any(|suffix| name.ends_with(suffix));
+    listing
+        .split_terminator('/')
+        .filter(|name| !DEFAULTS.contains(name) && !is_backup(name))
+        .collect()
 }
 
 /// What each node that has the subject has found.
@@ -496,7 +540,10 @@ impl Defect<'_> {
             }
             Need::Secret => "set the secret again".into(),
             Need::Test => format!("run '{subject}' on {node}, and correct what it reports"),
-            Need::Disk | Need::Directory | Need::Resource | Need::Other => {
+            Need::Directory => format!(
+                "enable the same sites on {node}; if the difference is intended, set the meta attribute readiness-checks=presence"
+            ),
+            Need::Disk | Need::Resource | Need::Other => {
                 format!("correct that on {node}")
             }
         }

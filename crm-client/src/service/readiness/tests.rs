@@ -99,6 +99,32 @@ fn a_program_that_only_the_unit_of_the_standby_names_is_missed() {
 }
 
 #[test]
+fn a_site_that_only_the_active_node_has_is_missed() {
+    let cib = parse(
+        "<cib><status><node_state id='1' uname='n1'><lrm id='1'><lrm_resources><lrm_resource id='web'>\
+         <lrm_rsc_op id='web_last_0' operation='start' interval='0' call-id='1' rc-code='0' op-status='0'/>\
+         </lrm_resource></lrm_resources></lrm></node_state></status></cib>",
+    )
+    .unwrap();
+    let is_defect = |active: &str, standby: &str| {
+        let mut observed = Observed::default();
+        for (node, listing) in [("n1", active), ("n2", standby)] {
+            let mut report = report(Outcome::Present(listing.into()));
+            report.checks[0].need = Need::Directory;
+            report.checks[0].subject = "/etc/nginx/sites-enabled/*".into();
+            observed.reports.insert(node.into(), report);
+        }
+        !Readiness::new(&cib, &observed).defects.is_empty()
+    };
+
+    assert!(is_defect("shop", ""));
+    assert!(is_defect("shop", "default"));
+    assert!(!is_defect("shop", "blog/shop"));
+    assert!(!is_defect("shop", "shop.conf"));
+    assert!(!is_defect("default/shop/shop.bak", "shop"));
+}
+
+#[test]
 fn only_a_missing_file_is_to_be_restored() {
     let remedy = |need, outcome| {
         let check = Check { need, ..report(outcome).checks.remove(0) };

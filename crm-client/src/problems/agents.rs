@@ -93,9 +93,9 @@ pub(super) fn failed_probes(it: &Assessment, all: &mut Vec<Problem>) {
         let (id, node) = (&*cluster[rsc].xml_id, &*cluster[history.node].name);
         if cluster[history.node].online && is_enabled(it, rsc) && is_candidate(it, rsc, node) {
             let text = format!("{id} cannot run on {node}: {}", failure_text(cluster, op, node));
-            let help = format!(
-                "repair that on {node} and run 'crm resource refresh {id}', or keep {id} away with a location constraint"
-            );
+            let alternative = alternative(id, cluster[rsc].is_fence_device);
+            let help =
+                format!("repair that on {node} and run 'crm resource refresh {id}'{alternative}");
 
             let problem = Problem::new(Code::ProbeFailed, id, text, help);
             let without_exit_reason = Some(failure_summary(cluster, op, node));
@@ -166,10 +166,18 @@ pub(super) fn is_missing(id: &str, agent: &str, nodes: Vec<&str>) -> Problem {
     let nodes = node_list(nodes, ", ");
     let text =
         format!("{agent} is not installed or not executable on {nodes}, so {id} cannot run there");
-    let help = format!(
-        "install it on {nodes} and run 'crm resource refresh {id}', or keep {id} away with a location constraint"
-    );
+    let alternative = alternative(id, agent.starts_with("stonith:"));
+    let help = format!("install it on {nodes} and run 'crm resource refresh {id}'{alternative}");
     Problem::new(Code::AgentMissing, id, text, help)
+}
+
+/// The end of the advice for a resource that cannot run on a node. A ban of a fence device could leave another node
+/// without a member that may fence it.
+fn alternative(id: &str, is_fence_device: bool) -> String {
+    if is_fence_device {
+        return String::new();
+    }
+    format!(", or keep {id} away with a location constraint")
 }
 
 fn is_different(id: &str, agent: &str, nodes: BTreeMap<&Installation, Vec<&str>>) -> Problem {
@@ -202,4 +210,16 @@ pub(super) fn is_candidate(it: &Assessment, rsc: RscIx, node: &str) -> bool {
     is_probed_on(it, rsc, node)
         && !plan.lacks_location(planned, at)
         && plan.bans(planned, at).next().is_none()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_ban_is_advised_for_a_fence_device() {
+        let advises_ban = |agent| is_missing("a", agent, vec!["n2"]).help.contains("constraint");
+        assert!(advises_ban("ocf:acme:app"));
+        assert!(!advises_ban("stonith:fence_ipmilan"));
+    }
 }

@@ -11,7 +11,7 @@ use crm_core::redact::{mask, shown_value};
 use super::acl;
 use super::ids::{automatic, prefix_of};
 use super::statement::is_member;
-use super::token::{is_bare, quote};
+use super::token::{is_bare, quote, quote_word};
 use super::vocabulary::{Kind, boolean};
 
 /// What stands for a value that is not shown. Read again, it stands for the value in force.
@@ -82,7 +82,7 @@ fn head(kind: Kind, e: &Element, style: &Style) -> Option<String> {
         Kind::Primitive | Kind::Template => {
             let agent = match e.attr("template") {
                 Some(template) if kind == Kind::Primitive => format!("@{template}"),
-                _ => agent(e),
+                _ => quote_word(&agent(e)),
             };
             format!("{keyword} {id} {agent}")
         }

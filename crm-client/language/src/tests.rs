@@ -66,6 +66,13 @@ fn text_and_element_agree() {
 }
 
 #[test]
+fn an_agent_with_a_backslash_is_printed_in_quotes() {
+    let text = r#"primitive mnt "systemd:srv-pg\x2ddata.mount""#;
+    let printed = print::object(Kind::Primitive, &element(text), &print::Style::default());
+    assert_eq!(printed.unwrap(), text);
+}
+
+#[test]
 fn faults_say_where_and_what() {
     for (text, place, said) in [
         ("location l1 p1 node1", "node1", "expected <score>: <node> or rule"),

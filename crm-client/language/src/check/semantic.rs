@@ -167,6 +167,11 @@ fn no_agent(
     if let Some(advice) = crate::catalog::package_advice(provider, kind) {
         return finding.help(advice);
     }
+    // systemd writes a dash in a path as `\x2d`, and the backslash is lost without quotes.
+    if class == "systemd" && kind.contains("x2d") && !kind.contains('\\') {
+        let escaped = name.replace("x2d", r"\x2d");
+        return finding.help(format!("a name with a backslash needs quotes: '{escaped}'"));
+    }
     match near {
         Some(near) => {
             finding.help(format!("did you mean '{near}'? 'ra list {class}' has them all"))

@@ -20,7 +20,8 @@ use super::Daemon;
 use crate::service::Observed;
 use crate::service::readiness::Readiness;
 
-fn obstacles(cib: &Element, observed: &Observed) -> Vec<Obstacle> {
+fn obstacles(cib: &Element, daemon: &Daemon) -> Vec<Obstacle> {
+    let observed = &daemon.observed;
     let mut all = Vec::new();
     for defect in
         Readiness::new(cib, observed).defects.iter().filter(|it| it.check.need != Need::Alert)
@@ -32,7 +33,36 @@ fn obstacles(cib: &Element, observed: &Observed) -> Vec<Obstacle> {
             remedy: defect.remedy(),
         }));
     }
+
+    all.extend(daemon.troubles().iter().flat_map(|trouble| full_volume(cib, trouble)));
     all
+}
+
+/// The data of a server that is no clone moves with it, so a full disk would prevent its start on every other node.
+fn full_volume(cib: &Element, trouble: &Trouble) -> Vec<Obstacle> {
+    let Trouble::Condition { resource, node, code, text, advice, .. } = trouble else {
+        return Vec::new();
+    };
+    let resource = base(resource);
+    if code != DISK_FULL || is_cloned(cib, resource) {
+        return Vec::new();
+    }
+
+    let nodes = status::node_states(cib).filter_map(NodeState::name);
+    let obstacle = |other: &str| Obstacle {
+        resource: resource.into(),
+        node: other.into(),
+        reason: format!("{resource} could not start again: {text}"),
+        remedy: advice.clone(),
+    };
+    nodes.filter(|other| other != node).map(obstacle).collect()
+}
+
+fn is_cloned(cib: &Element, resource: &str) -> bool {
+    let top_level = cib.at(&["configuration", "resources"]).into_iter().flat_map(Element::children);
+    let mut clones = top_level.filter(|top| !matches!(top.name(), "primitive" | "group"));
+
+    clones.any(|clone| clone.find_id(resource).is_some())
 }
 
 /// The condition with which the MySQL agent reports that its data directory has no space.
@@ -188,7 +218,7 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
             false => members().all(|it| !it.online || without_witness.contains(&it.name)),
         },
         without_witness,
-        obstacles: daemon.map(|it| obstacles(cib, &it.observed)).unwrap_or_default(),
+        obstacles: daemon.map(|daemon| obstacles(cib, daemon)).unwrap_or_default(),
         unfit: daemon
             .into_iter()
             .flat_map(Daemon::troubles)

@@ -155,6 +155,14 @@ fn a_standby_whose_disk_has_failed_or_is_full_is_no_protection() {
 }
 
 #[test]
+fn a_full_volume_moves_with_its_database() {
+    let pair = Pair::new().with_trouble(&condition("db", "n1", "disk-full"));
+
+    let problems = pair.expect(EXPOSED, "condition-warning protection-lost");
+    assert!(problems[1].text.contains("db could not start again"), "{problems:?}");
+}
+
+#[test]
 fn a_rule_on_a_transient_attribute_does_not_make_a_failure_a_chosen_risk() {
     let needs = "<rsc_location id='needs' rsc='web'><rule id='n' score='-INFINITY' boolean-op='or'>\
                  <expression id='e1' attribute='backend' operation='not_defined'/>\

@@ -16,7 +16,7 @@ type Program = (&'static str, fn(&[String]) -> ExitCode);
 /// Every program but the tools and the shell, which takes whatever is left.
 const PROGRAMS: &[Program] = &[
     ("agent", resource_agents::main),
-    ("complete", crm_shell::completion::complete),
+    ("complete", complete),
     ("completion", crm_shell::completion::script),
     ("condition", resource_agents::condition::main),
     ("corosync-qnetd", crm_witness::qnetd::run),
@@ -140,6 +140,11 @@ fn crmd(arguments: &[String]) -> ExitCode {
         crm_shell::setup::founding::make_way_for_daemon();
     }
     crmd::run(arguments, crmd::Carried { agents: built_in(), make_links: links_for_agents })
+}
+
+/// Completion for bash and other shells.
+fn complete(arguments: &[String]) -> ExitCode {
+    crm_shell::completion::complete(arguments, &built_in())
 }
 
 /// The daemon of a remote node.

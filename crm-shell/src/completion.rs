@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use crm_client::access;
 use crm_language::agents::Installed;
 use crm_language::message::Message;
+use crm_lrm::BuiltIn;
 
 use crate::level::Level;
 use crate::printer::Printer;
@@ -36,10 +37,10 @@ pub fn script(arguments: &[String]) -> ExitCode {
 }
 
 /// `crm complete SHELL LINE`: the words that can follow, in the form that the shell wants.
-pub fn complete(arguments: &[String]) -> ExitCode {
+pub fn complete(arguments: &[String], carried: &[BuiltIn]) -> ExitCode {
     let [shell, line] = arguments else { return ExitCode::from(2) };
     let Some(line) = after_options(line) else { return ExitCode::SUCCESS };
-    let agents = || Box::new(Installed::new(&[]));
+    let agents = || Box::new(Installed::new(carried));
     let mut session = Session::new(access::open(), agents(), Options::default());
     let mut facts = Facts::new(agents());
     facts.refresh(&mut session);

@@ -452,7 +452,7 @@ fn expression(e: &Element) -> String {
     match e.attr("value").filter(|v| !v.is_empty()) {
         None => format!("{operation} {attribute}"),
         Some(value) => {
-            let value = super::token::quote_word(value);
+            let value = quote_word(value);
             match e.attr("value-source").filter(|s| *s != "literal") {
                 Some(source) => format!("{attribute} {operation} {source}{{{value}}}"),
                 None => format!("{attribute} {operation} {value}"),

@@ -68,7 +68,7 @@ fn text_and_element_agree() {
 #[test]
 fn an_agent_with_a_backslash_is_printed_in_quotes() {
     let text = r#"primitive mnt "systemd:srv-pg\x2ddata.mount""#;
-    let printed = print::object(Kind::Primitive, &element(text), &print::Style::default());
+    let printed = print::object(Kind::Primitive, &element(text), &Style::default());
     assert_eq!(printed.unwrap(), text);
 }
 

@@ -10,7 +10,7 @@ use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
 use crate::outcome::{in_force, primitives_of};
 use crate::predict::{Predictor, Snapshot};
-use crate::resources::moves::{Lifetime, constraint, is_leftover, preference_id};
+use crate::resources::moves::{Lifetime, constraint, is_inherited, is_leftover, preference_id};
 use crate::resources::names::{
     is_promotable, members, owner, require_node, require_resource, targets,
 };
@@ -264,8 +264,11 @@ fn relatives(configuration: &Configuration, id: &str) -> Vec<String> {
 /// The constraints that moves and bans of these resources have left, optionally only those about one node.
 fn leftovers(configuration: &Configuration, ids: &[String], node: Option<&str>) -> Vec<String> {
     let mut all = configuration.objects();
-    all.retain(|o| {
-        o.kind == Kind::Location && ids.iter().any(|id| is_leftover(o.element, id, node))
+    all.retain(|object| {
+        let is_of = |id: &String| {
+            is_leftover(object.element, id, node) || is_inherited(object.element, id, node)
+        };
+        object.kind == Kind::Location && ids.iter().any(is_of)
     });
     all.iter().map(|object| object.id.to_owned()).collect()
 }

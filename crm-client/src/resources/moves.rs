@@ -88,14 +88,21 @@ pub fn is_leftover(constraint: &Element, resource: &str, node: Option<&str>) -> 
     let is_named = id == preference_id(resource)
         || id == format!("cli-standby-{resource}")
         || id.starts_with(&ban_id(resource, ""));
-    // A request keeps its ID when it passes from a group to a member, or from a member to its new group.
-    let is_inherited = is_request(constraint) && constraint.attr("rsc") == Some(resource);
+    is_named && is_about_node(constraint, node)
+}
 
+/// Whether a resource has inherited a move or a ban, which keeps its ID when it passes from a group to a member, or from
+/// a member to its new group. Pacemaker's tools ignore those.
+pub fn is_inherited(constraint: &Element, resource: &str, node: Option<&str>) -> bool {
+    let is_own = is_request(constraint) && constraint.attr("rsc") == Some(resource);
+    is_own && is_about_node(constraint, node)
+}
+
+fn is_about_node(request: &Element, node: Option<&str>) -> bool {
     let by_rule = || {
-        constraint.descendants().find(|it| it.attr("attribute") == Some("#uname"))?.attr("value")
+        request.descendants().find(|part| part.attr("attribute") == Some("#uname"))?.attr("value")
     };
-    (is_named || is_inherited)
-        && (node.is_none() || constraint.attr("node").or_else(by_rule) == node)
+    node.is_none() || request.attr("node").or_else(by_rule) == node
 }
 
 /// The constraint that a move to a node (score INFINITY) and a ban from it leave; with an `end`,

@@ -449,11 +449,8 @@ pub(super) fn obstacle(plan: &Plan, rsc: RscIx, node: NodeIx) -> Step {
         let text = "it cannot run inside itself";
         return (Some(Clause::new(text, Origin::Rule { rule: "P-68" })), None);
     }
-    let own = ban(plan, rsc, node).map(|step| (rsc, step));
-    // A location can depend on the attributes of resources that the standby itself has stopped.
-    let is_location = own.is_some_and(|(_, step)| matches!(step.cause, Cause::Location(_)));
-    let yields_to_standby = is_location && plan[node].standby;
-    if (own.is_none() || yields_to_standby) && !plan[node].available() {
+    let own = blamed_ban(plan, rsc, node).map(|step| (rsc, step));
+    if own.is_none() && !plan[node].available() {
         return (None, Some(Reason::Node(node, NodeFact::Unavailable)));
     }
     if own.is_none() && plan[rsc].allowed.get(node).is_none() {
@@ -480,6 +477,15 @@ pub(super) fn obstacle(plan: &Plan, rsc: RscIx, node: NodeIx) -> Step {
             (Some(Clause::new(text, named(plan, rsc))), None)
         }
     }
+}
+
+/// The [`ban`], except for a location on a node in standby. Its rule can depend on the attributes of resources that the
+/// standby itself has stopped.
+pub(super) fn blamed_ban(plan: &Plan, rsc: RscIx, node: NodeIx) -> Option<Contribution> {
+    let step = ban(plan, rsc, node)?;
+    let yields_to_standby = matches!(step.cause, Cause::Location(_)) && plan[node].standby;
+
+    (!yields_to_standby).then_some(step)
 }
 
 /// The step that ruled a node out: the first ban, else the worst of the steps to a negative score.

@@ -210,7 +210,7 @@ fn obstacles(plan: &Plan, rsc: RscIx) -> Vec<Obstacle> {
     }
     let obstacle = |&node: &NodeIx| {
         let because = chain::of_obstacle(plan, rsc, node);
-        let cause = facts::ban(plan, rsc, node).map(|step| step.cause);
+        let cause = facts::blamed_ban(plan, rsc, node).map(|step| step.cause);
         let by_cause = cause.and_then(|cause| super::source::remedy(plan, rsc, node, cause));
         let remedy = by_cause.or_else(|| facts::remedy(plan, &because));
         Obstacle { node: plan[node].name.clone(), because, remedy }

@@ -141,10 +141,15 @@ impl Side {
 
     /// Whether the primary of this side is known to have all transactions of the other primary, and more.
     fn is_ahead_of(&self, other: &Side, clone: &Element, joint: &Element) -> bool {
-        match (self.position(clone, joint), other.position(clone, joint)) {
-            (Some(own), Some(others)) => own.holds(&others) && !others.holds(&own),
-            _ => false,
-        }
+        let Some(own) = self.position(clone, joint) else { return false };
+        let Some(others) = other.position(clone, joint) else { return false };
+
+        // Two primaries may have forked, so MariaDB's higher sequence number proves nothing by itself.
+        let may_have_forked = true;
+        let has_more = |first: &Position, second: &Position| {
+            !first.surplus(second, "", may_have_forked).is_empty()
+        };
+        has_more(&own, &others) && !has_more(&others, &own)
     }
 
     /// The transactions that the primary of this side has committed, if the agent publishes them.

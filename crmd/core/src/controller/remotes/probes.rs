@@ -27,6 +27,9 @@ const PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 /// The maximum after a rejection, which costs only a handshake, whereas an answer leads to a transition.
 const MAX_PAUSE_REJECTED: Duration = Duration::from_secs(4);
+/// The wait before a node that has shut down is probed. Its daemon exits only when it sees that its connection has
+/// ended, and answers until then.
+const EXIT_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Default)]
 struct Probe {
@@ -82,7 +85,12 @@ impl Probes {
             .filter(|(node, _)| !is_starting(node))
             .filter_map(|(node, params)| Some((node, settings::target(node, params).ok()?)))
             .collect();
-        wanted.keys().for_each(|node| _ = self.0.entry((*node).to_string()).or_default());
+
+        for node in wanted.keys() {
+            let has_shut_down = remote_state::phase(cib, node) == Phase::Stopped;
+            let not_before = if has_shut_down { cx.now.mono + EXIT_TIME } else { Duration::ZERO };
+            self.0.entry((*node).to_string()).or_insert(Probe { not_before, ..Probe::default() });
+        }
         self.0.retain(|node, probe| {
             if !scope.has(node) {
                 return true;

@@ -353,6 +353,21 @@ fn a_node_that_has_asked_to_shut_down_is_connected_again() {
     assert_eq!(cluster.settle(), ["n2 connects r1", "fence n3"]);
 }
 
+/// A start of the connection would fail after a minute on each member, and hold up other recoveries.
+#[test]
+fn the_exiting_daemon_of_a_node_that_has_shut_down_is_not_taken_for_its_return() {
+    let mut cluster = usual("n3");
+
+    cluster.event(3, "r1", Event::ShutdownRequested);
+    let mut journal = cluster.run_for(Duration::from_secs(1));
+    cluster.failing.insert("r1".into(), Failure::Unreachable);
+    journal.extend(cluster.settle());
+    assert!(!journal.iter().any(|entry| entry.contains("connects")), "{journal:?}");
+
+    cluster.failing.clear();
+    assert!(cluster.settle().contains(&"n3 connects r1".to_string()));
+}
+
 #[test]
 fn a_lost_guest_is_restarted_once() {
     let mut cluster = guest();

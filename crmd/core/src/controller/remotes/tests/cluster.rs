@@ -140,7 +140,13 @@ impl Cluster {
 
     /// Runs for five seconds, and returns the journal of that time.
     pub fn settle(&mut self) -> Vec<String> {
-        for _ in 0..100 {
+        self.run_for(Duration::from_secs(5))
+    }
+
+    /// Returns the journal of that time.
+    pub fn run_for(&mut self, time: Duration) -> Vec<String> {
+        let end = self.now + time;
+        while self.now < end {
             let mut steps = 0..100_000;
             while let Some((at, input)) = self.queue.pop_front() {
                 steps.next().expect("the cluster loops");

@@ -86,7 +86,7 @@ pub use observations::Observations;
 pub use requests::{command_limit, topic_of};
 pub use roster::Settings;
 pub use start_state::StartState;
-pub use suspicions::{Sighting, called_off};
+pub use suspicions::{Sighting, called_off, not_switched};
 pub use watchdogs::Health;
 
 use context::Context;
@@ -374,13 +374,18 @@ impl Controller {
     /// The fence devices that are known to control another machine than their target, as pairs of device ID and target
     /// name.
     pub fn refused_devices(&self) -> Vec<(String, String)> {
-        let mut refused = Vec::new();
-        for (node, name) in self.context.nodes() {
-            for device in suspicions::refused(&self.context, *node) {
-                refused.push((device.id, name.clone()));
-            }
-        }
-        refused
+        let of_nodes = self.context.nodes().iter().flat_map(|(node, name)| {
+            suspicions::refused(&self.context, *node).map(|device| (device.id, name.clone()))
+        });
+        of_nodes.collect()
+    }
+
+    /// The fence devices that answer queries but have failed to fence their target, as pairs of the same form.
+    pub fn unswitched_devices(&self) -> Vec<(String, String)> {
+        let of_nodes = self.context.nodes().iter().flat_map(|(node, name)| {
+            suspicions::unswitched(&self.context, *node).map(|device| (device.id, name.clone()))
+        });
+        of_nodes.collect()
     }
 
     /// Whether this member coordinates.

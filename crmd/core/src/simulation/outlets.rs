@@ -67,8 +67,20 @@ fn an_answer_does_not_clear_a_device_that_has_refused_to_switch() {
     w.run_for(20_000);
     w.boot(N2);
     w.run_for(70_000);
-
     assert!(matches!(&defects(&w)[..], [Some(_)]), "{:?}", defects(&w));
+
+    w.restart_daemon(N1);
+    w.run_for(20_000);
+    w.feed(N1, Input::DevicesTested);
+    w.run_for(20_000);
+    assert!(matches!(&defects(&w)[..], [Some(_)]), "{:?}", defects(&w));
+
+    w.fencing_works = true;
+    w.crash(N2);
+    w.run_for(20_000);
+    w.boot(N2);
+    w.run_for(20_000);
+    assert_eq!(defects(&w), [None]);
 }
 
 #[test]

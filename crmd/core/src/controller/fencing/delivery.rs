@@ -112,9 +112,9 @@ impl Fencing {
         out.send(Body::FenceOutcome(outcome));
     }
 
-    /// The node that a device has tried to fence, if this member has run that device.
-    pub fn own_target(&self, cx: &Context, from: NodeId, outcome: &FenceOutcome) -> Option<NodeId> {
-        if from != cx.local() || outcome.not_mine || outcome.canceled {
+    /// The node that a device has tried to fence.
+    pub fn tried_target(&self, cx: &Context, outcome: &FenceOutcome) -> Option<NodeId> {
+        if outcome.not_mine || outcome.canceled {
             return None;
         }
 

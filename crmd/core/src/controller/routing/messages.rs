@@ -91,8 +91,8 @@ impl Controller {
                 None => self.fencing.on_order(cx, from, order, out),
             },
             Body::FenceOutcome(outcome) => {
-                if let Some(target) = self.fencing.own_target(cx, from, &outcome) {
-                    self.suspicions.on_fencing(cx, target, &outcome);
+                if let Some(target) = self.fencing.tried_target(cx, &outcome) {
+                    self.suspicions.on_fencing(cx, from, target, &outcome, out);
                 }
                 self.fencing.on_outcome(cx, &self.watchdogs, from, &outcome, out)
             }

@@ -7,9 +7,9 @@
 //! [`searches`] queries the fence devices for proof. [`sightings`] checks beforehand which devices can be believed.
 
 mod devices;
+mod marks;
 mod queries;
 mod records;
-mod refusals;
 mod searches;
 mod sightings;
 
@@ -28,10 +28,11 @@ use super::Effect;
 use super::context::Context;
 use super::outbox::Outbox;
 use devices::DeviceUse;
+use marks::Mark;
 use records::Record;
 use searches::{Searches, Wait};
 use sightings::Sightings;
-pub use sightings::{Sighting, called_off, refused};
+pub use sightings::{Sighting, called_off, not_switched, refused, unswitched};
 
 #[derive(Clone, Debug)]
 struct Suspect {
@@ -67,14 +68,22 @@ impl Suspicions {
         self.sightings.report(cx)
     }
 
-    /// A device that this member has run has fenced `node`, or has failed to.
-    pub fn on_fencing(&mut self, cx: &Context, node: NodeId, outcome: &FenceOutcome) {
+    /// A device that the member `from` has run has fenced `node`, or has failed to.
+    pub fn on_fencing(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        node: NodeId,
+        outcome: &FenceOutcome,
+        out: &mut Outbox,
+    ) {
+        let FenceOutcome { device, message, .. } = outcome;
         if outcome.success {
-            return self.sightings.on_fenced(node, &outcome.device);
+            Mark::Unswitched.remove(cx, node, device, out);
+        } else if from == cx.local() {
+            let is_reachable = self.answering_devices.contains(device);
+            self.sightings.on_failed_fencing(cx, node, device, message, is_reachable, out);
         }
-
-        let is_reachable = self.answering_devices.contains(&outcome.device);
-        self.sightings.on_failed_fencing(cx, node, &outcome.device, &outcome.message, is_reachable);
     }
 
     /// Schedules an early check of all devices.

@@ -2,7 +2,7 @@
 //!
 //! A device that is configured with the wrong outlet or virtual machine answers "off" for a running node. "Off" is
 //! therefore believed only from a device that has answered "on" for that node. A device that keeps answering "off" for
-//! a running node is [refused](refusals): it is not used to fence that node.
+//! a running node is [refused](Mark::Refused): it is not used to fence that node.
 //!
 //! An *outlet* is one device as it applies to one node. A *sighting* is its last answer, as reported to users.
 
@@ -13,7 +13,7 @@ use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{NodeId, RingId, View};
 
 use super::devices::DeviceUse;
-use super::refusals;
+use super::marks::Mark;
 use crate::controller::cib::replica::Chain;
 use crate::controller::context::Context;
 use crate::controller::fencing::devices::power_devices;
@@ -53,8 +53,6 @@ struct Outlet {
     has_seen_on: bool,
     /// When the device began to answer "off" although the node is a member.
     off_since: Option<Duration>,
-    /// The device has failed to fence the node although it answered queries.
-    refuses_to_switch: bool,
     /// A fencing waits for the next answer.
     is_urgent: bool,
     /// The number of failed checks since the last "on", up to the length of [`RETRIES`].
@@ -110,7 +108,7 @@ impl Sightings {
     /// The sightings of the current members.
     pub(super) fn report(&self, cx: &Context) -> Vec<Sighting> {
         let of_members = self.outlets.iter().filter(|((node, _), _)| cx.is_member(*node));
-        of_members.filter_map(|(_, outlet)| outlet.last.clone()).collect()
+        of_members.filter_map(|((node, _), outlet)| outlet.sighting(cx, *node)).collect()
     }
 
     /// Schedules an early query of all devices.
@@ -121,17 +119,8 @@ impl Sightings {
         }
     }
 
-    /// A device has fenced `node`, which ends the doubt after an earlier failure.
-    pub(super) fn on_fenced(&mut self, node: NodeId, device: &str) {
-        if let Some(outlet) = self.outlets.get_mut(&(node, device.to_string()))
-            && std::mem::take(&mut outlet.refuses_to_switch)
-        {
-            outlet.last = None;
-        }
-    }
-
     /// A device that has failed to fence `node` is defective until it answers "on". It is asked when the node is back.
-    /// If it `is_reachable` already, an answer proves nothing, and only a fencing or a test ends the defect.
+    /// If it `is_reachable` already, an answer proves nothing, and only a fencing ends the defect.
     pub(super) fn on_failed_fencing(
         &mut self,
         cx: &Context,
@@ -139,6 +128,7 @@ impl Sightings {
         device: &str,
         reason: &str,
         is_reachable: bool,
+        out: &mut Outbox,
     ) {
         let Some(outlet) = self.outlets.get_mut(&(node, device.to_string())) else { return };
         // Without a status action, nothing would end the defect. An urgent query has its own time and reason.
@@ -149,8 +139,10 @@ impl Sightings {
         let target = cx.name_of(node);
         let defect = Some(format!("it could not fence {target}: {reason}"));
         outlet.last = Some(Sighting { device: device.into(), target, defect, at: cx.now.mono });
-        outlet.refuses_to_switch = is_reachable;
         outlet.due = Some(cx.now.mono);
+        if is_reachable {
+            Mark::Unswitched.add(cx, node, &outlet.device, out);
+        }
     }
 
     /// Forgets each "off" that may have been correct, because its node is absent from `view` or may have rebooted.
@@ -279,31 +271,28 @@ impl Sightings {
             PowerStatus::On => {
                 outlet.has_seen_on = true;
                 outlet.off_since = None;
-                refusals::remove(cx, node, &outlet.device, out);
+                Mark::Refused.remove(cx, node, device, out);
                 outlet.failures = 0;
-                if !outlet.refuses_to_switch {
-                    outlet.last = sighting(None);
-                }
+                outlet.last = sighting(None);
                 INTERVAL
             }
             PowerStatus::Busy => SETTLING,
             _ if !is_heard(node) => SETTLING,
             PowerStatus::Off => {
                 outlet.has_seen_on = false;
-                outlet.refuses_to_switch = false;
                 outlet.last = sighting(Some(called_off(&target)));
 
                 let off_since = *outlet.off_since.get_or_insert(cx.now.mono);
                 // A node that had really lost power would have left the membership within the failure timeout.
                 if cx.now.mono > off_since + self.failure_timeout + SETTLING {
-                    refusals::add(cx, node, &outlet.device, out);
+                    Mark::Refused.add(cx, node, &outlet.device, out);
                 }
 
                 outlet.count_failure().max(self.failure_timeout + 2 * SETTLING)
             }
             PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
                 // This explains a failed fencing too, so the next answer ends both defects.
-                outlet.refuses_to_switch = false;
+                Mark::Unswitched.remove(cx, node, device, out);
                 let pause = outlet.count_failure();
                 if outlet.failures >= RETRIES.len() {
                     outlet.last = sighting(Some(reason));
@@ -321,7 +310,6 @@ impl Outlet {
             device,
             has_seen_on: false,
             off_since: None,
-            refuses_to_switch: false,
             is_urgent: false,
             failures: 0,
             due: Some(now),
@@ -337,6 +325,17 @@ impl Outlet {
         }
     }
 
+    /// The last answer, unless that is an "on" from a device that does not switch. This defect is always current.
+    fn sighting(&self, cx: &Context, node: NodeId) -> Option<Sighting> {
+        if !Mark::Unswitched.applies(cx, node, &self.device) {
+            return self.last.clone();
+        }
+
+        let target = cx.name_of(node);
+        let defect = Some(not_switched(&target));
+        Some(Sighting { device: self.device.id.clone(), target, defect, at: cx.now.mono })
+    }
+
     /// Returns the wait before the next query.
     fn count_failure(&mut self) -> Duration {
         self.failures = (self.failures + 1).min(RETRIES.len());
@@ -347,7 +346,21 @@ impl Outlet {
 /// The devices with which this member does not fence a node.
 pub fn refused(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevice> {
     let devices = power_devices(cx, &cx.name_of(node)).into_iter();
-    devices.filter(move |device| refusals::applies(cx, node, device))
+    devices.filter(move |device| Mark::Refused.applies(cx, node, device))
+}
+
+/// The devices that have answered this member's queries, but have failed to fence a node.
+pub fn unswitched(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevice> {
+    let devices = power_devices(cx, &cx.name_of(node)).into_iter();
+    devices.filter(move |device| Mark::Unswitched.applies(cx, node, device))
+}
+
+/// Why such a device does not count as able to fence the node.
+pub fn not_switched(node: &str) -> String {
+    format!(
+        "it answers queries, but has failed to fence {node}; correct the cause that 'crm incident' shows, \
+         and prove that with 'crm cluster fence-test --for-real {node}'"
+    )
 }
 
 /// Why a device that answers "off" for a running node does not count as able to fence it.

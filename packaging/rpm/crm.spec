@@ -6,7 +6,7 @@
 # The archive contains target/release/crm.
 %bcond_with prebuilt
 
-%{!?crm_version:%global crm_version 0.4.0}
+%{!?crm_version:%global crm_version 0.5.0}
 # The releases whose commands ours follow. pcs requires a minimum version of each.
 %global pacemaker_version 3.0.0
 %global corosync_version 3.1.7

@@ -237,6 +237,17 @@ pub fn flush(session: &mut Session) -> Outcome {
     outcome
 }
 
+/// Applies the uncommitted changes of another editor to the CIB that is now in use, without committing them.
+///
+/// # Errors
+/// The CIB cannot be read.
+pub fn carry_over(session: &mut Session, staged: &Editor) -> Outcome {
+    let editor = open(session)?;
+    editor.now = steps::rebase(&editor.start, &staged.start, &staged.now).wanted;
+    editor.is_previewed = staged.is_previewed;
+    Ok(())
+}
+
 /// Commits one step, and returns the CIB before it.
 fn write(
     session: &mut Session,

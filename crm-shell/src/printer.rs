@@ -39,7 +39,8 @@ impl Printer {
     /// Colours as `plain`, `color` (where there is a terminal that may have them) or `color-always`;
     /// `uppercase` has capitals for them.
     pub fn paint(&mut self, style: &str) {
-        let plain = std::env::var_os("NO_COLOR").is_some();
+        let is_dumb = std::env::var_os("TERM").is_some_and(|terminal| terminal == "dumb");
+        let plain = is_dumb || std::env::var_os("NO_COLOR").is_some();
         let coloured = |terminal: bool| match style {
             "color-always" => true,
             "plain" | "uppercase" => false,
@@ -140,6 +141,11 @@ impl Printer {
         let shown = if out.is_terminal() { visible(&text) } else { text.as_str().into() };
         let _ = writeln!(out, "{shown}");
         self.last = Some(text);
+    }
+
+    /// Lets the next message be printed even if it equals the last one.
+    pub fn forget_last_message(&mut self) {
+        self.last = None;
     }
 
     /// How many errors were said so far.

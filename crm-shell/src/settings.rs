@@ -53,7 +53,9 @@ impl Options {
         }
         let variable = |name: &str| std::env::var(name).ok().filter(|v| !v.trim().is_empty());
         match name {
-            "editor" => variable("EDITOR").unwrap_or_else(|| "vi".into()),
+            "editor" => {
+                variable("EDITOR").or_else(|| variable("VISUAL")).unwrap_or_else(|| "vi".into())
+            }
             "pager" => variable("PAGER").unwrap_or_else(|| "less -R".into()),
             // A CIB file is listed exactly as crmsh lists it; the wider default applies to a cluster.
             "obscure_pattern" if variable("CIB_file").is_some() => "passw*".into(),

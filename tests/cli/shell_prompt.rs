@@ -400,6 +400,38 @@ fn the_prompt_counts_what_is_not_committed() -> Result<(), Failed> {
     t.leave()
 }
 
+#[test]
+fn a_repeated_mistake_is_reported_again() -> Result<(), Failed> {
+    let mut session = Session::configure()?;
+
+    for _ in 0..2 {
+        session.t.line("show nothing")?;
+        session.t.expect("does not exist")?;
+        session.t.prompt("configure# ")?;
+    }
+    session.t.line("quit")?;
+    session.t.leave()
+}
+
+#[test]
+fn uncommitted_changes_follow_into_a_copy_and_are_committed_with_it() -> Result<(), Failed> {
+    let mut session = Session::configure()?;
+    session.t.line("property cluster-name=staged")?;
+    session.t.prompt("configure*1# ")?;
+
+    session.t.line("cib new copy")?;
+    session.t.prompt("configure*1# ")?;
+    assert!(!session.cib()?.contains("staged"));
+
+    session.t.line("cib commit copy")?;
+    session.t.expect("Commit them (y/n)? ")?;
+    session.t.press("y\r")?;
+    session.t.prompt("configure# ")?;
+    assert!(session.cib()?.contains("staged"));
+    session.t.line("quit")?;
+    session.t.leave()
+}
+
 /// The pager of this test marks what goes through it.
 #[test]
 fn long_output_goes_through_the_pager() -> Result<(), Failed> {

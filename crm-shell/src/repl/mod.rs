@@ -93,6 +93,9 @@ pub fn run(session: &mut Session) -> u8 {
 
 /// Runs one line. Ctrl-C ends a wait; while changes are not committed, it cannot take them away.
 fn carry_out(session: &mut Session, line: String) {
+    // A repeated command that fails in the same way must not look like a success.
+    session.printer.forget_last_message();
+
     // Others may have committed since the last line. Only uncommitted changes need the configuration that they began with.
     if session.access.is_live() {
         session.editor.take_if(|editor| !editor.is_changed() && !editor.has_unwritten_commits());

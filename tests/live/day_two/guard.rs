@@ -60,6 +60,13 @@ pub fn warnings(stage: &Stage) -> Result<(), Failed> {
     terminal.line("show web")?;
     terminal.before("4711")?;
     terminal.prompt("# ")?;
+
+    // The options of a refused commit do not remain for the next one.
+    for line in ["property batch-limit=4712", "commit confirmed 1s", "commit"] {
+        terminal.line(line)?;
+        terminal.prompt("# ")?;
+    }
+    prints(stage, "w1", "crm configure show", "batch-limit=4712")?;
     terminal.line("quit")?;
     terminal.leave()?;
 

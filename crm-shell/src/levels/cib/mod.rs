@@ -139,10 +139,21 @@ pub fn store(name: &str, cib: &Element) -> Result<String, Failure> {
     Ok(name)
 }
 
-/// Works on a copy from now on, or without a name on what copies are made of.
+/// Writes what belongs into the CIB in use. For a copy, that includes the changes that are not committed yet.
+fn settle(session: &mut Session) -> Outcome {
+    if session.shadow.is_some() {
+        editor::leave(session, true)?;
+    }
+    editor::settle(session)
+}
+
+/// Works on a copy from now on, or without a name on what copies are made of. Uncommitted changes of the latter stay
+/// uncommitted, and apply to the copy.
 pub fn switch(session: &mut Session, name: Option<&str>) -> Outcome {
-    editor::settle(session)?;
-    session.editor = None;
+    settle(session)?;
+    let staged =
+        session.editor.take().filter(|editor| editor.is_changed() && session.shadow.is_none());
+
     match name {
         Some(name) => {
             session.access = Box::new(FileAccess::new(path(name)?));
@@ -152,6 +163,12 @@ pub fn switch(session: &mut Session, name: Option<&str>) -> Outcome {
             session.access = origin();
             session.shadow = None;
         }
+    }
+
+    let Some(staged) = staged else { return Ok(()) };
+    editor::carry_over(session, &staged)?;
+    if let Some(name) = name {
+        session.note(format!("the changes that are not committed now apply to the copy {name}"));
     }
     Ok(())
 }
@@ -171,6 +188,7 @@ fn new(session: &mut Session, call: &Call<'_>) -> Outcome {
             .help("use 'force' to replace it, or 'cib use' to continue with it")
             .into());
     }
+    settle(session)?;
     let mut cib = if has("empty") { origin().cib()? } else { copy_of_origin()? };
     if has("empty") {
         status::remove_section(&mut cib);
@@ -219,7 +237,7 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
         return Err("no copy is in use, and none is named".into());
     };
     let file = existing(call, &name)?;
-    editor::settle(session)?;
+    settle(session)?;
     let text = crm_client::files::read_saved(&file)
         .map_err(|e| Failure::from(format!("could not open {}: {e}", file.display())))?;
     let shadow =
@@ -233,7 +251,7 @@ fn commit(session: &mut Session, call: &Call<'_>) -> Outcome {
     let before = committed?;
     if revision_of(&shadow).is_some() {
         // The next commit of the copy starts from here.
-        session.editor = None;
+        session.editor.take_if(|editor| !editor.is_changed() || session.shadow.is_some());
         write(&file, &copy_of_origin()?)?;
     }
     let in_use = std::mem::replace(&mut session.access, origin());

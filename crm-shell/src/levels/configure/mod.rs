@@ -515,15 +515,25 @@ fn do_commit(session: &mut Session, call: &Call<'_>) -> Outcome {
     if dry {
         return crate::what_if::preview(session);
     }
+    let is_interactive = session.interactive;
     let editor = open(session)?;
     editor.replaces = replaces;
+    let earlier_note = editor.note.clone();
     if !reason.is_empty() {
         editor.note.reason = reason;
     }
     // Without a wait, what a batch commits in steps is written at once.
     editor.note.trial = trial.or(editor.note.trial);
     editor.is_previewed = false;
-    commit(session, force)?;
+
+    let outcome = commit(session, force);
+    // A prompt writes at once, so the options of a commit that was declined or refused must not remain for the next.
+    if is_interactive && let Some(editor) = &mut session.editor {
+        editor.note = earlier_note;
+        editor.replaces = false;
+    }
+    outcome?;
+
     if let Some(editor) = &mut session.editor {
         editor.explicit = editor.pending.clone();
         if session.options.wait && session.access.is_live() {

@@ -16,6 +16,13 @@ pub enum Consequence {
     Hanging(String),
     /// A reference was taken out of it.
     Updated(String),
+    /// A deleted container was taken out of its sets, so it no longer applies to the container's members.
+    Released {
+        /// The constraint.
+        constraint: String,
+        /// The former members.
+        members: String,
+    },
     /// It refers to something else now.
     Redirected {
         /// The constraint.
@@ -176,6 +183,11 @@ impl Configuration {
                 [heir, ..] => rename_references(&mut new, id, heir),
             }
             let dropped = drop_references(&mut new, id);
+            let is_releasing = dropped && !members.is_empty();
+            if is_releasing {
+                let (constraint, members) = (what.clone(), members.join(", "));
+                report.push(Consequence::Released { constraint, members });
+            }
             if is_pointless(kind, &new, id) {
                 report.push(Consequence::Hanging(what));
                 self.remove_object(&name, report);

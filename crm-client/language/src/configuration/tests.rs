@@ -42,6 +42,27 @@ fn members_move_and_come_back() {
 }
 
 #[test]
+fn members_that_leave_the_sets_of_a_constraint_are_named() {
+    let order = "order o Mandatory: g ( d e )";
+    let mut c = configuration(&format!("{BASE}primitive e Dummy\ngroup g a b\n{order}\n"));
+
+    let report = c.delete(&["g".into()]).unwrap();
+
+    let released = Consequence::Released { constraint: "order:o".into(), members: "a, b".into() };
+    assert!(report.contains(&released), "{report:?}");
+}
+
+#[test]
+fn a_value_changes_in_every_set_that_has_it() {
+    let mut c =
+        configuration("primitive d Dummy meta target-role=Started meta target-role=Started\n");
+
+    c.set_value("d", "meta_attributes", "target-role", "Stopped").unwrap();
+
+    assert!(!listing(&c).contains("Started"), "{}", listing(&c));
+}
+
+#[test]
 fn the_last_member_takes_its_container_along() {
     let mut c = configuration(&format!("{BASE}clone k a\n"));
     c.delete(&["a".into()]).unwrap();

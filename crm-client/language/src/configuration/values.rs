@@ -205,12 +205,20 @@ fn set_in(
     ids: &mut IdStore,
 ) {
     let holds = |s: &Element| s.name() == tag && s.children().any(|p| p.attr("name") == Some(name));
-    if let Some(set) = element.find_child_mut(holds) {
-        if let Some(pair) = set.find_child_mut(|p| p.attr("name") == Some(name)) {
+    let has_rules = element.children().any(|set| holds(set) && set.child("rule").is_some());
+    let mut is_set = false;
+    for set in element.children_mut().filter(|set| holds(set)) {
+        // Without rules only one of the sets counts, and that need not be the first.
+        let is_wanted = !is_set || !has_rules;
+        if is_wanted && let Some(pair) = set.find_child_mut(|p| p.attr("name") == Some(name)) {
             pair.set_attr("value", value);
+            is_set = true;
         }
+    }
+    if is_set {
         return;
     }
+
     let pair = Element::new("nvpair").with("name", name).with("value", value);
     if element.child(tag).is_none() {
         let mut set = Element::new(tag);

@@ -172,14 +172,19 @@ pub struct Editing<'a> {
 
 /// A note for each side effect of a change.
 pub fn consequences(all: &[Consequence]) -> impl Iterator<Item = Message> {
-    all.iter().map(|item| {
-        Message::info(match item {
-            Consequence::Hanging(what) => format!("{what} is deleted as a result of this change"),
-            Consequence::Updated(what) => format!("constraint {what} updated"),
-            Consequence::Redirected { constraint, from, to } => {
-                format!("constraint {constraint} is about {to} now, it was about {from}")
-            }
-        })
+    all.iter().map(|item| match item {
+        Consequence::Hanging(what) => {
+            Message::info(format!("{what} is deleted as a result of this change"))
+        }
+        Consequence::Updated(what) => Message::info(format!("constraint {what} updated")),
+        Consequence::Released { constraint, members } => {
+            Message::warning(format!("constraint {constraint} no longer applies to {members}")).help(
+                "a new group does not return to its sets; define the constraint again, or change the group with 'modgroup' instead of deleting it",
+            )
+        }
+        Consequence::Redirected { constraint, from, to } => {
+            Message::info(format!("constraint {constraint} is about {to} now, it was about {from}"))
+        }
     })
 }
 

@@ -230,6 +230,8 @@ fn the_tolerated_silence_is_kept() {
 fn the_script_for_a_rival_and_repeated_announcements_are_translated() {
     let rival = import(&instance("notify_master_rx_lower_pri \"/s again\"")).unwrap();
     assert_eq!(values(&rival, "notify_master_rx_lower_pri"), ["/s again"]);
+    assert_eq!(concerns(&import(&instance("higher_prio_send_advert true")).unwrap()).len(), 1);
+
     let global = "global_defs {\nvrrp_garp_master_refresh 60\n}\n";
     for (conf, count) in [
         (instance("garp_master_refresh 10"), &["1"][..]),

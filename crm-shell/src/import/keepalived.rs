@@ -11,7 +11,7 @@ use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::{boot_guard, machine, verify};
+use super::{boot_guard, leftovers, machine, poll};
 use crate::session::{Failure, Session};
 
 const DEFAULT_FILE: &str = "/etc/keepalived/keepalived.conf";
@@ -141,10 +141,9 @@ impl Keepalived {
         };
         let link =
             |name| std::fs::read_link(format!("/proc/{pid}/{name}")).ok().filter(|it| it.exists());
-        let groups = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
         Ok(Some(Self {
             file: file.clone(),
-            is_unit: machine::has_systemd() && groups.contains("/keepalived.service"),
+            is_unit: machine::has_systemd() && leftovers::is_in_unit(*pid),
             was_enabled: answers("is-enabled", "enabled"),
             program: link("exe").unwrap_or_else(|| "keepalived".into()),
             words: command_line(*pid),
@@ -176,15 +175,19 @@ impl Keepalived {
                 }
             }
         }
-        let has_ended = verify::until(WAIT, || self.pids().is_empty());
+        let has_ended = poll::until(WAIT, || self.pids().is_empty());
         if has_ended { Ok(()) } else { Err("keepalived does not exit".into()) }
     }
 
-    /// Ends it and leaves its addresses in place. Returns whether no other keepalived runs.
+    /// Ends it and leaves its addresses and the programs of its scripts in place. Returns whether no other keepalived runs.
     ///
     /// It removes its addresses at any signal that it can catch, and its parent process restarts a killed child, so all
     /// its processes are first stopped and then killed.
     pub fn kill(&self) -> Result<bool, Failure> {
+        if self.is_unit {
+            leftovers::release(&self.pids())?;
+        }
+
         // Masked, so that systemd does not restart it.
         systemctl(&["mask", "--runtime"]);
         self.end(&[Signal::SIGSTOP, Signal::SIGKILL])?;
@@ -193,7 +196,7 @@ impl Keepalived {
                 has_placeholder()
                     || !(answers("is-active", "active") || answers("is-active", "deactivating"))
             };
-            verify::until(WAIT, has_noticed);
+            poll::until(WAIT, has_noticed);
             systemctl(&["reset-failed"]);
         }
         Ok(processes().is_empty())
@@ -221,7 +224,7 @@ impl Keepalived {
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
             command.spawn().map_err(|error| format!("{}: {error}", self.program.display()))?;
         }
-        let runs = verify::until(WAIT, || !self.pids().is_empty());
+        let runs = poll::until(WAIT, || !self.pids().is_empty());
         if runs { Ok(()) } else { Err("it has exited; see its log".into()) }
     }
 }

@@ -15,7 +15,7 @@ use crm_language::message::Message;
 
 use super::converge::{self, Committed};
 use super::keepalived::{self, Keepalived};
-use super::{Request, machine, verify};
+use super::{Request, machine, poll, verify};
 use crate::daemon;
 use crate::request::attempt;
 use crate::session::{Failure, Outcome, Session};
@@ -120,7 +120,7 @@ fn hand_back(running: &Keepalived, held: &BTreeSet<IpAddr>) -> Failure {
         );
         return Message::error(text).help("start keepalived now").into();
     }
-    let state = match verify::until(ELECTION, || held.is_subset(&local_addresses())) {
+    let state = match poll::until(ELECTION, || held.is_subset(&local_addresses())) {
         _ if held.is_empty() => "",
         true => " and has its addresses",
         false => ", but is not master",

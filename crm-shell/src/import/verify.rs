@@ -13,31 +13,19 @@ use crm_import::{Import, Router};
 use crm_language::message::Message;
 
 use super::keepalived;
+use super::poll::POLL;
 use crate::daemon;
 use crate::progress::Progress;
 use crate::session::{Outcome, Session};
 
 /// The limit for the routers' start, and for a move of the addresses.
 const WAIT: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(100);
 /// How long all routers may be in FAULT, as during the restart of a service, before the import is given up.
 const LONGEST_FAULT: Duration = Duration::from_secs(3);
 /// How long the routers are watched if no check is affected. They may track other checks than before.
 const ROUTER_REACTION: Duration = Duration::from_secs(1);
 /// The longest that slow checks are watched.
 const LONGEST_WATCH: Duration = Duration::from_secs(120);
-
-/// Polls until a condition holds, and returns whether it has within the limit.
-pub fn until(limit: Duration, mut holds: impl FnMut() -> bool) -> bool {
-    let end = Instant::now() + limit;
-    while !holds() {
-        if Instant::now() >= end {
-            return false;
-        }
-        sleep(POLL);
-    }
-    true
-}
 
 /// What a router has published on a node, in the attribute with this suffix.
 fn published<'a>(node: NodeState<'a>, router: &Router, suffix: &str) -> Option<&'a str> {
@@ -72,7 +60,9 @@ fn has_no_candidate(cib: &Element, router: &Router) -> bool {
 /// Waits until the routers have a master again, and warns if they do not.
 pub fn await_masters(session: &mut Session, routers: &[&Router]) {
     let mut cib = || session.access.cib();
-    if !until(WAIT, || cib().is_ok_and(|cib| routers.iter().all(|it| is_served(&cib, it)))) {
+    if !super::poll::until(WAIT, || {
+        cib().is_ok_and(|cib| routers.iter().all(|it| is_served(&cib, it)))
+    }) {
         session.warn("some addresses still have no master; check 'crm status'");
     }
 }
@@ -81,7 +71,9 @@ pub fn await_masters(session: &mut Session, routers: &[&Router]) {
 pub fn have_stopped(session: &mut Session, routers: &[Router], node: &str) -> bool {
     let runs = |own: NodeState<'_>| routers.iter().any(|it| published(own, it, "-state").is_some());
     let mut cib = || session.access.cib();
-    until(WAIT / 3, || cib().is_ok_and(|cib| !status::node_named(&cib, node).is_some_and(runs)))
+    super::poll::until(WAIT / 3, || {
+        cib().is_ok_and(|cib| !status::node_named(&cib, node).is_some_and(runs))
+    })
 }
 
 /// The resources that could not be started or probed on a node.
@@ -231,7 +223,10 @@ pub fn watch(
     let _line = Progress::begin(&session.printer, "watching the checks");
     let checks = || own.config.primitives().filter(|it| it.agent == "ocf:crm:check");
     let needs_placeholder = checks().any(|it| it.params.get("placeholder").is_some());
-    if before.is_some() && needs_placeholder && !until(WAIT, keepalived::has_placeholder) {
+    if before.is_some()
+        && needs_placeholder
+        && !super::poll::until(WAIT, keepalived::has_placeholder)
+    {
         let message = Message::error("the placeholder for keepalived does not run");
         return Err(message.help("see /var/log/crm/check.log").into());
     }

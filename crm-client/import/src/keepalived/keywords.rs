@@ -10,6 +10,8 @@ pub const DIRECTOR: &[&str] = &["virtual_server", "virtual_server_group", "SSL"]
 
 const OWN_PROCESS: &str = "it concerns keepalived's own processes";
 const ANNOUNCEMENTS: &str = "an address is announced five times when it starts, and again when another master is heard; see 'crm ra info addresses'";
+const YIELDS_SILENTLY: &str = "a second master yields without an advertisement, so after a partition the remaining one may call no \
+                               script; if a script routes the address at a provider, repeat that call from a vrrp_script";
 const BFD: &str = "BFD is not supported; track an ocf:crm:check instead";
 
 pub const TOP_LEVEL: &[Entry] = &[
@@ -56,6 +58,7 @@ pub const GLOBAL: &[Entry] = &[
         Fate::Changed,
         "it is not run; use a systemd unit or an ocf:crm:script resource",
     ),
+    ("vrrp_higher_prio_send_advert", Fate::Changed, YIELDS_SILENTLY),
     ("lvs_timeouts lvs_flush*", Fate::Changed, "it is not applied; set it with ipvsadm"),
     (
         "vrrp_startup_delay",
@@ -63,7 +66,7 @@ pub const GLOBAL: &[Entry] = &[
         "a node listens for two advertisement intervals after its start",
     ),
     (
-        "vrrp_skip_check_adv_addr vrrp_check_unicast_src vrrp_lower_prio_no_advert vrrp_higher_prio_send_advert vrrp_down_timer_adverts",
+        "vrrp_skip_check_adv_addr vrrp_check_unicast_src vrrp_lower_prio_no_advert vrrp_down_timer_adverts",
         Fate::Changed,
         "advertisements are checked and answered as the RFC says",
     ),
@@ -97,6 +100,7 @@ pub const INSTANCE: &[Entry] = &[
     ("garp_* gna_interval", Fate::Changed, ANNOUNCEMENTS),
     ("accept promote_secondaries native_ipv6", Fate::NoEffect, "that is the normal behaviour"),
     ("no_accept", Fate::Changed, "no firewall rule drops packets for the addresses any more"),
+    ("higher_prio_send_advert", Fate::Changed, YIELDS_SILENTLY),
     ("track_bfd", Fate::Changed, BFD),
     (
         "track_src_ip unicast_fault_no_peer",
@@ -105,7 +109,7 @@ pub const INSTANCE: &[Entry] = &[
     ),
     ("notify_priority_changes", Fate::Changed, "scripts are called only when the state changes"),
     (
-        "skip_check_adv_addr check_unicast_src unicast_ttl lower_prio_no_advert higher_prio_send_advert old_unicast_checksum down_timer_adverts",
+        "skip_check_adv_addr check_unicast_src unicast_ttl lower_prio_no_advert old_unicast_checksum down_timer_adverts",
         Fate::Changed,
         "advertisements are checked and answered as the RFC says",
     ),
@@ -116,7 +120,8 @@ const CONCERNS: &[(&str, Concern)] = &[
     ("track_bfd track_src_ip", Concern::Failover),
     (
         "use_vmac use_ipvlan no_accept notify_fifo vrrp_notify_fifo lvs_notify_fifo startup_script shutdown_script \
-         enable_traps enable_snmp* enable_dbus lvs_timeouts interface_up_down_delays track_group net_namespace_ipvs",
+         enable_traps enable_snmp* enable_dbus lvs_timeouts interface_up_down_delays track_group net_namespace_ipvs \
+         higher_prio_send_advert vrrp_higher_prio_send_advert",
         Concern::Behaviour,
     ),
 ];

@@ -174,9 +174,15 @@ class Tools(LabTest):
     @classmethod
     def prepare(cls) -> None:
         (host,) = cls.hosts
-        start_keepalived(host, conf(150, "/bin/true"))
+        host.write("/usr/local/bin/start-worker", "#!/bin/sh\npgrep -fx 'sleep 4711' || nohup sleep 4711 > /dev/null 2>&1 &\n", "755")
+        start_keepalived(host, conf(150, "/bin/true", more="notify_master /usr/local/bin/start-worker"))
         wait_until("keepalived is master", lambda: holds(host))
+        host.wait_for("pgrep -fx 'sleep 4711'")
         host.run(IMPORT)
+
+    def test_0_a_program_that_a_script_has_started_outlives_the_import(self) -> None:
+        (host,) = self.hosts
+        host.run("grep keepalived-programs /proc/$(pgrep -fx 'sleep 4711')/cgroup")
 
     def test_1_monitoring_finds_the_placeholder_and_does_not_end_it(self) -> None:
         (host,) = self.hosts

@@ -18,8 +18,7 @@ pub struct UnitSettings {
     pub enabled: bool,
     /// It is running, starting or stopping.
     pub active: bool,
-    /// Active units that start it as a dependency or on an event, and the enabled ones to which a generator has added it.
-    /// Targets are not included.
+    /// Active or enabled units that start it as a dependency or on an event. Targets are not included.
     pub started_by: Vec<String>,
     /// It is masked, or has `RefuseManualStart=yes` or `RefuseManualStop=yes`.
     pub refuses_jobs: bool,
@@ -63,11 +62,11 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
     let mut has_enabled_starter = false;
     for other in others {
         let starter = bus.status(&other).await?;
-        let is_enabled = file_state == ENABLED_AT_RUNTIME
-            && bus.property::<String>(&starter.path, "Unit", "UnitFileState").await? == "enabled";
+        let starter_state: String = bus.property(&starter.path, "Unit", "UnitFileState").await?;
+        let is_enabled = starter_state == "enabled";
 
         has_enabled_starter |= is_enabled;
-        if is_enabled || starter.activity == Activity::Active {
+        if is_enabled && !is_guarded || starter.activity == Activity::Active {
             started_by.push(other);
         }
     }

@@ -143,7 +143,7 @@ impl Host<'_> {
 
         let mut paths = worker_paths(content);
         paths.retain(|(_, path)| {
-            self.storage.obstacle(path).is_none() && !self.may_be_created(path) && path.exists()
+            self.storage.obstacle(path).is_none() && !is_application_state(path) && path.exists()
         });
         if paths.len() > MAX_WORKER_PATHS {
             let subject = format!("the access of {user} to further files");
@@ -193,8 +193,7 @@ impl Host<'_> {
 
     /// Whether a directory may be created or filled only when the service starts.
     fn may_be_created(&self, path: &Path) -> bool {
-        self.may_be_prepared
-            || APPLICATION_STATE.iter().any(|directory| path.starts_with(directory))
+        self.may_be_prepared || is_application_state(path)
     }
 
     /// A missing one counts only if another node has it.
@@ -315,6 +314,11 @@ fn directive(statement: &str) -> Option<(String, &str)> {
 
     let is_literal = !value.is_empty() && !value.contains(['$', '=', ':', '?', '[']);
     is_literal.then(|| (keyword.to_ascii_lowercase(), value))
+}
+
+/// Whether a path is among those that an application may set up when it starts.
+fn is_application_state(path: &Path) -> bool {
+    APPLICATION_STATE.iter().any(|directory| path.starts_with(directory))
 }
 
 #[cfg(test)]

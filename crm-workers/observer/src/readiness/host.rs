@@ -321,6 +321,17 @@ fn shebang(head: &[u8]) -> Option<&str> {
     first_word.starts_with('/').then_some(first_word)
 }
 
+/// The program that `env` searches for a script, as in `#!/usr/bin/env node`.
+pub fn searched_interpreter(script: &Path) -> Option<String> {
+    let mut head = Vec::new();
+    File::open(script).ok()?.take(MAX_SHEBANG).read_to_end(&mut head).ok()?;
+
+    let text = String::from_utf8_lossy(&head);
+    let mut words = text.strip_prefix("#!")?.lines().next()?.split_whitespace();
+    words.next().filter(|first| first.ends_with("/env"))?;
+    words.find(|word| !word.starts_with('-') && !word.contains('=')).map(String::from)
+}
+
 /// Whether the name of a script's interpreter ends with the carriage return of its `#!` line, which the kernel keeps.
 fn names_carriage_return(head: &[u8]) -> bool {
     let text = String::from_utf8_lossy(head);

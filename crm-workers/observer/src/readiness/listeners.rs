@@ -2,12 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::ops::RangeInclusive;
 
 use crm_api::observation::{Need, Outcome};
 
 use super::host::{Finding, Host};
 use super::needs::Params;
+
+/// How many ports of one range are compared.
+const MAX_RANGE: usize = 100;
 
 /// A `listen` directive of nginx or Apache, or a `bind` line of HAProxy.
 #[derive(Debug, PartialEq, Eq)]
@@ -26,13 +30,14 @@ impl Host<'_> {
         let ports = Vec::from_iter(ports.iter().map(u16::to_string));
         self.add(Need::Ports, main, Outcome::Present(ports.join(" ")));
 
-        // An earlier resource may add any address.
-        if self.may_be_prepared {
-            return;
-        }
         for address in BTreeSet::from_iter(listeners.iter().filter_map(|listener| listener.address))
         {
-            self.listening_address(address);
+            if self.may_be_prepared {
+                let reason = "an earlier resource may add that address";
+                self.skip(Need::ListeningAddress, &address.to_string(), reason);
+            } else {
+                self.listening_address(address);
+            }
         }
     }
 
@@ -67,25 +72,38 @@ pub fn concerns(finding: &Finding, addresses: &BTreeSet<IpAddr>) -> bool {
 /// The listeners in a line that other hosts can reach.
 fn public_listeners(line: &str) -> impl Iterator<Item = Listener> {
     let statements = line.split('#').next().unwrap_or_default().split([';', '{', '}']);
-    let all = statements.filter_map(listener);
+    let all = statements.flat_map(listeners_of);
     all.filter(|listener| !listener.address.is_some_and(|address| address.is_loopback()))
 }
 
-/// None for any other statement, and for a host name, a variable or a Unix socket.
-fn listener(statement: &str) -> Option<Listener> {
+/// None for any other statement, and for a variable or a Unix socket.
+fn listeners_of(statement: &str) -> Vec<Listener> {
     let mut words = statement.split_whitespace();
-    let keyword = words.next()?;
-    if !["listen", "Listen", "bind"].contains(&keyword) {
-        return None;
-    }
+    let is_listening =
+        words.next().is_some_and(|keyword| ["listen", "Listen", "bind"].contains(&keyword));
+    let value = words.next().filter(|_| is_listening).unwrap_or_default();
 
-    let value = words.next()?;
-    if let Ok(socket) = value.parse::<SocketAddr>() {
-        let address = Some(socket.ip()).filter(|address| !address.is_unspecified());
-        return Some(Listener { address, port: socket.port() });
+    let mut listeners = Vec::new();
+    for (address, ports) in value.split(',').filter_map(endpoint) {
+        listeners.extend(ports.take(MAX_RANGE).map(|port| Listener { address, port }));
     }
-    let port = value.trim_start_matches(['*', ':']).parse().ok()?;
-    Some(Listener { address: None, port })
+    listeners
+}
+
+/// Reads `ADDRESS`, `PORTS` or `HOST:PORTS`. The address is none for all addresses, and for a host name.
+fn endpoint(text: &str) -> Option<(Option<IpAddr>, RangeInclusive<u16>)> {
+    let literal = |host: &str| host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
+    let is_only_address = text == "*" || literal(text).is_some() && !text.starts_with(':');
+    let (host, ports) =
+        if is_only_address { (text, "80") } else { text.rsplit_once(':').unwrap_or(("", text)) };
+
+    let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
+    let address =
+        if host == "localhost" { Some(Ipv4Addr::LOCALHOST.into()) } else { literal(host) };
+    Some((
+        address.filter(|address| !address.is_unspecified()),
+        first.parse().ok()?..=last.parse().ok()?,
+    ))
 }
 
 #[cfg(test)]
@@ -107,6 +125,19 @@ mod tests {
     }
 
     #[test]
+    fn other_spellings_give_the_same_ports() {
+        for (line, expected) in [
+            ("listen 9000-9001;", &[9000, 9001][..]),
+            ("listen 0.0.0.0; listen [::];", &[80, 80]),
+            ("listen www.example.org:8080; listen localhost:81;", &[8080]),
+            ("bind :80,:::443", &[80, 443]),
+        ] {
+            let ports = Vec::from_iter(public_listeners(line).map(|listener| listener.port));
+            assert_eq!(ports, expected, "{line}");
+        }
+    }
+
+    #[test]
     fn an_address_of_the_cluster_is_not_expected_on_a_standby() {
         let params = Params::from([("addresses".into(), "192.0.2.7/24,nic=eth1 192.0.2.8".into())]);
         let addresses = service_addresses([&params].into_iter());
@@ -115,6 +146,6 @@ mod tests {
 
         assert!(concerns(&lack("192.0.2.7"), &addresses));
         assert!(!concerns(&lack("192.0.2.11"), &addresses));
-        assert_eq!(listener("listen 192.0.2.11:8090").unwrap().address, "192.0.2.11".parse().ok());
+        assert_eq!(listeners_of("listen 192.0.2.11:8090")[0].address, "192.0.2.11".parse().ok());
     }
 }

@@ -62,6 +62,41 @@ class Units(LabTest):
         passive.run("systemctl disable twice")
         active.wait_for("crm cluster health")
 
+    def test_an_enabled_unit_that_wants_a_managed_one_is_reported_before_it_has_run(self) -> None:
+        install_unit(self.hosts, "wanted.service")
+        self.manage("wanted")
+        active, passive = sorted(self.hosts, key=lambda host: not host.is_active("wanted"))
+
+        passive.write("/etc/systemd/system/shipper.service", "[Unit]\nWants=wanted.service\n" + SLEEPER.format(stop=5))
+        passive.run("systemctl enable shipper")
+        self.assertIn("disable --now shipper.service", " ".join(advice(active, "unit-enabled")))
+
+        passive.run("systemctl disable shipper")
+        active.wait_for("crm cluster health")
+
+    def test_a_standby_that_cannot_load_the_program_is_not_ready(self) -> None:
+        for host in self.hosts:
+            host.run("mkdir -p /opt/own /var/lib/own; cp /bin/sleep /opt/own; chown -R nobody /opt/own")
+            host.write("/opt/own/script", "#!/usr/bin/env own-sh\nexec sleep infinity\n", "755")
+            host.run("ln -sf /bin/sh /usr/local/bin/own-sh")
+
+        for unit, program, damage, repair, reason in (
+            ("binary", "sleep infinity", "truncate -s 100 /opt/own/sleep", "cat /bin/sleep > /opt/own/sleep", "cannot be loaded"),
+            ("script", "script", "rm /usr/local/bin/own-sh", "ln -s /bin/sh /usr/local/bin/own-sh", "own-sh is missing"),
+            ("state", "script", "mount -t tmpfs -o ro own /var/lib/own", "umount /var/lib/own", "is read-only"),
+        ):
+            for host in self.hosts:
+                host.write(f"/etc/systemd/system/{unit}.service", f"[Service]\nUser=nobody\nStateDirectory=own\nExecStart=/opt/own/{program}\n")
+                host.run("systemctl daemon-reload")
+            self.manage(unit)
+            active, passive = self.hosts if self.hosts[0].is_active(unit) else reversed(self.hosts)
+
+            passive.run(damage)
+            active.wait_for(f"crm cluster health | grep '{reason}'")
+            passive.run(repair)
+            active.wait_for("crm cluster health")
+            active.run("crm -w resource stop app; crm configure delete app")
+
     def test_the_timeouts_of_a_unit_are_compared_and_the_advice_fixes_them(self) -> None:
         first, second = self.hosts
         install_unit([first], "slow.service", stop=300)

@@ -3,6 +3,8 @@
 //! systemd parses an inactive unit for every request and logs its warnings, so it is asked only when a file of the unit
 //! has changed, or when a user waits for the result.
 
+mod context;
+mod libraries;
 mod service;
 mod surroundings;
 mod wrappers;

@@ -1,6 +1,6 @@
 //! What a service unit needs, according to systemd.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::CString;
 use std::fs::File;
 use std::io::Read as _;
@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 
 use crm_api::observation::{Need, Outcome};
 use crm_lrm::systemd::ServiceDefinition;
-use nix::unistd::{Group, Uid, User, getgrouplist};
+use nix::unistd::{Group, User, getgrouplist};
 
-use super::{surroundings, wrappers};
+use super::context::{Variables, account, environment};
+use super::{libraries, surroundings, wrappers};
 use crate::readiness::binding::Binding;
 use crate::readiness::command;
 use crate::readiness::host::{self, Host};
@@ -19,8 +20,6 @@ use crate::readiness::jobs::Job;
 use crate::readiness::mysql::Database;
 use crate::readiness::storage::paths_in;
 use crate::readiness::web_server::{Kind, WebServer};
-
-type Variables = BTreeMap<String, String>;
 
 /// The programs whose first argument that is no option must exist, without their version numbers.
 const INTERPRETERS: [&str; 9] =
@@ -63,6 +62,7 @@ pub fn jobs(
     jobs.extend(service.expected_paths.iter().map(|path| Job::path(path)));
     jobs.extend(service.forbidden_paths.iter().map(|path| surroundings::absence(path)));
     jobs.push(surroundings::output_directories(unit, files, service));
+    jobs.push(surroundings::own_directories(unit, files));
     jobs.push(surroundings::runtime_space());
     // `SetCredential=` may provide a default, so a lack counts only if another node has the file.
     jobs.extend(service.credentials.iter().map(|path| Job::path(path)));
@@ -91,7 +91,8 @@ pub fn jobs(
     } else {
         jobs.extend(script(service).map(|path| Job::path(path).required()));
         jobs.extend(wrapped_programs(unit, service));
-        jobs.push(surroundings::libraries(unit, service));
+        jobs.push(libraries::job(unit, service));
+        jobs.push(surroundings::searched_interpreter(unit, service));
         // The interpreter may also search other directories.
         jobs.extend(relative_script(service).map(|path| Job::path(&path)));
         jobs.extend(expected_config_files(service).map(Job::path));
@@ -386,35 +387,6 @@ fn test(host: &mut Host<'_>, subject: &str, kind: Kind, service: &ServiceDefinit
     host.web_server(&WebServer { variables: variables.into_iter().collect(), account, ..server });
 }
 
-/// The numeric user and the group with which systemd would start a program.
-fn account(name: &str, group: Option<&str>) -> Option<(String, String)> {
-    let user = match name.parse() {
-        Ok(number) => User::from_uid(Uid::from_raw(number)),
-        Err(_) => User::from_name(name),
-    };
-    let user = user.ok()??;
-    Some((user.uid.to_string(), group.map_or_else(|| user.gid.to_string(), String::from)))
-}
-
-pub(super) fn environment(host: &mut Host<'_>, service: &ServiceDefinition) -> Variables {
-    let pairs = service.environment.iter().filter_map(|pair| pair.split_once('='));
-    let mut variables: Variables = pairs.map(|(name, value)| (name.into(), value.into())).collect();
-
-    for (name, _) in &service.environment_files {
-        let path = Path::new(name);
-        // A file that is missing is optional, or has a check of its own.
-        if host.can_reach(Need::File, name, path) && path.is_file() {
-            match host::read(path) {
-                Ok(text) => variables.extend(crm_text::environment::parse(&text)),
-                Err(error) => {
-                    host.give_up(Need::File, name, &format!("it cannot be read: {error}"))
-                }
-            }
-        }
-    }
-    variables
-}
-
 /// As systemd does it: `$NAME` as a whole word becomes any number of words, and `${NAME}` stays within its word.
 fn expand(word: &str, variables: &Variables) -> Vec<String> {
     let value = |name: &str| variables.get(name).map_or("", String::as_str);
@@ -451,6 +423,8 @@ fn split_quoted(text: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use std::os::unix::fs::PermissionsExt as _;
 
     use crm_api::observation::Check;

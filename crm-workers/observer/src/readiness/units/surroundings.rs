@@ -1,15 +1,14 @@
 //! What the start of a service unit needs of its host, beside the files that it runs and reads.
 
-use std::fs::File;
-use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use crm_api::observation::Need;
+use crm_client::notifications::is_executable;
 use crm_lrm::systemd::ServiceDefinition;
+use nix::sys::statvfs::{FsFlags, statvfs};
 
-use super::service::environment;
-use crate::readiness::command;
+use super::context::environment;
+use crate::readiness::host::{self, Host};
 use crate::readiness::jobs::Job;
 
 /// A path that prevents the start. That counts only if another node does not have it.
@@ -29,7 +28,7 @@ pub fn absence(path: &Path) -> Job {
 pub fn runtime_space() -> Job {
     const SUBJECT: &str = "the free space in /run";
 
-    Job::new(Need::Resource, SUBJECT, |host| match nix::sys::statvfs::statvfs("/run") {
+    Job::new(Need::Resource, SUBJECT, |host| match statvfs("/run") {
         Ok(usage) => {
             // A file system without a size limit reports no blocks at all.
             let is_full = usage.blocks() > 0 && usage.blocks_free() == 0;
@@ -64,52 +63,62 @@ pub fn output_directories(unit: &str, files: &[PathBuf], service: &ServiceDefini
     })
 }
 
-/// Has the dynamic linker look for the libraries of a unit's program. The unit may provide further ones, so a lack
-/// counts only if another node has them all.
-pub fn libraries(unit: &str, service: &ServiceDefinition) -> Job {
-    let subject = format!("the libraries of {unit}");
-    let service = service.clone();
+/// systemd cannot start a unit whose `StateDirectory=` or `LogsDirectory=` is on a read-only file system.
+pub fn own_directories(unit: &str, files: &[PathBuf]) -> Job {
+    const SETTINGS: [(&str, &str); 2] =
+        [("StateDirectory=", "/var/lib"), ("LogsDirectory=", "/var/log")];
+    let files = files.to_vec();
 
-    Job::new(Need::Resource, &subject.clone(), move |host| {
-        let program = Path::new(&service.program);
-        if host.storage.obstacle(program).is_some() || !is_trusted_binary(program) {
-            return;
-        }
-        if host.may_be_prepared || environment(host, &service).contains_key("LD_LIBRARY_PATH") {
-            return host.skip(Need::Resource, &subject, "they may be on shared storage");
-        }
+    Job::new(Need::Resource, &format!("the directories of {unit}"), move |host| {
+        let lines = Vec::from_iter(files.iter().flat_map(|file| host.lines(file)).flatten());
 
-        match command::run(Path::new("/usr/bin/ldd"), &[&service.program], &[], host.deadline) {
-            Ok(exit) => {
-                let missing = missing_libraries(&exit.stdout);
-                let reason = format!("{} lacks {}", service.program, missing.join(", "));
-                host.expect(Need::Resource, &subject, missing.is_empty(), reason);
+        for (setting, parent) in SETTINGS {
+            let value = lines.iter().rev().find_map(|line| line.strip_prefix(setting));
+            for name in value.unwrap_or_default().split_whitespace() {
+                writable_directory(host, &Path::new(parent).join(name));
             }
-            Err(reason) => host.skip(Need::Resource, &subject, &reason),
         }
     })
 }
 
-/// Whether a file is an ELF binary that only root can change. `ldd` is not safe on others.
-fn is_trusted_binary(path: &Path) -> bool {
-    let Ok(mut file) = File::open(path) else { return false };
-    let is_trusted = file.metadata().is_ok_and(|own| own.uid() == 0 && own.mode() & 0o022 == 0);
-
-    let mut magic = [0; 4];
-    is_trusted && file.read_exact(&mut magic).is_ok() && magic == *b"\x7fELF"
-}
-
-fn missing_libraries(listing: &str) -> Vec<&str> {
-    listing.lines().filter_map(|line| line.trim().strip_suffix(" => not found")).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_libraries_that_the_linker_does_not_find_are_named() {
-        let listing = "\tlibapp.so.1 => not found\n\tlibc.so.6 => /lib/libc.so.6 (0x7f00)\n";
-        assert_eq!(missing_libraries(listing), ["libapp.so.1"]);
+/// systemd creates a directory that does not exist.
+fn writable_directory(host: &mut Host<'_>, path: &Path) {
+    let subject = format!("the file system of {}", path.display());
+    if host.storage.obstacle(path).is_none()
+        && let Ok(usage) = statvfs(path)
+    {
+        let is_writable = !usage.flags().contains(FsFlags::ST_RDONLY);
+        host.expect(Need::Resource, &subject, is_writable, format!("{subject} is read-only"));
     }
+}
+
+/// Looks for the program behind `#!/usr/bin/env` as the unit would. It may be installed in a way that only a start
+/// shows, so a lack counts only if another node has it.
+pub fn searched_interpreter(unit: &str, service: &ServiceDefinition) -> Job {
+    let service = service.clone();
+
+    Job::new(Need::Resource, &format!("the interpreter of {unit}"), move |host| {
+        let program = Path::new(&service.program);
+        if host.storage.obstacle(program).is_some() {
+            return;
+        }
+        let Some(name) = host::searched_interpreter(program) else { return };
+
+        let candidates = match environment(host, &service).get("PATH") {
+            Some(path) => Vec::from_iter(path.split(':').map(|place| format!("{place}/{name}"))),
+            None => Vec::new(),
+        };
+        if candidates.is_empty() {
+            host.program(&[&name]);
+        } else if candidates.iter().all(|path| host.storage.obstacle(Path::new(path)).is_none()) {
+            let is_found = candidates.iter().any(|path| is_executable(Path::new(path)));
+            let reason = format!("the program {name} is not in the unit's PATH");
+            host.expect(
+                Need::Resource,
+                &format!("{name} for {}", program.display()),
+                is_found,
+                reason,
+            );
+        }
+    })
 }

@@ -140,9 +140,10 @@ impl Service {
         pids.iter().copied().find(counts)
     }
 
-    /// Whether its stop job ends without waiting for the main process to exit.
+    /// Whether its stop job ends without waiting for the main process to exit. After a timeout, nothing may have
+    /// asked it to.
     pub(super) fn stops_asynchronously(&self) -> bool {
-        self.kill_mode == "none"
+        self.kill_mode == "none" && self.outcome != Outcome::Timeout
     }
 
     /// Whether it is a task whose last run has succeeded.

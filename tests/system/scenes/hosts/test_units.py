@@ -122,11 +122,13 @@ class States(UnitTest):
 
     def test_a_stop_that_systemd_has_timed_out_ends_the_children_instead_of_fencing(self):
         start = "ExecStart=/bin/sh -c 'sleep 4712 & exec sleep infinity'"
-        self.unit("late.service", f"[Service]\nKillMode=process\nTimeoutStopSec=1\n{start}\nExecStop=/bin/sleep 1000\n")
-        self.primitive("late", "late")
-        self.wait_for("late", self.one)
-        self.one.run("crm -w resource stop late")
-        self.assertFalse(self.one.succeeds("pgrep -xf 'sleep 4712'"))
+        for mode in "process", "none":
+            name = f"late-{mode}"
+            self.unit(f"{name}.service", f"[Service]\nKillMode={mode}\nTimeoutStopSec=1\n{start}\nExecStop=/bin/sleep 1000\n")
+            self.primitive(name, name)
+            self.wait_for(name, self.one)
+            self.one.run(f"crm -w resource stop {name}")
+            self.assertFalse(self.one.succeeds("pgrep -xf 'sleep 4712'"))
         self.assert_no_fencing()
 
     def test_a_unit_whose_file_is_gone_is_stopped(self):

@@ -59,6 +59,8 @@ const CANNOT_CONNECT: u32 = 2002;
 const DISCONNECTIONS: [u32; 4] = [2006, 2013, 1927, 4031];
 /// `ER_LOCK_WAIT_TIMEOUT`.
 const LOCK_TIMEOUT: u32 = 1205;
+/// `ER_SPECIFIC_ACCESS_DENIED_ERROR`.
+const PRIVILEGE_NEEDED: u32 = 1227;
 /// The most statements that [`Client::run_each`] passes to one run of the program. Their errors must fit into a pipe.
 const BATCH: usize = 50;
 /// Parameters that child processes must not inherit.
@@ -143,6 +145,11 @@ impl Error {
     /// Whether the statement has given up waiting for a lock.
     pub fn is_lock_timeout(&self) -> bool {
         self.number == Some(LOCK_TIMEOUT)
+    }
+
+    /// Whether the account lacks a global privilege that the statement needs.
+    pub fn is_lack_of_privilege(&self) -> bool {
+        self.number == Some(PRIVILEGE_NEEDED)
     }
 
     fn is_disconnection(&self) -> bool {

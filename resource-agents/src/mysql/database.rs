@@ -126,7 +126,7 @@ impl<'a> Database<'a> {
              ('read_only', 'super_read_only', 'event_scheduler', 'server_id', 'server_uuid', \
              'gtid_domain_id', 'gtid_mode', 'log_bin', 'log_bin_index', 'bind_address', 'skip_networking', \
              'sync_binlog', 'innodb_flush_log_at_trx_commit', 'slave_skip_errors', 'replica_skip_errors', \
-             'slave_exec_mode', 'replica_exec_mode')",
+             'slave_exec_mode', 'replica_exec_mode', 'rpl_semi_sync_slave_enabled', 'rpl_semi_sync_replica_enabled')",
         )?;
         Ok(Self { client, variables })
     }
@@ -144,6 +144,18 @@ impl<'a> Database<'a> {
     /// `ON`, `OFF` or `DISABLED`: the state of the event scheduler at the time of [`Self::open`].
     pub fn scheduler(&self) -> &str {
         self.variables.get(scheduler::VARIABLE).map_or("DISABLED", String::as_str)
+    }
+
+    /// Whether semi-synchronous acknowledgements were switched off at the time of [`Self::open`].
+    pub fn withheld_acknowledgements(&self) -> bool {
+        let names = ["rpl_semi_sync_slave_enabled", "rpl_semi_sync_replica_enabled"];
+        names.iter().any(|name| self.variables.get(*name).is_some_and(|value| value == "OFF"))
+    }
+
+    /// Whether the server refuses to let the account set `read_only`, as a promotion must. The value does not change.
+    pub fn refuses_role_change(&self) -> bool {
+        let result = self.client.rows("SET GLOBAL read_only=@@global.read_only");
+        result.is_err_and(|error| error.is_lack_of_privilege())
     }
 
     /// Whether the server has no binary log. Its position then stands still, however much is written.

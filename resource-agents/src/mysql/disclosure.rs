@@ -109,7 +109,10 @@ fn first_quoted_value(line: &str) -> Option<usize> {
             (None, '\'') if before.ends_with('n') && line[offset..].starts_with("'t ") => {}
             (None, '\'' | '"') => {
                 let before = before.trim_end_matches([' ', ':']);
-                if !NAME_FOLLOWS.iter().any(|word| before.ends_with(word)) {
+                // The system's text for an error number, as in `(Errcode: 13 "Permission denied")`.
+                let is_error_text =
+                    before.trim_end_matches(|c: char| c.is_ascii_digit()).ends_with("(errcode: ");
+                if !is_error_text && !NAME_FOLLOWS.iter().any(|word| before.ends_with(word)) {
                     return Some(offset);
                 }
                 closing_quote = Some(character);
@@ -145,6 +148,10 @@ mod tests {
     fn a_logged_line_ends_before_its_first_value() {
         for (line, wanted) in [
             ("Can't open file: './é' (errno: 13)", "Can't open file: './é' (errno: 13)"),
+            (
+                "lost (Errcode: 13 \"Permission denied\")",
+                "lost (Errcode: 13 \"Permission denied\")",
+            ),
             ("unknown variable 'pasword=Example1'", "unknown variable 'pasword..."),
             ("1062 Duplicate entry 'Example1' for key", "1062 Duplicate entry ..."),
             ("Table 't' has x'4578'", "Table 't' has x..."),

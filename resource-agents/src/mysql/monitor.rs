@@ -503,7 +503,8 @@ impl Monitor<'_> {
     }
 }
 
-/// The condition of a server whose options cut it off from replicas or clients. It works as a replica.
+/// The condition of a server whose options cut it off from replicas or clients, or that the agent could not promote.
+/// It works as a replica.
 fn unfit_as_primary(database: &Database<'_>) -> Option<Condition> {
     const RESTART: &str = "then restart that server with a standby and 'crm node online'";
 
@@ -513,6 +514,14 @@ fn unfit_as_primary(database: &Database<'_>) -> Option<Condition> {
         let text = format!("no other host can connect to this server, because of {option}");
         let advice = format!("correct that if it is in an option file, and {RESTART}");
         return Some(Condition::new(severity, UNFIT_AS_PRIMARY, text, advice));
+    }
+
+    if database.was_read_only() && database.refuses_role_change() {
+        let text =
+            "replication_user may not set read_only, so a promotion of this server would fail";
+        let advice =
+            "on the primary, grant that account its privileges again, as with GRANT ALL ON *.*";
+        return Some(warning(UNFIT_AS_PRIMARY, text.into(), advice));
     }
 
     database.lacks_binary_log().then(|| {

@@ -22,6 +22,8 @@ const SCENES: &[(&str, Scene)] = &[
     ("a replication filter", replication_filter),
     ("a filter of the binary log", log_filter),
     ("a replica that skips errors", skipped_errors),
+    ("acknowledgements that were switched off", withheld_acknowledgements),
+    ("an account without its privileges", revoked_privileges),
     ("a standby with a broken replica", standby_with_broken_replica),
     ("a standby with a slow shutdown", standby_with_slow_shutdown),
     ("a switchover with an abandoned transaction", abandoned_transaction),
@@ -455,6 +457,31 @@ fn skipped_errors(pair: &Pair) -> Done {
     pair.until("node1", "crm status | grep 'would not survive.*_skip_errors'")?;
 
     reconfigure_node2(pair, "sed -i /^slave_skip_errors/d")?;
+    pair.until_protected("node2")
+}
+
+fn withheld_acknowledgements(pair: &Pair) -> Done {
+    let side = if pair.is_mariadb()? { "slave" } else { "replica" };
+    pair.until_protected("node2")?;
+
+    let switch = format!("rpl_semi_sync_{side}_enabled");
+    pair.sql("node2", &format!("stop replica; set global {switch}=0; start replica"))?;
+
+    pair.until_query("node2", &format!("select @@{switch}"), "1")?;
+    pair.until_protected("node2")
+}
+
+fn revoked_privileges(pair: &Pair) -> Done {
+    let privileges = if pair.is_mariadb()? { "read_only admin" } else { "system_variables_admin" };
+    let accounts = pair.sql(
+        "node1",
+        "select group_concat(concat('repl@', quote(host))) from mysql.user where user='repl'",
+    )?;
+
+    pair.sql("node1", &format!("revoke super, {privileges} on *.* from {accounts}"))?;
+    pair.until("node1", "crm status | grep 'would not survive.*may not set read_only'")?;
+
+    pair.sql("node1", &format!("grant super, {privileges} on *.* to {accounts}"))?;
     pair.until_protected("node2")
 }
 

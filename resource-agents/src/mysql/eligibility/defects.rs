@@ -214,7 +214,9 @@ impl Facts {
         }
         if history.is_stalled() {
             let text = format!("no data arrives from the primary {node}");
-            let defect = Defect::new(text, "check the network and the firewalls between the nodes");
+            let advice = "check the network and the firewalls between the nodes; \
+                          if a dump has set gtid_slave_pos on the primary instead, its next write ends this";
+            let defect = Defect::new(text, advice);
             return Some(ReplicationProblem::connection(defect));
         }
 

@@ -87,11 +87,13 @@ impl Replication<'_> {
         self.renew_password(facts, is_password_accepted)
     }
 
-    /// Whether the server was started outside the cluster, as by an enabled unit, and has resumed replication by itself.
-    /// It then sends no acknowledgements, and would never become a semi-synchronous replica.
+    /// Whether the server was started outside the cluster, as by an enabled unit, and has resumed replication by itself,
+    /// or somebody has switched its acknowledgements off. It would then never become a semi-synchronous replica.
     fn replicates_unattached(&self, facts: &Facts) -> Result<bool, Failure> {
         let is_applying = facts.replica.as_ref().is_some_and(|replica| replica.applying);
-        if !is_applying || !facts.is_connected() || self.password.read()?.is_some() {
+        let is_in_doubt =
+            self.password.read()?.is_none() || self.database.withheld_acknowledgements();
+        if !is_applying || !facts.is_connected() || !is_in_doubt {
             return Ok(false);
         }
         Ok(self.semi_sync()?.is_some_and(|semi_sync| !semi_sync.acknowledged_when_opened))

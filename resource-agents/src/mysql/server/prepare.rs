@@ -6,7 +6,7 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -19,6 +19,8 @@ use crate::mysql::{persisted, scheduler};
 
 /// The permissions of the error log, which other users must not read.
 const LOG_MODE: u32 = 0o640;
+/// The directory that Debian reserves for the server's socket and PID file.
+const RUN_DIRECTORY: &str = "/run/mysqld";
 
 impl Server<'_> {
     /// Creates the directories and the log that the server does not create itself, and the database if that is enabled.
@@ -30,6 +32,10 @@ impl Server<'_> {
                 fs::create_dir_all(directory).map_err(|error| file_failure(directory, &error))?;
                 set_owner(directory, uid, gid)?;
             }
+        }
+        // The distribution's unit does the same at each start.
+        if self.socket.parent().is_some_and(is_own_run_directory) {
+            set_owner(Path::new(RUN_DIRECTORY), uid, gid)?;
         }
         create_log(self.error_log(), uid, gid)?;
 
@@ -129,6 +135,12 @@ fn create_log(log: &Path, uid: Uid, gid: Gid) -> Result<(), Failure> {
     set_owner(log, uid, gid)?;
     let permissions = fs::Permissions::from_mode(LOG_MODE);
     fs::set_permissions(log, permissions).map_err(|error| file_failure(log, &error))
+}
+
+/// Whether a directory is [`RUN_DIRECTORY`], and has fallen to root. One of another user may serve another server.
+fn is_own_run_directory(directory: &Path) -> bool {
+    let is_usual = directory.canonicalize().is_ok_and(|path| path == Path::new(RUN_DIRECTORY));
+    is_usual && directory.metadata().is_ok_and(|metadata| metadata.uid() == 0)
 }
 
 /// The directory of a file, if that directory does not exist.

@@ -85,7 +85,7 @@ groups:
           description: "Run 'crm cluster health' for the next step."
 
       - alert: CrmProtectionDegraded
-        expr: max by (job, code, severity, subject) (crm_problem{code=~"protection-lost|node-not-ready|agent-missing|alert-failed|condition-warning|probe-failed|no-fence-device|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
+        expr: max by (job, code, severity, subject) (crm_problem{code=~"protection-lost|node-not-ready|agent-missing|alert-failed|condition-warning|probe-failed|no-fence-device|fence-device-failed|fence-device-stopped|node-not-fenceable|watchdog|quorum-device|configuration-read-only|configuration-provisional|configuration-conflict|state-unavailable|daemon-warning"})
         for: 5m
         annotations:
           summary: "{{ $labels.job }} may not survive the next failure ({{ $labels.code }})"

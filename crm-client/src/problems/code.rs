@@ -124,7 +124,7 @@ codes! {
     NodeNotReady "node-not-ready" Warning Resource
         "A node that may have to start the resource lacks a program, file, user, interface, secret or disk for that.";
     ResourceLeftStopped "resource-left-stopped" Warning Resource
-        "The resource is enabled and does not run, and is not started because of is-managed=false.";
+        "The resource is enabled and does not run, and is not started because of is-managed=false, or because of a maintenance that began after it had run.";
     ResourceProbing "resource-probing" Warning Resource
         "The cluster is still checking where the resource runs.";
     CloneDegraded "clone-degraded" Warning Resource
@@ -139,6 +139,8 @@ codes! {
         "The resource defines a remote or guest node, which the cluster ignores until every member is upgraded.";
     ResourceDuplicated "resource-duplicated" Warning Resource
         "Another resource manages the same address, mount point, DRBD resource, volume or server.";
+    FenceDeviceFailed "fence-device-failed" Warning Resource
+        "A fence device has failed to fence a node, which now depends on another device.";
     FenceDeviceStopped "fence-device-stopped" Warning Resource
         "A fence device is not running, so nothing monitors it.";
     AgentMissing "agent-missing" Warning Resource

@@ -107,7 +107,8 @@ fn classify<'a>(trouble: &'a Trouble, local: &'a str) -> (Code, &'a str, String)
         T::SchedulerFailed { .. } => (Code::ResourcesNotManaged, "", LOG.into()),
         T::CannotBeFenced { node, .. } => {
             let help = format!(
-                "repair the device, or power the node off yourself and confirm that: 'crm node clearstate {node}'"
+                "repair the device, or power the node off yourself and confirm that: 'crm node clearstate {node}'. \
+                 If only a test has failed, repeat it after the repair"
             );
             (Code::FencingFailed, node, help)
         }

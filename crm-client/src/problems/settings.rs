@@ -228,7 +228,7 @@ pub(crate) fn settings(cib: &Element, daemon: Option<&Daemon>) -> Settings {
     let without_witness: Vec<String> =
         reports().filter(|(_, it)| it.witness.is_some()).map(|it| it.0.clone()).collect();
     let failed_tests = reports().flat_map(|(node, report)| {
-        let test = |FenceDefect { device, target, reason }| FailedTest {
+        let test = |FenceDefect { device, target, reason, .. }| FailedTest {
             device,
             from: node.clone(),
             target,

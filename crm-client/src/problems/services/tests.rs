@@ -271,8 +271,14 @@ fn a_node_without_the_witness_is_named() {
 
 #[test]
 fn a_failed_fence_test_concerns_the_other_node() {
-    let defect =
-        || vec![FenceDefect { device: "power".into(), target: None, reason: "no login".into() }];
+    let defect = || {
+        vec![FenceDefect {
+            device: "power".into(),
+            target: None,
+            reason: "no login".into(),
+            is_unswitched: false,
+        }]
+    };
     Pair::new()
         .report("n2", |it| it.fence_defects = defect())
         .expect(EXPOSED, "protection-lost node-not-fenceable");
@@ -391,4 +397,36 @@ fn a_planned_promotion_names_no_node() {
 
     let text = "disks has no promoted instance yet: a promotion is planned";
     assert!(problems.iter().any(|problem| problem.text == text), "{problems:#?}");
+}
+
+#[test]
+fn a_demoted_clone_is_not_up() {
+    let mut pair = Pair::new();
+    let role = parse("<nvpair id='role' name='target-role' value='Unpromoted'/>").unwrap();
+    pair.cib.find_id_mut("m").unwrap().push(role);
+    let recorded = Recorded::of(&pair.cib);
+    pair.cib = crm_assess::predict(&pair.cib, &recorded, &Default::default(), &Default::default())
+        .unwrap()
+        .cib;
+
+    let services = pair.assess().services;
+
+    let disks = services.iter().find(|service| service.name == "disks").unwrap();
+    assert_eq!((disks.summary(), disks.has_outage()), ("stopped on purpose", false));
+}
+
+#[test]
+fn a_device_that_has_failed_to_fence_is_reported_although_another_one_works() {
+    let mut pair = Pair::new().report("n2", |report| {
+        let (device, reason) = ("power".into(), "it has failed".into());
+        report.fence_defects =
+            vec![FenceDefect { device, target: Some("n1".into()), reason, is_unswitched: true }];
+    });
+    let fallback = parse("<primitive id='pdu' class='stonith' type='fence_x'/>").unwrap();
+    pair.cib.at_mut(&["configuration", "resources"]).unwrap().push(fallback);
+
+    let codes = Vec::from_iter(pair.assess().problems.iter().map(|problem| problem.code));
+
+    assert!(codes.contains(&Code::FenceDeviceFailed), "{codes:?}");
+    assert!(!codes.contains(&Code::NodeNotFenceable), "{codes:?}");
 }

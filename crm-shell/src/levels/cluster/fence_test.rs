@@ -98,10 +98,14 @@ pub(crate) fn for_real(session: &mut Session, nodes: &[String], own: &str) -> Ou
         drop(line);
         session.printer.print(&format!("{node} was fenced and is back"));
     }
+
     if nodes.iter().any(|node| node == own) {
-        session.note(format!(
-            "{own} is this node: run 'crm cluster fence-test --for-real {own}' on another"
-        ));
+        let text =
+            format!("{own} is this node: run 'crm cluster fence-test --for-real {own}' on another");
+        if nodes.len() == 1 {
+            return Err(format!("nothing was tested, because {text}").into());
+        }
+        session.note(text);
     }
     Ok(())
 }

@@ -25,7 +25,7 @@ const UNRELATED: [&str; 6] = ["pcmk_", "timeout", "delay", "wait", "passw", "ver
 pub(super) enum Mark {
     /// It has reported the node as off while the node was running, so it is not used to fence that node.
     Refused,
-    /// It has failed to fence the node although it answered queries. It is still tried.
+    /// It has failed to fence the node although no query has found it unreachable. It is still tried.
     Unswitched,
 }
 

@@ -49,8 +49,8 @@ pub struct Suspicions {
     searches: Searches,
     sightings: Sightings,
     devices: DeviceUse,
-    /// The devices that have answered their last query since a node was last suspected.
-    answering_devices: BTreeSet<String>,
+    /// The devices that have failed their last query since a node was last suspected.
+    silent_devices: BTreeSet<String>,
     /// When this node's last pause beyond the failure timeout has ended.
     long_pause_ended: Option<Duration>,
     records: BTreeMap<NodeId, Record>,
@@ -81,8 +81,8 @@ impl Suspicions {
         if outcome.success {
             Mark::Unswitched.remove(cx, node, device, out);
         } else if from == cx.local() {
-            let is_reachable = self.answering_devices.contains(device);
-            self.sightings.on_failed_fencing(cx, node, device, message, is_reachable, out);
+            let may_be_reachable = !self.silent_devices.contains(device);
+            self.sightings.on_failed_fencing(cx, node, device, message, may_be_reachable, out);
         }
     }
 
@@ -142,7 +142,7 @@ impl Suspicions {
             Silence::Began { node, length, timeout, may_end_early } => {
                 let expires_at = now + timeout.saturating_sub(length);
                 self.searches.discard(node);
-                self.answering_devices.clear();
+                self.silent_devices.clear();
                 self.suspects.insert(node, Suspect { expires_at, may_end_early });
                 self.records.entry(node).or_default().count_suspicion();
 
@@ -286,9 +286,9 @@ impl Suspicions {
         }
 
         if matches!(status, PowerStatus::On | PowerStatus::Off) {
-            self.answering_devices.insert(device.into());
-        } else {
-            self.answering_devices.remove(device);
+            self.silent_devices.remove(device);
+        } else if matches!(status, PowerStatus::Failed(_) | PowerStatus::TimedOut(_)) {
+            self.silent_devices.insert(device.into());
         }
 
         let proof = self.searches.on_status(cx, round, device, status, out)?;

@@ -41,6 +41,8 @@ pub struct Sighting {
     pub target: String,
     /// Why the device cannot be relied on to fence it; none if it has answered "on".
     pub defect: Option<String>,
+    /// The defect is that it has failed to fence the member although it may have been reachable.
+    pub is_unswitched: bool,
     /// The time of the answer.
     pub at: Duration,
 }
@@ -53,6 +55,8 @@ struct Outlet {
     has_seen_on: bool,
     /// When the device began to answer "off" although the node is a member.
     off_since: Option<Duration>,
+    /// The device has failed to fence the node, and has not been queried about it since.
+    is_failure_unexplained: bool,
     /// A fencing waits for the next answer.
     is_urgent: bool,
     /// The number of failed checks since the last "on", up to the length of [`RETRIES`].
@@ -120,14 +124,14 @@ impl Sightings {
     }
 
     /// A device that has failed to fence `node` is defective until it answers "on". It is asked when the node is back.
-    /// If it `is_reachable` already, an answer proves nothing, and only a fencing ends the defect.
+    /// If it `may_be_reachable` already, an answer proves nothing, and only a fencing ends the defect.
     pub(super) fn on_failed_fencing(
         &mut self,
         cx: &Context,
         node: NodeId,
         device: &str,
         reason: &str,
-        is_reachable: bool,
+        may_be_reachable: bool,
         out: &mut Outbox,
     ) {
         let Some(outlet) = self.outlets.get_mut(&(node, device.to_string())) else { return };
@@ -138,18 +142,26 @@ impl Sightings {
 
         let target = cx.name_of(node);
         let defect = Some(format!("it could not fence {target}: {reason}"));
-        outlet.last = Some(Sighting { device: device.into(), target, defect, at: cx.now.mono });
+        outlet.last = Some(Sighting {
+            device: device.into(),
+            target,
+            defect,
+            is_unswitched: false,
+            at: cx.now.mono,
+        });
         outlet.due = Some(cx.now.mono);
-        if is_reachable {
+        if may_be_reachable {
             Mark::Unswitched.add(cx, node, &outlet.device, out);
         }
+        outlet.is_failure_unexplained = true;
     }
 
     /// Forgets each "off" that may have been correct, because its node is absent from `view` or may have rebooted.
     pub(super) fn begin_view(&mut self, view: &View) {
         for ((node, _), outlet) in &mut self.outlets {
-            if !view.members.contains(node) || view.joined.contains(node) {
-                outlet.off_since = None;
+            let may_have_been_off = !view.members.contains(node) || view.joined.contains(node);
+            if may_have_been_off && outlet.off_since.take().is_some() {
+                outlet.last = None;
             }
         }
     }
@@ -262,6 +274,7 @@ impl Sightings {
                 device: device.into(),
                 target: target.clone(),
                 defect,
+                is_unswitched: false,
                 at: cx.now.mono,
             })
         };
@@ -270,6 +283,7 @@ impl Sightings {
             PowerStatus::Unsupported => return,
             PowerStatus::On => {
                 outlet.has_seen_on = true;
+                outlet.is_failure_unexplained = false;
                 outlet.off_since = None;
                 Mark::Refused.remove(cx, node, device, out);
                 outlet.failures = 0;
@@ -291,8 +305,10 @@ impl Sightings {
                 outlet.count_failure().max(self.failure_timeout + 2 * SETTLING)
             }
             PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
-                // This explains a failed fencing too, so the next answer ends both defects.
-                Mark::Unswitched.remove(cx, node, device, out);
+                // This explains a fencing that has just failed, so the next answer ends both defects.
+                if std::mem::take(&mut outlet.is_failure_unexplained) {
+                    Mark::Unswitched.remove(cx, node, device, out);
+                }
                 let pause = outlet.count_failure();
                 if outlet.failures >= RETRIES.len() {
                     outlet.last = sighting(Some(reason));
@@ -310,6 +326,7 @@ impl Outlet {
             device,
             has_seen_on: false,
             off_since: None,
+            is_failure_unexplained: false,
             is_urgent: false,
             failures: 0,
             due: Some(now),
@@ -333,7 +350,13 @@ impl Outlet {
 
         let target = cx.name_of(node);
         let defect = Some(not_switched(&target));
-        Some(Sighting { device: self.device.id.clone(), target, defect, at: cx.now.mono })
+        Some(Sighting {
+            device: self.device.id.clone(),
+            target,
+            defect,
+            is_unswitched: true,
+            at: cx.now.mono,
+        })
     }
 
     /// Returns the wait before the next query.
@@ -349,7 +372,7 @@ pub fn refused(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevice> 
     devices.filter(move |device| Mark::Refused.applies(cx, node, device))
 }
 
-/// The devices that have answered this member's queries, but have failed to fence a node.
+/// The devices that have failed to fence a node, although this member has not found them unreachable.
 pub fn unswitched(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevice> {
     let devices = power_devices(cx, &cx.name_of(node)).into_iter();
     devices.filter(move |device| Mark::Unswitched.applies(cx, node, device))
@@ -358,8 +381,7 @@ pub fn unswitched(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevic
 /// Why such a device does not count as able to fence the node.
 pub fn not_switched(node: &str) -> String {
     format!(
-        "it answers queries, but has failed to fence {node}; correct the cause that 'crm incident' shows, \
-         and prove that with 'crm cluster fence-test --for-real {node}'"
+        "it has failed to fence {node}, and only 'crm cluster fence-test --for-real {node}' can prove its repair"
     )
 }
 

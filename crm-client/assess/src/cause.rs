@@ -198,6 +198,7 @@ fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, obstacle: &Obstacle) -> Option<
         Some(Scored::Capacity) => {
             Some("add capacity, or reduce the utilization of resources".into())
         }
+        _ if plan[node].standby_on_fail => Some("crm resource cleanup".into()),
         _ if plan[node].standby && !plan[node].pending => Some(format!("crm node online {host}")),
         Some(Scored::Location(_)) => leftover(plan, obstacle.because.first()?.origin.as_ref()),
         _ if plan[node].maintenance => Some(format!("crm node ready {host}")),

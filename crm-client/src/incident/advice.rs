@@ -57,7 +57,7 @@ fn prevention(incident: &Incident) -> Option<String> {
             format!("If {action} of {resource} was only slow, raise its timeout: 'crm configure edit {resource}'.")
         }
         Cause::OperationFailed { resource, action, .. } if action == "start" => {
-            format!("'crm configure rsctest {resource}' tries a stopped resource on every node.")
+            format!("'crm configure rsctest {resource}' tries a stopped resource on the node where you run it.")
         }
         Cause::Commit { .. } if incident.outages.iter().any(|it| it.kind == OutageKind::Down && it.from == it.to) => {
             "'crm configure commit --dry-run' and 'crm apply --no-disruption' show a restart before it happens.".into()

@@ -154,7 +154,8 @@ fn offline(it: &Assessment, name: &str, daemon: Option<&Daemon>) -> Problem {
 }
 
 fn clock(name: &str, text: String) -> Problem {
-    let help = "'crm cluster run timedatectl' shows whether a time service sets each clock";
+    let help = "'crm cluster run timedatectl' shows whether a time service sets each clock. \
+                The dates of earlier results stay after a correction; 'crm resource refresh' renews them";
     Problem::new(Code::ClockSkew, name, text, help)
 }
 

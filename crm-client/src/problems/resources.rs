@@ -25,6 +25,8 @@ struct Service<'a> {
     it: &'a Assessment,
     name: &'a str,
     leaves: Vec<RscIx>,
+    /// Whether the coordinator has recorded a run of it.
+    has_run: bool,
 }
 
 pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Problem>) {
@@ -39,7 +41,11 @@ pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Prob
             let name = printable_id(&cluster[leaf]);
             match services.iter_mut().find(|service| service.name == name) {
                 Some(service) => service.leaves.push(leaf),
-                None => services.push(Service { it, name, leaves: vec![leaf] }),
+                None => {
+                    let has_run = daemon
+                        .is_some_and(|daemon| daemon.observed.bulletin.runs.has_any(base(name)));
+                    services.push(Service { it, name, leaves: vec![leaf], has_run });
+                }
             }
         }
         let before = all.len();
@@ -158,6 +164,17 @@ impl Service<'_> {
                 let top = &cluster[cluster.top_of(self.leaves[0])].xml_id;
                 let help = format!(
                     "'crm resource manage {top}' starts it, and 'crm resource stop {name}' keeps it off"
+                );
+                return Some(Problem::new(Code::ResourceLeftStopped, name, text, help));
+            }
+            // A resource that was defined during the maintenance has no clients yet, and the daemon also uses a fence
+            // device that is not started.
+            let is_service = self.has_run && !cluster[self.leaves[0]].is_fence_device;
+            let are_all_online = cluster.nodes.iter().all(|node| node.online && !node.unclean);
+            if is_missed && is_service && are_all_online && !probes.contains_key(name) {
+                let help = format!(
+                    "end its maintenance to start it, as with 'crm maintenance off', or keep it off with 'crm resource stop {}'",
+                    base(name)
                 );
                 return Some(Problem::new(Code::ResourceLeftStopped, name, text, help));
             }
@@ -506,8 +523,12 @@ fn keeps_failing_in_place(cluster: &Cluster, rsc: RscIx, node: NodeIx) -> bool {
     let count = failcount::recorded(cluster, rsc, node).count;
     let can_move = cluster.nodes.len() > 1 && cluster[cluster.top_of(rsc)].clone_data().is_none();
     let has_threshold = cluster[rsc].migration_threshold < Score::INFINITY;
+    let is_there = cluster[rsc].active_on.contains(&node);
 
-    can_move && !has_threshold && (Score::new(REPEATED)..Score::INFINITY).contains(&count)
+    is_there
+        && can_move
+        && !has_threshold
+        && (Score::new(REPEATED)..Score::INFINITY).contains(&count)
 }
 
 /// Whether a resource is an instance of a replicated MySQL database that has a running primary.

@@ -405,11 +405,9 @@ impl<'a> Judge<'a> {
         self.problem_subjects.contains(&(code, id))
     }
 
-    /// Whether an instance only serves while it is promoted: it is promotable, and has no target role that limits it.
+    /// Whether an instance only serves while it is promoted.
     fn needs_promotion(&self, leaf: RscIx) -> bool {
-        let cluster = &*self.assessment.cluster;
-        let is_limited_by_target_role = cluster[leaf].goal.is_some();
-        is_promotable(cluster, leaf) && !is_limited_by_target_role
+        is_promotable(&self.assessment.cluster, leaf)
     }
 }
 

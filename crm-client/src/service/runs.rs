@@ -61,6 +61,11 @@ impl Runs {
         self.0.get(primitive)?.get(node)
     }
 
+    /// Whether a primitive has run on any node.
+    pub(crate) fn has_any(&self, primitive: &str) -> bool {
+        self.0.get(primitive).is_some_and(|nodes| nodes.values().any(|run| run.ran_ms.is_some()))
+    }
+
     /// Adds the runs that `events` show, however short they were, and those that are in progress. An event may be
     /// passed repeatedly. `cluster` must have been read after the events.
     pub fn update(&mut self, cluster: &Cluster, events: &[Event], is_idle: bool, now_ms: u64) {

@@ -133,7 +133,13 @@ fn node_score(plan: &Plan, node: NodeIx) -> Source {
 /// What a person can do about a cause that rules a node out.
 pub(super) fn remedy(plan: &Plan, rsc: RscIx, node: NodeIx, cause: Cause) -> Option<String> {
     if let Some(id) = unpromoted_primary(plan, node, cause) {
-        return Some(format!("let {id} be promoted; 'crm why {id}' shows its promotion scores"));
+        let leaves = plan.resource(id).map(|clone| plan.leaves(clone)).unwrap_or_default();
+        let is_demoted = leaves.iter().any(|&leaf| plan[leaf].goal == Some(Role::Unpromoted));
+        return Some(if is_demoted {
+            format!("run 'crm resource promote {id}'")
+        } else {
+            format!("let {id} be promoted; 'crm why {id}' shows its promotion scores")
+        });
     }
     let text = match cause {
         Cause::FailureThreshold | Cause::Failure => return Some(cleanup(plan, rsc, node)),

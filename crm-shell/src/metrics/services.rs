@@ -15,7 +15,10 @@ pub fn text(services: &[Service], cib: &Element) -> String {
         (
             "crm_service_up",
             "Whether a service that should run serves its clients; absent while that is unknown.",
-            |it| (it.serving != Serving::Unknown).then_some((it.serving == Serving::Up).into()),
+            |service| {
+                let is_known = service.serving != Serving::Unknown && !service.is_partly_up();
+                is_known.then_some((service.serving == Serving::Up).into())
+            },
         ),
         (
             "crm_service_protected",
@@ -35,7 +38,7 @@ pub fn text(services: &[Service], cib: &Element) -> String {
     ];
     for (name, help, pick) in all {
         page.metric(name, "gauge", help);
-        let wanted = services.iter().filter(|service| service.wanted && !service.is_partly_up());
+        let wanted = services.iter().filter(|service| service.wanted);
         for (service, value) in wanted.filter_map(|service| Some((service, pick(service)?))) {
             page.value(name, &[("service", &service.name)], value);
         }

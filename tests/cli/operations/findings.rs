@@ -86,7 +86,7 @@ fn a_group_whose_last_member_is_disabled_is_not_simply_up() {
 
     let nagios = cluster.run("cluster health --nagios").text;
 
-    assert!(nagios.contains("0 of 0 services up, 1 more partly disabled, 0 protected"), "{nagios}");
+    assert!(nagios.contains("0 of 1 services up, 1 partly disabled"), "{nagios}");
 }
 
 #[test]

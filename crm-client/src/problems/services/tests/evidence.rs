@@ -217,3 +217,34 @@ fn a_replica_of_redis_is_not_known_to_have_all_data() {
     let doubt = pair.evidence("web").doubt.unwrap();
     assert!(doubt.starts_with("the agent of disk does not report"), "{doubt}");
 }
+
+#[test]
+fn a_service_that_has_ended_during_maintenance_is_a_warning_but_a_new_one_is_not() {
+    let mut pair = Pair::new();
+    let earlier_runs = pair.watch(&[]);
+    let maintenance = "<cluster_property_set id='o'><nvpair id='mm' name='maintenance-mode' value='true'/></cluster_property_set>";
+    pair.cib.at_mut(&["configuration", "crm_config"]).unwrap().push(parse(maintenance).unwrap());
+    stop_as_probed(&mut pair.cib, "db");
+    let codes =
+        |pair: &Pair| Vec::from_iter(pair.assess().problems.iter().map(|problem| problem.code));
+
+    pair.daemon.observed.bulletin.runs = Runs::default();
+    assert!(!codes(&pair).contains(&Code::ResourceLeftStopped));
+
+    pair.daemon.observed.bulletin.runs = earlier_runs;
+    assert!(codes(&pair).contains(&Code::ResourceLeftStopped), "{:?}", codes(&pair));
+}
+
+/// Replaces a primitive's history on each node with a probe that has found it stopped.
+fn stop_as_probed(element: &mut Element, primitive: &str) {
+    if element.name() == "lrm_resource" && element.id() == Some(primitive) {
+        let key = "1:1:7:00000000-0000-0000-0000-000000000000";
+        let probe = format!(
+            "<lrm_rsc_op id='{primitive}_last_0' operation='monitor' interval='0' call-id='1' rc-code='7' \
+             op-status='0' transition-key='{key}' transition-magic='0:7;{key}'/>"
+        );
+        element.nodes_mut().clear();
+        element.push(parse(&probe).unwrap());
+    }
+    element.children_mut().for_each(|child| stop_as_probed(child, primitive));
+}

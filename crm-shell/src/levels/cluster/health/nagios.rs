@@ -60,10 +60,9 @@ fn verdict(Assessment { problems, services, .. }: &Assessment) -> (u8, String) {
 fn summary(services: &[Service]) -> (String, String) {
     let partial = services.iter().filter(|service| service.is_partly_up()).count();
 
-    let others = || services.iter().filter(|service| !service.is_partly_up());
-    let count = |is_meant: fn(&&Service) -> bool| others().filter(is_meant).count();
+    let count = |is_meant: fn(&&Service) -> bool| services.iter().filter(is_meant).count();
     let wanted = count(|service| service.wanted);
-    let up = count(|service| service.serving == Serving::Up);
+    let up = count(|service| service.serving == Serving::Up && !service.is_partly_up());
     let protected = count(|service| service.protected == Some(true));
     let untested = count(|service| service.evidence.failover_tested == Some(false));
     let unknown = count(|service| {
@@ -72,7 +71,7 @@ fn summary(services: &[Service]) -> (String, String) {
 
     let mut text = format!("{up} of {wanted} services up");
     if partial > 0 {
-        text += &format!(", {partial} more partly disabled");
+        text += &format!(", {partial} partly disabled");
     }
     if protected > 0 || unknown == 0 {
         text += &format!(", {protected} protected");

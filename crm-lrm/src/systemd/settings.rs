@@ -63,7 +63,10 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
     for other in others {
         let starter = bus.status(&other).await?;
         let starter_state: String = bus.property(&starter.path, "Unit", "UnitFileState").await?;
-        let is_enabled = starter_state == "enabled";
+        // A companion that only this unit wants is enabled too, but does not start at boot.
+        let wanting = bus.neighbors(&starter.path, &["WantedBy", "RequiredBy"]).await?;
+        let is_in_target = wanting.iter().any(|unit| unit_type(unit) == "target");
+        let is_enabled = starter_state == "enabled" && is_in_target;
 
         has_enabled_starter |= is_enabled;
         if is_enabled && !is_guarded || starter.activity == Activity::Active {

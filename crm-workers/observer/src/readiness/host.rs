@@ -329,7 +329,10 @@ pub fn searched_interpreter(script: &Path) -> Option<String> {
     let text = String::from_utf8_lossy(&head);
     let mut words = text.strip_prefix("#!")?.lines().next()?.split_whitespace();
     words.next().filter(|first| first.ends_with("/env"))?;
-    words.find(|word| !word.starts_with('-') && !word.contains('=')).map(String::from)
+
+    // Other options than `-S` may have an argument, and a path is not searched for.
+    let name = words.find(|word| *word != "-S" && !word.contains('='))?;
+    (!name.starts_with('-') && !name.contains('/')).then(|| name.into())
 }
 
 /// Whether the name of a script's interpreter ends with the carriage return of its `#!` line, which the kernel keeps.

@@ -10,8 +10,8 @@ use crm_api::observation::{Need, Outcome};
 use super::host::{Finding, Host};
 use super::needs::Params;
 
-/// How many ports of one range are compared.
-const MAX_RANGE: usize = 100;
+/// The most ports that are compared.
+const MAX_PORTS: usize = 100;
 
 /// A `listen` directive of nginx or Apache, or a `bind` line of HAProxy.
 #[derive(Debug, PartialEq, Eq)]
@@ -28,7 +28,11 @@ impl Host<'_> {
 
         let ports = BTreeSet::from_iter(listeners.iter().map(|listener| listener.port));
         let ports = Vec::from_iter(ports.iter().map(u16::to_string));
-        self.add(Need::Ports, main, Outcome::Present(ports.join(" ")));
+        if ports.len() > MAX_PORTS {
+            self.skip(Need::Ports, main, &format!("there are more than {MAX_PORTS}"));
+        } else {
+            self.add(Need::Ports, main, Outcome::Present(ports.join(" ")));
+        }
 
         for address in BTreeSet::from_iter(listeners.iter().filter_map(|listener| listener.address))
         {
@@ -85,7 +89,7 @@ fn listeners_of(statement: &str) -> Vec<Listener> {
 
     let mut listeners = Vec::new();
     for (address, ports) in value.split(',').filter_map(endpoint) {
-        listeners.extend(ports.take(MAX_RANGE).map(|port| Listener { address, port }));
+        listeners.extend(ports.take(MAX_PORTS + 1).map(|port| Listener { address, port }));
     }
     listeners
 }

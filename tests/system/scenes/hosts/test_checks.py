@@ -71,8 +71,11 @@ class Units(LabTest):
         passive.run("systemctl enable shipper")
         self.assertIn("disable --now shipper.service", " ".join(advice(active, "unit-enabled")))
 
-        passive.run("systemctl disable shipper")
+        # A companion that starts only with the service is harmless.
+        passive.run("systemctl disable shipper; sed -i s/multi-user.target/wanted.service/ /etc/systemd/system/shipper.service")
+        passive.run("systemctl enable shipper")
         active.wait_for("crm cluster health")
+        passive.run("systemctl disable shipper")
 
     def test_a_standby_that_cannot_load_the_program_is_not_ready(self) -> None:
         for host in self.hosts:
@@ -92,7 +95,7 @@ class Units(LabTest):
             active, passive = self.hosts if self.hosts[0].is_active(unit) else reversed(self.hosts)
 
             passive.run(damage)
-            active.wait_for(f"crm cluster health | grep '{reason}'")
+            active.wait_for(f"crm cluster health 2>&1 | grep '{reason}'")
             passive.run(repair)
             active.wait_for("crm cluster health")
             active.run("crm -w resource stop app; crm configure delete app")

@@ -48,8 +48,9 @@ fn link(host: &mut Host<'_>, service: &ServiceDefinition) -> Result<Exit, String
 
     // `ldd` may run code of the program, so it gets no more rights than the unit has.
     let user = service.user.as_deref().unwrap_or("root");
-    let user = if service.has_dynamic_user { "nobody" } else { user };
-    let (uid, gid) = account(user, None).ok_or(format!("the user {user} does not exist"))?;
+    let (user, group) =
+        if service.has_dynamic_user { ("nobody", None) } else { (user, service.group.as_deref()) };
+    let (uid, gid) = account(user, group).ok_or(format!("the user {user} does not exist"))?;
     // The linker expands `$ORIGIN` from the file itself, and `ldd` from the name that it is given.
     let program = std::fs::canonicalize(&service.program).map_err(|error| error.to_string())?;
     let program = program.to_string_lossy();

@@ -81,11 +81,11 @@ pub fn own_directories(unit: &str, files: &[PathBuf]) -> Job {
     })
 }
 
-/// systemd creates a directory that does not exist.
+/// systemd creates a directory that does not exist, in the nearest one that does.
 fn writable_directory(host: &mut Host<'_>, path: &Path) {
     let subject = format!("the file system of {}", path.display());
     if host.storage.obstacle(path).is_none()
-        && let Ok(usage) = statvfs(path)
+        && let Some(usage) = path.ancestors().find_map(|directory| statvfs(directory).ok())
     {
         let is_writable = !usage.flags().contains(FsFlags::ST_RDONLY);
         host.expect(Need::Resource, &subject, is_writable, format!("{subject} is read-only"));

@@ -35,7 +35,11 @@ impl Server<'_> {
         }
         // The distribution's unit does the same at each start.
         if self.socket.parent().is_some_and(is_own_run_directory) {
-            set_owner(Path::new(RUN_DIRECTORY), uid, gid)?;
+            let directory = Path::new(RUN_DIRECTORY);
+            set_owner(directory, uid, gid)?;
+            let open_to_clients = fs::Permissions::from_mode(0o755);
+            fs::set_permissions(directory, open_to_clients)
+                .map_err(|error| file_failure(directory, &error))?;
         }
         create_log(self.error_log(), uid, gid)?;
 

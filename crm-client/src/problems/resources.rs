@@ -173,7 +173,8 @@ impl Service<'_> {
             let are_all_online = cluster.nodes.iter().all(|node| node.online && !node.unclean);
             if is_missed && is_service && are_all_online && !probes.contains_key(name) {
                 let help = format!(
-                    "end its maintenance to start it, as with 'crm maintenance off', or keep it off with 'crm resource stop {}'",
+                    "end its maintenance to start it, as with 'crm maintenance off', or keep it off with 'crm resource stop {0}'. \
+                     If it was started by hand, 'crm resource refresh {0}' finds it",
                     base(name)
                 );
                 return Some(Problem::new(Code::ResourceLeftStopped, name, text, help));

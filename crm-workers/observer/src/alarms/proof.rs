@@ -82,7 +82,8 @@ fn of_finding(finding: &Problem, view: &View) -> Vec<Proof> {
         return nodes.iter().map(instance).collect();
     }
 
-    let needs_service = finding.condition.is_some() || finding.code == Code::ResourceMultipleActive;
+    let needs_service = finding.condition.is_some()
+        || matches!(finding.code, Code::ResourceMultipleActive | Code::ResourceLeftStopped);
     serves().filter(|_| needs_service).into_iter().collect()
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crm_api::proto::StateReply;
 use crm_client::incident::Incident;
-use crm_client::problems::{Assessment, Problem};
+use crm_client::problems::{Assessment, Code, Problem};
 use crm_client::service::{Observed, Service, is_monitored};
 use crm_core::acl::readiness_commands;
 use crm_core::model::status::{self, NodeState};
@@ -104,9 +104,11 @@ impl View {
         self.services.iter().filter(|service| service.has_outage())
     }
 
-    /// Whether the cluster has nothing left to do, and no service is down.
+    /// Whether the cluster has nothing left to do, and no service is down or was last seen down under a hold.
     pub(super) fn is_settled(&self) -> bool {
-        self.is_idle && self.is_quorate && self.outages().next().is_none()
+        let is_left_stopped =
+            self.problems.iter().any(|problem| problem.code == Code::ResourceLeftStopped);
+        self.is_idle && self.is_quorate && self.outages().next().is_none() && !is_left_stopped
     }
 }
 

@@ -233,20 +233,16 @@ impl Assessment {
     /// Adds a problem for each device that has failed to fence a node which another device can fence.
     fn report_failed_devices(&mut self, daemon: &Daemon, protection: &Protection) {
         let defects = daemon.observed.reports.values().flat_map(|report| &report.fence_defects);
-        let failures: BTreeSet<(&String, &String)> = defects
+        let failures: BTreeMap<(&String, &String), &String> = defects
             .filter(|defect| defect.is_unswitched)
-            .filter_map(|defect| Some((&defect.device, defect.target.as_ref()?)))
+            .filter_map(|defect| Some(((&defect.device, defect.target.as_ref()?), &defect.reason)))
             .collect();
 
-        for (device, node) in failures {
+        for ((device, node), reason) in failures {
             if protection.unfenceable.iter().all(|(unfenceable, _)| unfenceable != node) {
-                let text = format!(
-                    "{device} has failed to fence {node}, which now depends on another device"
-                );
-                let help = format!(
-                    "'stonith_admin --history {node}' and the log have the error; after the repair, {}",
-                    real_test(node)
-                );
+                let text =
+                    format!("{node} depends on another fence device than {device}: {reason}");
+                let help = format!("repair {device}, {}", real_test(node));
                 self.problems.push(Problem::new(Code::FenceDeviceFailed, device, text, help));
             }
         }

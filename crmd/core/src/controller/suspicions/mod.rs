@@ -279,15 +279,17 @@ impl Suspicions {
         self.devices.end(device, &status, cx.now.mono);
         self.searches.resume_idle(cx.now.mono);
 
+        if matches!(status, PowerStatus::On | PowerStatus::Off) {
+            self.silent_devices.remove(device);
+        }
+
         if round == sightings::ROUND {
             let is_heard = |node| cx.is_member(node) && !self.suspects.contains_key(&node);
             self.sightings.on_status(cx, device, status, is_heard, out);
             return None;
         }
 
-        if matches!(status, PowerStatus::On | PowerStatus::Off) {
-            self.silent_devices.remove(device);
-        } else if matches!(status, PowerStatus::Failed(_) | PowerStatus::TimedOut(_)) {
+        if matches!(status, PowerStatus::Failed(_) | PowerStatus::TimedOut(_)) {
             self.silent_devices.insert(device.into());
         }
 

@@ -57,6 +57,8 @@ struct Outlet {
     off_since: Option<Duration>,
     /// The device has failed to fence the node, and has not been queried about it since.
     is_failure_unexplained: bool,
+    /// The error of its last failed fencing, unless the daemon has restarted since.
+    fencing_error: Option<String>,
     /// A fencing waits for the next answer.
     is_urgent: bool,
     /// The number of failed checks since the last "on", up to the length of [`RETRIES`].
@@ -154,6 +156,7 @@ impl Sightings {
             Mark::Unswitched.add(cx, node, &outlet.device, out);
         }
         outlet.is_failure_unexplained = true;
+        outlet.fencing_error = Some(reason.into());
     }
 
     /// Forgets each "off" that may have been correct, because its node is absent from `view` or may have rebooted.
@@ -327,6 +330,7 @@ impl Outlet {
             has_seen_on: false,
             off_since: None,
             is_failure_unexplained: false,
+            fencing_error: None,
             is_urgent: false,
             failures: 0,
             due: Some(now),
@@ -349,7 +353,8 @@ impl Outlet {
         }
 
         let target = cx.name_of(node);
-        let defect = Some(not_switched(&target));
+        let error = self.fencing_error.as_ref().map(|error| format!(". The error was: {error}"));
+        let defect = Some(not_switched(&target) + &error.unwrap_or_default());
         Some(Sighting {
             device: self.device.id.clone(),
             target,

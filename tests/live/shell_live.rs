@@ -328,7 +328,8 @@ fn keys(stage: &Stage) -> Result<(), Failed> {
     stage.sh("w1", "crm crm_resource --fail -r d -N w1")?;
     let failed = || stage.sh("w1", "crm resource failcount d show w1").unwrap_or_default();
     stage.until("d has failed", || !failed().ends_with("value=0"))?;
-    t.press("cy")?;
+    // If the restart has seen that failure too, its report is on the screen. A key without a function closes it.
+    t.press("zcy")?;
     stage.until("the failure is forgotten", || failed().ends_with("value=0"))?;
     // The other list.
     t.press("\tsy")?;

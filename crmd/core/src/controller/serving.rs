@@ -8,8 +8,6 @@
 
 use std::time::Duration;
 
-use crm_messaging::config::EngineKind;
-
 use super::context::Context;
 use super::execution::Execution;
 use super::fencing::devices::longest_delay;
@@ -159,9 +157,8 @@ impl Serving {
         }
 
         let turn = match cx.settings().last_run {
-            // No peer fences a node that has stopped cleanly. A Corosync that has kept running has seen that peer.
-            LastRun::Left if cx.settings().conf.engine == EngineKind::Corosync => Duration::ZERO,
-            // This node's quorum comes from a removed node, which proves nothing.
+            // No peer fences a node that has stopped cleanly, and that peer may be serving. This node's quorum comes from
+            // a removed node or from a Corosync that has kept running, which proves nothing.
             LastRun::Left => return,
             LastRun::Restarting | LastRun::Active => {
                 let restart = self.announced_restart.unwrap_or(USUAL_RESTART);

@@ -207,6 +207,21 @@ fn the_last_node_continues_after_a_stop_and_start_of_only_its_daemon() {
     assert_eq!((w.runs_where("a"), w.fencings), (vec![N1], 1), "{:?}", w.troubles_of(N1));
 }
 
+/// Its Corosync has kept its quorum, but the peer has continued without it.
+#[test]
+fn the_first_node_to_stop_does_not_fence_its_peer_when_it_starts_behind_a_cut() {
+    let mut w = start(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1, 3000, None).w;
+    w.stop(N2);
+    w.run_to("n2 has left", |w| !w.is_up(N2));
+    w.split(&[N2]);
+    w.run_for(15_000);
+
+    w.boot(N2);
+    w.run_for(120_000);
+
+    assert_eq!((w.runs_where("a"), w.fencings), (vec![N1], 0), "{:?}", w.troubles_of(N2));
+}
+
 /// The node is cut off as it is removed, and is in the view again before it has learned of that.
 #[test]
 fn a_removal_survives_the_return_of_the_removed_node() {

@@ -65,6 +65,8 @@ def test_changed_port(shop: Shop) -> None:
 def test_hung_secondary(shop: Shop) -> None:
     """DRBD misses the peer before the ring does, so its handler runs before the fencing."""
     active, standby = shop.roles()
+    # Without its resource file, an earlier scene's handler has failed.
+    active.run("dmesg --clear")
     standby.pause()
     active.wait_for("crm status | grep io-suspended")
     active.run("! crm status | grep 'db-stack.*up, protected'")

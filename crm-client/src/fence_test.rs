@@ -27,6 +27,15 @@ pub struct Verdict {
     pub troubles: Vec<String>,
 }
 
+/// What a test is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// The verdicts are the result. A device that has failed to fence a node does not count for it.
+    Report,
+    /// The nodes are fenced next. Such a device counts, because only a fencing can prove its repair.
+    Drill,
+}
+
 /// The result of a test.
 #[derive(Debug)]
 pub struct FenceTest {
@@ -45,9 +54,9 @@ impl FenceTest {
     ///
     /// # Errors
     /// The daemon cannot be asked, or refuses.
-    pub fn run(access: &mut dyn Access, nodes: &[String]) -> Result<FenceTest> {
+    pub fn run(access: &mut dyn Access, nodes: &[String], purpose: Purpose) -> Result<FenceTest> {
         let (answers, silent) = read(access.query_nodes(&Topic::FenceDevices, &[])?);
-        let verdicts = nodes.iter().map(|node| judge(&answers, node)).collect();
+        let verdicts = nodes.iter().map(|node| judge(&answers, node, purpose)).collect();
         Ok(FenceTest {
             verdicts,
             silent,
@@ -93,7 +102,11 @@ fn unused(answers: &Answers, nodes: &[String]) -> Vec<String> {
 
 /// Who could switch a node off: all devices of one of its levels together, or without levels any device.
 /// None of them helps if only the node itself can ask it.
-fn judge(answers: &Answers, node: &str) -> Verdict {
+fn judge(answers: &Answers, node: &str, purpose: Purpose) -> Verdict {
+    let is_able = |survey: &Survey| {
+        let has_failed = survey.unswitched.iter().any(|host| host == node);
+        survey.hosts.iter().any(|host| host == node) && (!has_failed || purpose == Purpose::Drill)
+    };
     let others = || {
         let others = answers.iter().filter(|(from, _)| *from != node);
         others.flat_map(|(from, heard)| heard.devices.iter().map(move |survey| (from, survey)))
@@ -113,8 +126,7 @@ fn judge(answers: &Answers, node: &str) -> Verdict {
         for device in &level {
             let asked: Vec<(&String, &Survey)> =
                 others().filter(|(_, survey)| survey.device == *device).collect();
-            let able =
-                asked.iter().filter(|(_, survey)| survey.hosts.iter().any(|host| host == node));
+            let able = asked.iter().filter(|(_, survey)| is_able(survey));
             let able: Vec<&str> = able.map(|(from, _)| from.as_str()).collect();
             if !able.is_empty() {
                 way.push(format!("{device} (from {})", able.join(", ")));
@@ -161,12 +173,22 @@ mod tests {
             ("n2".into(), heard(vec![survey("a", &[], "login denied")], &[])),
         ]
         .into();
-        let verdict = judge(&answers, "n2");
+        let verdict = judge(&answers, "n2", Purpose::Report);
         assert_eq!((verdict.ways, verdict.troubles.len()), (vec!["a (from n1)".into()], 0));
         // What n1 could do to itself is worth nothing.
-        let verdict = judge(&answers, "n1");
+        let verdict = judge(&answers, "n1", Purpose::Report);
         assert_eq!(verdict.ways, [""; 0]);
         assert_eq!(verdict.troubles, ["a from n2: login denied"]);
+    }
+
+    #[test]
+    fn a_device_that_has_failed_to_fence_counts_only_for_a_drill() {
+        let failed = Survey { unswitched: vec!["n2".into()], ..survey("a", &["n2", "n3"], "") };
+        let answers: Answers = [("n1".into(), heard(vec![failed], &[]))].into();
+
+        assert_eq!(judge(&answers, "n2", Purpose::Report).ways, [""; 0]);
+        assert_eq!(judge(&answers, "n2", Purpose::Drill).ways, ["a (from n1)"]);
+        assert_eq!(judge(&answers, "n3", Purpose::Report).ways, ["a (from n1)"]);
     }
 
     #[test]
@@ -182,7 +204,12 @@ mod tests {
         let ways = |b: &[&str]| {
             let devices =
                 vec![survey("a", &["n2"], ""), survey("b", b, ""), survey("d", &["n2"], "")];
-            judge(&[("n1".into(), heard(devices, &[&["a", "b"], &["c"]]))].into(), "n2").ways
+            judge(
+                &[("n1".into(), heard(devices, &[&["a", "b"], &["c"]]))].into(),
+                "n2",
+                Purpose::Report,
+            )
+            .ways
         };
         assert_eq!(ways(&["n2"]), ["a (from n1) with b (from n1)"]);
         assert_eq!(ways(&[]), [""; 0]);

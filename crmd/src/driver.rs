@@ -23,6 +23,7 @@ mod disk;
 mod disk_probe;
 mod drbd;
 mod events;
+mod failed_fencings;
 mod fencer;
 mod group;
 mod lone_writers;
@@ -59,6 +60,7 @@ pub use configuration::Configuration;
 pub use disk::Disk;
 pub use disk_probe::DiskProbe;
 pub use events::{Beginning, EventLog};
+pub use failed_fencings::FailedFencingsFile;
 pub use fencer::Fencer;
 pub use group::Group;
 use group::GroupInput;
@@ -98,6 +100,8 @@ pub struct Parts {
     pub planner: Planner,
     /// Persistent storage.
     pub disk: Disk,
+    /// The file that records which fence devices have failed to fence.
+    pub failed_fencings: FailedFencingsFile,
     /// Tests whether the disk can be written to.
     pub disk_probe: DiskProbe,
     /// The runtime files from which the next daemon adopts running resources.
@@ -483,6 +487,7 @@ impl Driver {
                 });
             }
             Effect::KeepSecret(secret) => parts.disk.store_secret(secret),
+            Effect::KeepFailedFencings(record) => parts.failed_fencings.store(record),
             // The runtime directory is normally in memory, so these need no thread.
             Effect::RecordRun(run) => parts.running.record(run),
             Effect::KeepRunning { resource, service } => {

@@ -99,6 +99,7 @@ pub(crate) async fn ask(lrm: &Lrm, cluster: Cluster) -> Surveys {
     }
     for (device, node) in unswitched {
         if let Some(survey) = devices.iter_mut().find(|survey| survey.device == device) {
+            survey.unswitched.push(node.clone());
             survey.doubts.push(Doubt { reason: not_switched(&node), node });
         }
     }

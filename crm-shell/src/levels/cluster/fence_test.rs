@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crm_api::proto::{AttributeUpdate, FenceRequest};
 use crm_client::failure::{Failure, Outcome};
-use crm_client::fence_test::{FenceTest, Verdict};
+use crm_client::fence_test::{FenceTest, Purpose, Verdict};
 use crm_client::problems::NOT_RESET;
 use crm_core::model::status;
 use crm_language::message::Message;
@@ -33,8 +33,9 @@ pub fn fence_test(session: &mut Session, call: &Call<'_>) -> Outcome {
         return Err(format!("there is no node '{unknown}'").into());
     }
     let nodes = if names.is_empty() { all } else { names.into_iter().cloned().collect() };
+    let purpose = if options.is_empty() { Purpose::Report } else { Purpose::Drill };
     let line = Progress::begin(&session.printer, "every node asks its fencing devices");
-    let test = FenceTest::run(session.access.as_mut(), &nodes);
+    let test = FenceTest::run(session.access.as_mut(), &nodes, purpose);
     drop(line);
     let FenceTest { verdicts, silent, nameless, unused } = test?;
     say(session, &verdicts)?;
@@ -56,9 +57,9 @@ pub fn fence_test(session: &mut Session, call: &Call<'_>) -> Outcome {
             .help("without fencing, its resources are not recovered elsewhere when it fails")
             .into());
     }
-    match options.is_empty() {
-        true => Ok(()),
-        false => for_real(session, &nodes, &state.local_node),
+    match purpose {
+        Purpose::Report => Ok(()),
+        Purpose::Drill => for_real(session, &nodes, &state.local_node),
     }
 }
 

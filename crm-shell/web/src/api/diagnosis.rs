@@ -1,7 +1,7 @@
 //! What only the members' machines know: whether their fence devices work, and what their agents have logged.
 
 use crm_api::topic::Topic;
-use crm_client::fence_test::{self, Verdict};
+use crm_client::fence_test::{self, Purpose, Verdict};
 use crm_language::configuration::Configuration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ pub struct AgentOutput {
 pub fn fence_test(call: &Call, _: FenceTestRequest) -> Result<FenceTest> {
     let mut access = call.connect().access;
     let nodes: Vec<String> = access.state(None)?.members.into_iter().map(|it| it.name).collect();
-    let test = fence_test::FenceTest::run(access.as_mut(), &nodes)?;
+    let test = fence_test::FenceTest::run(access.as_mut(), &nodes, Purpose::Report)?;
     let silent = (test.silent.iter())
         .map(|(node, why)| format!("{node} has not queried its devices: {why}"));
     let nameless = test.nameless.iter().map(|device| {

@@ -20,6 +20,7 @@ use crm_remote::link;
 
 use super::cib::calls;
 use super::cib::replica::LogEntry;
+use super::suspicions::FailedFencings;
 use crate::replication::{Era, Mark};
 use crate::revisions::Past;
 
@@ -448,6 +449,8 @@ pub enum Effect {
     RecordRun(LastRun),
     /// Write a secret to the disk, or remove it.
     KeepSecret(Secret),
+    /// Write to the disk which fence devices have failed to fence a node.
+    KeepFailedFencings(FailedFencings),
     /// Record for the next daemon how a resource was started, or that it does not run.
     KeepRunning {
         /// The resource.

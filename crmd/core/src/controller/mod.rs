@@ -86,7 +86,7 @@ pub use observations::Observations;
 pub use requests::{command_limit, topic_of};
 pub use roster::Settings;
 pub use start_state::StartState;
-pub use suspicions::{Sighting, called_off, not_switched};
+pub use suspicions::{FailedFencings, Sighting, called_off, not_switched};
 pub use watchdogs::Health;
 
 use context::Context;
@@ -182,6 +182,13 @@ impl Controller {
     #[must_use]
     pub fn with_secrets(mut self, secrets: Vec<Secret>) -> Controller {
         self.secrets.restore(&secrets);
+        self
+    }
+
+    /// Adds the record that an earlier daemon has kept with [`Effect::KeepFailedFencings`].
+    #[must_use]
+    pub fn with_failed_fencings(mut self, record: FailedFencings) -> Controller {
+        self.suspicions.restore(record);
         self
     }
 
@@ -383,7 +390,8 @@ impl Controller {
     /// The fence devices that answer queries but have failed to fence their target, as pairs of the same form.
     pub fn unswitched_devices(&self) -> Vec<(String, String)> {
         let of_nodes = self.context.nodes().iter().flat_map(|(node, name)| {
-            suspicions::unswitched(&self.context, *node).map(|device| (device.id, name.clone()))
+            let devices = self.suspicions.unswitched(&self.context, *node);
+            devices.into_iter().map(|device| (device.id, name.clone()))
         });
         of_nodes.collect()
     }

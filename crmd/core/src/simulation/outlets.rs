@@ -75,6 +75,13 @@ fn an_answer_does_not_clear_a_device_that_has_refused_to_switch() {
     w.run_for(20_000);
     assert!(matches!(&defects(&w)[..], [Some(_)]), "{:?}", defects(&w));
 
+    w.stop(N1);
+    w.run_for(20_000);
+    w.crash(N1);
+    w.boot(N1);
+    w.run_for(20_000);
+    assert!(matches!(&defects(&w)[..], [Some(_)]), "after a reboot: {:?}", defects(&w));
+
     for status in [Status::Failing, Status::AlwaysOn] {
         w.power.status = status;
         w.feed(N1, Input::DevicesTested);

@@ -48,8 +48,8 @@ use super::planted::{Bug, forget_pending};
 use crate::controller::hooks::{Inspector, inspect, tamper};
 use crate::controller::replica::Replica;
 use crate::controller::{
-    Controller, Effect, FenceTask, FenceVerdict, Input, LastRun, Now, Planned, Reply, Request,
-    RequestId, Service, Settings, watchdog_wait,
+    Controller, Effect, FailedFencings, FenceTask, FenceVerdict, Input, LastRun, Now, Planned,
+    Reply, Request, RequestId, Service, Settings, watchdog_wait,
 };
 use crate::storage::{Job, Writer};
 use crate::watch::End;
@@ -195,6 +195,8 @@ pub struct World {
     pub answers_after: Ms,
     /// How often somebody who was in the ring has been called dead.
     pub called_dead: u64,
+    /// The record of failed fencings on each disk.
+    failed_fencings: BTreeMap<NodeId, FailedFencings>,
     /// The secrets on each disk.
     pub secrets: BTreeMap<NodeId, BTreeMap<String, Secret>>,
     /// How often each machine has lost its power.
@@ -343,6 +345,7 @@ impl World {
             missed_after: 0,
             answers_after: 400,
             called_dead: 0,
+            failed_fencings: BTreeMap::new(),
             secrets: BTreeMap::new(),
             boots: BTreeMap::new(),
             slow: None,
@@ -648,6 +651,7 @@ impl World {
                 };
             }
             Effect::Save { name, text } => self.save(node, name, text),
+            Effect::KeepFailedFencings(record) => _ = self.failed_fencings.insert(node, record),
             Effect::KeepSecret(secret) => {
                 self.secrets
                     .entry(node)

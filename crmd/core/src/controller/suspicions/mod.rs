@@ -7,10 +7,12 @@
 //! [`searches`] queries the fence devices for proof. [`sightings`] checks beforehand which devices can be believed.
 
 mod devices;
-mod marks;
+mod failed_fencings;
 mod queries;
 mod records;
+mod refusals;
 mod searches;
+mod selection;
 mod sightings;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +21,7 @@ use std::time::Duration;
 use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
 use crm_api::proto::NodeSuspicions;
-use crm_lrm::PowerStatus;
+use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
 use crm_messaging::totem::Timing;
@@ -28,11 +30,11 @@ use super::Effect;
 use super::context::Context;
 use super::outbox::Outbox;
 use devices::DeviceUse;
-use marks::Mark;
+pub use failed_fencings::FailedFencings;
 use records::Record;
 use searches::{Searches, Wait};
 use sightings::Sightings;
-pub use sightings::{Sighting, called_off, not_switched, refused, unswitched};
+pub use sightings::{Sighting, called_off, not_switched, refused};
 
 #[derive(Clone, Debug)]
 struct Suspect {
@@ -68,6 +70,16 @@ impl Suspicions {
         self.sightings.report(cx)
     }
 
+    /// Restores the record that an earlier daemon has kept.
+    pub fn restore(&mut self, failed_fencings: FailedFencings) {
+        self.sightings.restore(failed_fencings);
+    }
+
+    /// The devices that have failed to fence a node, although this member has not found them unreachable.
+    pub fn unswitched(&self, cx: &Context, node: NodeId) -> Vec<FenceDevice> {
+        self.sightings.unswitched(cx, node)
+    }
+
     /// A device that the member `from` has run has fenced `node`, or has failed to.
     pub fn on_fencing(
         &mut self,
@@ -79,7 +91,7 @@ impl Suspicions {
     ) {
         let FenceOutcome { device, message, .. } = outcome;
         if outcome.success {
-            Mark::Unswitched.remove(cx, node, device, out);
+            self.sightings.on_fenced(node, device, out);
         } else if from == cx.local() {
             let may_be_reachable = !self.silent_devices.contains(device);
             self.sightings.on_failed_fencing(cx, node, device, message, may_be_reachable, out);

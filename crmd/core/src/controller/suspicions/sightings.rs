@@ -2,7 +2,7 @@
 //!
 //! A device that is configured with the wrong outlet or virtual machine answers "off" for a running node. "Off" is
 //! therefore believed only from a device that has answered "on" for that node. A device that keeps answering "off" for
-//! a running node is [refused](Mark::Refused): it is not used to fence that node.
+//! a running node is [refused](refusals): it is not used to fence that node.
 //!
 //! An *outlet* is one device as it applies to one node. A *sighting* is its last answer, as reported to users.
 
@@ -13,7 +13,8 @@ use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{NodeId, RingId, View};
 
 use super::devices::DeviceUse;
-use super::marks::Mark;
+use super::failed_fencings::FailedFencings;
+use super::refusals;
 use crate::controller::cib::replica::Chain;
 use crate::controller::context::Context;
 use crate::controller::fencing::devices::power_devices;
@@ -72,6 +73,7 @@ struct Outlet {
 pub(super) struct Sightings {
     /// By node and device.
     outlets: BTreeMap<(NodeId, String), Outlet>,
+    failed_fencings: FailedFencings,
     /// The node about which each device is being asked.
     running: BTreeMap<String, NodeId>,
     /// The configuration and the ring that were last seen. A change of either schedules a rebuild of `outlets`.
@@ -114,7 +116,23 @@ impl Sightings {
     /// The sightings of the current members.
     pub(super) fn report(&self, cx: &Context) -> Vec<Sighting> {
         let of_members = self.outlets.iter().filter(|((node, _), _)| cx.is_member(*node));
-        of_members.filter_map(|((node, _), outlet)| outlet.sighting(cx, *node)).collect()
+        of_members
+            .filter_map(|((node, _), outlet)| outlet.sighting(cx, *node, &self.failed_fencings))
+            .collect()
+    }
+
+    pub(super) fn restore(&mut self, failed_fencings: FailedFencings) {
+        self.failed_fencings = failed_fencings;
+    }
+
+    pub(super) fn unswitched(&self, cx: &Context, node: NodeId) -> Vec<FenceDevice> {
+        let devices = power_devices(cx, &cx.name_of(node)).into_iter();
+        devices.filter(|device| self.failed_fencings.contains(node, device)).collect()
+    }
+
+    /// A device has fenced `node`, from any member.
+    pub(super) fn on_fenced(&mut self, node: NodeId, device: &str, out: &mut Outbox) {
+        self.failed_fencings.remove(node, device, out);
     }
 
     /// Schedules an early query of all devices.
@@ -153,7 +171,7 @@ impl Sightings {
         });
         outlet.due = Some(cx.now.mono);
         if may_be_reachable {
-            Mark::Unswitched.add(cx, node, &outlet.device, out);
+            self.failed_fencings.add(node, &outlet.device, out);
         }
         outlet.is_failure_unexplained = true;
         outlet.fencing_error = Some(reason.into());
@@ -288,7 +306,7 @@ impl Sightings {
                 outlet.has_seen_on = true;
                 outlet.is_failure_unexplained = false;
                 outlet.off_since = None;
-                Mark::Refused.remove(cx, node, device, out);
+                refusals::remove(cx, node, &outlet.device, out);
                 outlet.failures = 0;
                 outlet.last = sighting(None);
                 INTERVAL
@@ -302,7 +320,7 @@ impl Sightings {
                 let off_since = *outlet.off_since.get_or_insert(cx.now.mono);
                 // A node that had really lost power would have left the membership within the failure timeout.
                 if cx.now.mono > off_since + self.failure_timeout + SETTLING {
-                    Mark::Refused.add(cx, node, &outlet.device, out);
+                    refusals::add(cx, node, &outlet.device, out);
                 }
 
                 outlet.count_failure().max(self.failure_timeout + 2 * SETTLING)
@@ -310,7 +328,7 @@ impl Sightings {
             PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
                 // This explains a fencing that has just failed, so the next answer ends both defects.
                 if std::mem::take(&mut outlet.is_failure_unexplained) {
-                    Mark::Unswitched.remove(cx, node, device, out);
+                    self.failed_fencings.remove(node, device, out);
                 }
                 let pause = outlet.count_failure();
                 if outlet.failures >= RETRIES.len() {
@@ -347,8 +365,8 @@ impl Outlet {
     }
 
     /// The last answer, unless that is an "on" from a device that does not switch. This defect is always current.
-    fn sighting(&self, cx: &Context, node: NodeId) -> Option<Sighting> {
-        if !Mark::Unswitched.applies(cx, node, &self.device) {
+    fn sighting(&self, cx: &Context, node: NodeId, failed: &FailedFencings) -> Option<Sighting> {
+        if !failed.contains(node, &self.device) {
             return self.last.clone();
         }
 
@@ -374,16 +392,10 @@ impl Outlet {
 /// The devices with which this member does not fence a node.
 pub fn refused(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevice> {
     let devices = power_devices(cx, &cx.name_of(node)).into_iter();
-    devices.filter(move |device| Mark::Refused.applies(cx, node, device))
+    devices.filter(move |device| refusals::applies(cx, node, device))
 }
 
-/// The devices that have failed to fence a node, although this member has not found them unreachable.
-pub fn unswitched(cx: &Context, node: NodeId) -> impl Iterator<Item = FenceDevice> {
-    let devices = power_devices(cx, &cx.name_of(node)).into_iter();
-    devices.filter(move |device| Mark::Unswitched.applies(cx, node, device))
-}
-
-/// Why such a device does not count as able to fence the node.
+/// Why a device that has failed to fence a node does not count as able to fence it.
 pub fn not_switched(node: &str) -> String {
     format!(
         "it has failed to fence {node}, and only 'crm cluster fence-test --for-real {node}' can prove its repair"

@@ -15,7 +15,8 @@ pub fn condition(client: &Client<'_>, errant: &[Surplus]) -> Option<Condition> {
 
     let variables = client.pairs("SHOW GLOBAL VARIABLES LIKE 'log_bin_basename'");
     let logs = match variables.ok().and_then(|mut row| row.remove("log_bin_basename")) {
-        Some(base) => format!("{base}.[0-9]*"),
+        // The last digit excludes the GTID index, NAME.idx, that MariaDB 11.4 keeps beside each log.
+        Some(base) => format!("{base}.[0-9]*[0-9]"),
         None => "BINARY_LOGS".into(),
     };
 

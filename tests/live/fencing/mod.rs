@@ -5,6 +5,7 @@
 //! package `drbd-utils`, or of a directory into which it was unpacked, which `CRM_DRBD_UTILS` names.
 
 mod answers;
+mod refusing;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -27,6 +28,9 @@ const SCENES: &[Scene] = &[
     scene("every_node_asks_its_devices", fence_test),
     scene("an_operator_confirms_what_no_device_does", operator),
 ];
+
+const OF_DEVICES: &[Scene] =
+    &[scene("a_device_that_does_not_switch_is_reported_until_it_has_fenced", refusing::scene)];
 
 const WITH_HANDLERS: &[Scene] = &[
     scene("drbd_has_its_peer_fenced", stonith),
@@ -60,6 +64,7 @@ const LOGGER: &str = "#!/bin/sh\nexec cat >> /srv/drbd/log\n";
 pub fn cases() -> Vec<Case> {
     let handlers = || if unpacked().is_some() { Ok(()) } else { skip::files(&[HANDLER]) };
     let mut cases = stage::cases(SCENES, make);
+    cases.extend(stage::cases(OF_DEVICES, || make_for(&HOSTS[..2])));
     cases.extend(WITH_HANDLERS.iter().map(|scene| scene.case(make, handlers)));
     cases.extend(OF_PAIR.iter().map(|scene| scene.case(|| make_for(&HOSTS[..2]), handlers)));
     cases

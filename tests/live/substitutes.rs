@@ -23,6 +23,12 @@ const SCENES: &[Scene] = &[
         play: beside_installed,
     },
     Scene {
+        name: "an_agent_that_cannot_be_read_is_not_called_missing",
+        needs: &[],
+        users: false,
+        play: without_descriptors,
+    },
+    Scene {
         name: "a_substitute_keeps_its_clone_until_it_stops",
         needs: &[],
         users: false,
@@ -98,6 +104,24 @@ fn beside_installed(s: &Stage) -> Result<(), Failed> {
         "{}",
         health(s)?
     );
+    Ok(())
+}
+
+fn without_descriptors(stage: &Stage) -> Result<(), Failed> {
+    up(stage)?;
+    for host in PAIR {
+        stage.sh(host, INSTALL)?;
+    }
+    stage.configure("n1", "property stonith-enabled=false\nprimitive db ocf:pacemaker:Stateful")?;
+    stage.rest(&PAIR)?;
+
+    for pid in stage.processes("n2", "crmd") {
+        stage.sh("n2", &format!("prlimit --pid {pid} --nofile=3:"))?;
+    }
+
+    let report = health(stage)?;
+    assert!(!report.contains("is not installed"), "{report}");
+    assert!(report.contains("the resource agents on n2 were not checked"), "{report}");
     Ok(())
 }
 

@@ -191,12 +191,20 @@ fn sha1(content: &[u8]) -> String {
     Sha1::digest(content).iter().map(|b| format!("{b:02x}")).collect()
 }
 
-/// The digest of an agent, or of the beginning of a very large one; none if it is no readable file.
-pub fn digest(path: &Path) -> Option<String> {
+/// The digest of a file, or of the beginning of a very large one; none if the path names no regular file.
+pub fn try_digest(path: &Path) -> std::io::Result<Option<String>> {
+    if !path.is_file() {
+        return Ok(None);
+    }
+
     let mut content = Vec::new();
-    let file = path.is_file().then(|| std::fs::File::open(path))?.ok()?;
-    file.take(64 * LARGEST).read_to_end(&mut content).ok()?;
-    Some(sha1(&content))
+    std::fs::File::open(path)?.take(64 * LARGEST).read_to_end(&mut content)?;
+    Ok(Some(sha1(&content)))
+}
+
+/// The same as [`try_digest`], but also none if the file cannot be read.
+pub fn digest(path: &Path) -> Option<String> {
+    try_digest(path).ok().flatten()
 }
 
 #[cfg(test)]

@@ -104,8 +104,8 @@ impl NodeQueries {
                 unit_survey::ask(&Vec::from_iter(units.iter().map(String::as_str))).await
             }),
             Topic::Agents(names) => self.blocking(reply, move || {
-                serde_json::to_vec(&agent_survey::take(lrm.catalog(), &names))
-                    .map_err(|error| error.to_string())
+                let agents = agent_survey::take(lrm.catalog(), &names)?;
+                serde_json::to_vec(&agents).map_err(|error| error.to_string())
             }),
             Topic::StopDaemon => self.later(reply, async { host_queries::stop_daemon() }),
             Topic::RestartDaemon => {

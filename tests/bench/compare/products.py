@@ -134,9 +134,13 @@ primitive server ocf:{self.provider}:nginx params configfile={NGINX_CONF} op mon
             agent += f' latency={self.device_latency}'
         if self.pair_home is None:
             return f'primitive power {agent} pcmk_host_list="{" ".join(names)}"'
+
+        # A new cluster starts each device on the node that it fences, so a failover has to start that device elsewhere.
+        # Without these constraints, only the first round would include the time of that start.
+        homes = [f'\nlocation fence-{name}-home fence-{name} 1000: {name}' for name in names if self.device_latency]
         return f"""primitive fence-{names[0]} {agent} pcmk_host_list={names[0]} pcmk_delay_base=10s op monitor interval=1h
 primitive fence-{names[1]} {agent} pcmk_host_list={names[1]} op monitor interval=1h
-location home web 1000: {names[self.pair_home - 1]}"""
+location home web 1000: {names[self.pair_home - 1]}{"".join(homes)}"""
 
     def form(self) -> None:
         super().form()

@@ -33,7 +33,8 @@ from pathlib import Path
 
 from environment import executable
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "system"))
+# First, because `environment` has added a directory with another module named `lab`.
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "system"))
 
 from lab import (
     CURRENT,

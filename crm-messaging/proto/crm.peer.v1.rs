@@ -199,7 +199,7 @@ pub struct Hello {
     /// What its partition is doing for clients now.
     #[prost(message, optional, tag = "164")]
     pub activity: ::core::option::Option<Activity>,
-    /// The nodes against which it is running a fence agent.
+    /// The nodes against which it is running a fence agent, or whose fencing it has yet to report.
     #[prost(uint32, repeated, tag = "165")]
     pub fence_targets: ::prost::alloc::vec::Vec<u32>,
 }

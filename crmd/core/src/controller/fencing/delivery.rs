@@ -163,6 +163,7 @@ impl Fencing {
         let mut outcome = outcome_of(job, device, verdict);
         if outcome.success {
             outcome.covers_join = covers_join;
+            self.orders.note_own_success(job);
         }
         out.send(Body::FenceOutcome(outcome));
     }

@@ -252,9 +252,12 @@ impl Fencing {
         }
     }
 
-    /// For a `Hello`: the nodes against which this member is running an agent.
+    /// For a `Hello`: the nodes against which this member is running an agent, or whose fencing it has yet to report.
+    /// Such a node must not coordinate: after its reboot it does not know of the order, and would be fenced again.
     pub fn running_targets(&self, cx: &Context) -> Vec<NodeId> {
-        self.tasks.running_targets(cx)
+        let mut targets = self.tasks.running_targets(cx);
+        targets.extend(self.orders.unreported_targets(cx));
+        targets
     }
 
     /// The members of a view have introduced themselves. Two members that are fencing each other both kill their

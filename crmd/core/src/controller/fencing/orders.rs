@@ -98,6 +98,8 @@ pub(super) struct Order {
     pub(super) executor: NodeId,
     pub(super) client: String,
     pub(super) outcome: Outcome,
+    /// This member's agent has succeeded. `outcome` stays pending until the ring has delivered the report.
+    has_succeeded_here: bool,
     /// When its delay ends.
     pub(super) begins: Duration,
     /// When the outcome is overdue.
@@ -254,6 +256,7 @@ impl Orders {
             device: order.device.clone(),
             executor: NodeId(order.executor),
             outcome: Outcome::Pending,
+            has_succeeded_here: false,
             begins: cx.now.mono + Duration::from_millis(order.delay_ms),
             deadline: cx.now.mono + time_allowed(order),
             boot: boot_of(cx, &order.target).map(str::to_string),
@@ -279,6 +282,20 @@ impl Orders {
                 undone.returned = Return::Uncovered;
             }
         }
+    }
+
+    /// This member, the executor, is about to report a success.
+    pub(super) fn note_own_success(&mut self, job: u64) {
+        if let Some(order) = self.0.get_mut(&job) {
+            order.has_succeeded_here = true;
+        }
+    }
+
+    /// The nodes that this member has taken down, if the ring has not delivered that outcome yet.
+    pub(super) fn unreported_targets(&self, cx: &Context) -> impl Iterator<Item = NodeId> {
+        self.takedowns()
+            .filter(|order| order.has_succeeded_here && order.outcome == Outcome::Pending)
+            .filter_map(|order| cx.node_named(&order.target))
     }
 
     /// An outcome has been delivered: from the executor, or from a target that acknowledges its watchdog's reset.

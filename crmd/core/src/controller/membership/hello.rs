@@ -34,7 +34,7 @@ pub struct Introduction {
     pub is_restarting: bool,
     /// What this partition is doing for clients. The side that has been serving wins when partitions meet again.
     pub activity: Activity,
-    /// The nodes against which this member is running a fence agent.
+    /// The nodes against which this member is running a fence agent, or whose fencing it has yet to report.
     pub fence_targets: Vec<NodeId>,
 }
 

@@ -201,8 +201,8 @@ impl<'a> Comparison<'a> {
         hello.storage_ok && !hello.leaving && !self.is_being_fenced(node)
     }
 
-    /// Whether a member is running a fence agent against `node`, which may lose power at any moment and does not know
-    /// of the order. Older releases do not consider this.
+    /// Whether a member is running a fence agent against `node`, or has yet to report its success. The node may lose
+    /// power at any moment, and does not know of the order. Older releases do not consider this.
     fn is_being_fenced(&self, node: NodeId) -> bool {
         self.all_release_05
             && self.hellos.values().any(|hello| hello.fence_targets.contains(&node.0))

@@ -111,6 +111,14 @@ fn the_target_of_a_running_agent_does_not_coordinate() {
     holds(Setup::two_node(Fencing::Racing), &steps, 0, 0);
 }
 
+/// The same, but the agent has confirmed. The ring cannot deliver that before it has missed the target, or met it again.
+#[test]
+fn the_target_of_an_unreported_fencing_does_not_coordinate() {
+    let handover = [Fault(DiskFails(N1)), Commit(N1)];
+    let reset = [Fault(FenceRequest(N2)), AgentOff(N1, 0), AgentOn(N1, 0), AgentConfirms(N1, 0)];
+    holds(Setup::two_node(Fencing::Racing), &[&handover[..], &reset].concat(), 0, 0);
+}
+
 /// The daemon of the serving node restarts while the two sides of a split brain meet.
 #[test]
 fn a_restart_during_a_reunion_disturbs_nothing() {

@@ -9,6 +9,7 @@
 //!
 //! An *era* is comparable to a term in Raft. If the members use eras, commits are acknowledged only while one is open.
 
+use std::collections::BTreeSet;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crm_api::trouble::Trouble;
 use crm_core::cib::{Element, Version, restart};
 use crm_core::model::change::resources;
 use crm_core::model::ownership::Purpose;
+use crm_core::model::status::{self, history};
 use crm_messaging::group::NodeId;
 
 use crate::controller::LastRun;
@@ -82,6 +84,18 @@ impl Edit {
     /// A change whose purpose does not depend on its content.
     pub fn with_purpose(purpose: Purpose) -> Edit {
         Edit { sections: None, purpose: purpose.into(), involves_confirmation: false }
+    }
+
+    /// The primitives that it requests to restart on all nodes.
+    fn restarted_primitives(&self) -> BTreeSet<&str> {
+        let Some(Sections { before, after }) = &self.sections else { return BTreeSet::new() };
+        let earlier = restart::requests(before);
+        let configured = resources(after);
+
+        let requested = restart::requests(after).into_iter().filter(|id| !earlier.contains(id));
+        let parts =
+            requested.filter_map(|id| configured.get(id).copied()).flat_map(Element::descendants);
+        parts.filter(|part| part.name() == "primitive").filter_map(Element::id).collect()
     }
 
     /// Whether it requests the restart of anything but a fence device.
@@ -165,8 +179,10 @@ impl Context {
         has_resources(self.document()) && self.outdated_warning().is_some()
     }
 
-    /// Refuses the restart of a resource if this partition could stop the resource, but not start it again.
+    /// Refuses the restart of a resource that this partition could not stop, or could not start again.
     pub fn check_restarts(&self, edit: &Edit) -> Result<(), String> {
+        self.check_can_stop(edit)?;
+
         let Some(condition) = self.condition_for_recovery() else { return Ok(()) };
         if !edit.requests_restart() {
             return Ok(());
@@ -175,6 +191,22 @@ impl Context {
         Err(format!(
             "nothing was restarted, because it could not be started again before {condition}. 'crm status' shows how to continue"
         ))
+    }
+
+    /// Nothing stops on a node whose daemon is restarting, so a restart would end without having stopped its resource.
+    fn check_can_stop(&self, edit: &Edit) -> Result<(), String> {
+        for state in status::away(self.document()) {
+            let restarted = edit.restarted_primitives();
+            let active = state.resources().filter(|history| history.is_active());
+            let mut ids = active.map(|history| history::base(history.id()));
+
+            if let Some((id, node)) = ids.find(|id| restarted.contains(id)).zip(state.name()) {
+                return Err(format!(
+                    "nothing was restarted, because {id} runs on {node}, whose daemon is restarting. Try again when {node} is back"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Whether any change can be accepted now, or why not.

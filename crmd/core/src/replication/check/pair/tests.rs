@@ -119,6 +119,12 @@ fn the_target_of_an_unreported_fencing_does_not_coordinate() {
     holds(Setup::two_node(Fencing::Racing), &[&handover[..], &reset].concat(), 0, 0);
 }
 
+#[test]
+fn a_service_is_not_restarted_while_the_daemon_of_its_node_is_away() {
+    let steps = [Fault(Restart(N1)), Fault(PowerLoss(N1))];
+    holds(Setup::two_node(Fencing::Off), &steps, 0, 1);
+}
+
 /// The daemon of the serving node restarts while the two sides of a split brain meet.
 #[test]
 fn a_restart_during_a_reunion_disturbs_nothing() {

@@ -193,8 +193,8 @@ impl Model for Pair {
             Step::AgentConfirms(node, at) => self.agent_confirms(node, at),
             Step::Wait => self.wait(),
             Step::Clearstate(node) => {
-                self.power_off(peer(node));
                 self.note_clearstate(node);
+                self.power_off(peer(node));
                 self.request_fencing(node, true);
             }
             Step::Commit(node) => self.commit(node),

@@ -179,8 +179,13 @@ impl Pair {
         self.ledger.commits -= u8::from(has_no_effect);
     }
 
-    /// An operator lets a node continue without its peer, whatever that one has.
+    /// An operator is about to power off the peer of a node, and to let the node continue without what that peer has.
     pub(super) fn note_clearstate(&mut self, node: NodeId) {
+        // If the peer serves, a restart there has succeeded, and the outage that follows is the operator's doing.
+        if self.host(peer(node)).serves {
+            self.ledger.has_accepted_restart = false;
+        }
+
         let has = commits_in(self.process(node).daemon.replica());
         self.ledger.acknowledged.retain(|commit| has.contains(commit));
         self.ledger.overruled.insert(peer(node));

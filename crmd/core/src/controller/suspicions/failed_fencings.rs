@@ -10,8 +10,6 @@ use crm_messaging::group::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::selection;
-use crate::controller::Effect;
-use crate::controller::outbox::Outbox;
 
 /// The fence devices that have failed to fence a node from this member.
 // By node ID and device ID, the digest of the parameters with which the device has failed.
@@ -25,20 +23,22 @@ impl FailedFencings {
         recorded.is_some_and(|digest| *digest == selection::digest(device))
     }
 
-    pub(super) fn add(&mut self, node: NodeId, device: &FenceDevice, out: &mut Outbox) {
+    /// Returns whether the record has changed.
+    #[must_use]
+    pub(super) fn add(&mut self, node: NodeId, device: &FenceDevice) -> bool {
         if selection::is_simulated(device) || self.contains(node, device) {
-            return;
+            return false;
         }
 
         self.0.entry(node.0).or_default().insert(device.id.clone(), selection::digest(device));
-        out.push(Effect::KeepFailedFencings(self.clone()));
+        true
     }
 
-    pub(super) fn remove(&mut self, node: NodeId, device: &str, out: &mut Outbox) {
+    /// Returns whether the record has changed.
+    #[must_use]
+    pub(super) fn remove(&mut self, node: NodeId, device: &str) -> bool {
         let removed = self.0.get_mut(&node.0).and_then(|devices| devices.remove(device));
-        if removed.is_some() {
-            self.0.retain(|_, devices| !devices.is_empty());
-            out.push(Effect::KeepFailedFencings(self.clone()));
-        }
+        self.0.retain(|_, devices| !devices.is_empty());
+        removed.is_some()
     }
 }

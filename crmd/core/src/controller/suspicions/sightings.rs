@@ -132,7 +132,9 @@ impl Sightings {
 
     /// A device has fenced `node`, from any member.
     pub(super) fn on_fenced(&mut self, node: NodeId, device: &str, out: &mut Outbox) {
-        self.failed_fencings.remove(node, device, out);
+        if self.failed_fencings.remove(node, device) {
+            out.push(Effect::KeepFailedFencings(self.failed_fencings.clone()));
+        }
     }
 
     /// Schedules an early query of all devices.
@@ -170,8 +172,8 @@ impl Sightings {
             at: cx.now.mono,
         });
         outlet.due = Some(cx.now.mono);
-        if may_be_reachable {
-            self.failed_fencings.add(node, &outlet.device, out);
+        if may_be_reachable && self.failed_fencings.add(node, &outlet.device) {
+            out.push(Effect::KeepFailedFencings(self.failed_fencings.clone()));
         }
         outlet.is_failure_unexplained = true;
         outlet.fencing_error = Some(reason.into());
@@ -327,8 +329,9 @@ impl Sightings {
             }
             PowerStatus::Failed(reason) | PowerStatus::TimedOut(reason) => {
                 // This explains a fencing that has just failed, so the next answer ends both defects.
-                if std::mem::take(&mut outlet.is_failure_unexplained) {
-                    self.failed_fencings.remove(node, device, out);
+                let explains_fencing = std::mem::take(&mut outlet.is_failure_unexplained);
+                if explains_fencing && self.failed_fencings.remove(node, device) {
+                    out.push(Effect::KeepFailedFencings(self.failed_fencings.clone()));
                 }
                 let pause = outlet.count_failure();
                 if outlet.failures >= RETRIES.len() {

@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crm_core::devices::{is_sbd, is_self_fencing};
-use crm_core::model::status;
+use crm_core::model::status::{self, Standing};
 use crm_core::scalar::milliseconds;
 use crm_messaging::group::{NodeId, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Fenced, Hello};
@@ -145,9 +145,13 @@ impl Order {
         matches!(self.returned, Return::Unidentified | Return::Uncovered)
     }
 
-    /// Whether the order is superseded and the target has departed again, so that it needs another fencing.
+    /// Whether the order is superseded and the target has departed again without a clean stop, so that it needs
+    /// another fencing.
     pub(super) fn is_lost_again(&self, cx: &Context) -> bool {
-        self.is_superseded() && !is_present(cx, &self.target)
+        let standing = cx.node_named(&self.target).and_then(|node| cx.standing(node));
+        let has_left = standing == Some(Standing::Left);
+
+        self.is_superseded() && !is_present(cx, &self.target) && !has_left
     }
 
     fn is_running(&self, cx: &Context) -> bool {

@@ -186,14 +186,18 @@ impl<'a> Comparison<'a> {
     }
 
     /// The `incumbent` stays if it is a holder and can coordinate. Otherwise the first member that can coordinate
-    /// follows, holders before receivers. If none can, the first of them coordinates anyway.
+    /// follows, holders before receivers. If none can, the first of them coordinates anyway. A node that is being
+    /// fenced is the last choice, because it does not know of the order.
     fn choose_coordinator(&self, resolution: &Resolution, incumbent: NodeId) -> Option<NodeId> {
         if resolution.holders.contains(&incumbent) && self.can_coordinate(incumbent) {
             return Some(incumbent);
         }
 
         let candidates = || resolution.holders.iter().chain(&resolution.receivers).copied();
-        candidates().find(|&node| self.can_coordinate(node)).or_else(|| candidates().next())
+        candidates()
+            .find(|&node| self.can_coordinate(node))
+            .or_else(|| candidates().find(|&node| !self.is_being_fenced(node)))
+            .or_else(|| candidates().next())
     }
 
     fn can_coordinate(&self, node: NodeId) -> bool {

@@ -305,8 +305,7 @@ impl Pair {
     }
 
     fn interrupt_service(&mut self, node: NodeId, id: RequestId, edit: impl FnOnce(&mut Element)) {
-        self.ledger.commits += 1;
-        self.ledger.awaits_interruption = true;
+        self.note_interruption_request();
         self.change(node, id, edit);
     }
 

@@ -36,10 +36,12 @@ pub struct Ledger {
     /// How many commits were accepted or are undecided.
     pub commits: u8,
     /// A request to stop or restart the service has not been answered.
-    pub awaits_interruption: bool,
+    awaits_interruption: bool,
     /// Such a request has been accepted since the service last started.
     has_ordered_stop: bool,
-    /// A restart of the service has been accepted since the last fault.
+    /// A node was serving when that request was made. Otherwise a restart takes nothing away.
+    interrupts_server: bool,
+    /// A restart of a running service has been accepted since the last fault.
     has_accepted_restart: bool,
     /// The commits that were reported as stored.
     stored: BTreeSet<u8>,
@@ -166,12 +168,20 @@ impl Pair {
         }
     }
 
+    /// A client is about to request a stop or a restart of the service.
+    pub(super) fn note_interruption_request(&mut self) {
+        self.ledger.commits += 1;
+        self.ledger.awaits_interruption = true;
+        self.ledger.interrupts_server = self.hosts.iter().any(|host| host.serves);
+    }
+
     fn note_interruption(&mut self, id: RequestId, reply: &Reply) {
         self.ledger.awaits_interruption = false;
+        let was_serving = std::mem::take(&mut self.ledger.interrupts_server);
         let is_accepted = matches!(reply, Reply::Committed(_) | Reply::Provisional(..));
         self.ledger.has_ordered_stop |= is_accepted;
         self.ledger.has_accepted_restart |=
-            is_accepted && id == RESTART && self.ring_steps().is_empty();
+            is_accepted && id == RESTART && was_serving && self.ring_steps().is_empty();
 
         let is_ordered = |replica: &Replica| is_held(replica) || is_restarting(replica);
         let has_no_effect = matches!(reply, Reply::Refused(..))
@@ -205,8 +215,9 @@ impl Pair {
             }
         }
         let is_at_rest = |node| {
-            let summary = self.process(node).daemon.summary();
-            summary.is_in_sync && !summary.is_busy
+            let daemon = &self.process(node).daemon;
+            let summary = daemon.summary();
+            summary.is_in_sync && !summary.is_busy && !daemon.is_restarting()
         };
         if self.are_together()
             && NODES.into_iter().all(is_at_rest)

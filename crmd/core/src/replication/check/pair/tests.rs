@@ -119,6 +119,38 @@ fn the_target_of_an_unreported_fencing_does_not_coordinate() {
     holds(Setup::two_node(Fencing::Racing), &[&handover[..], &reset].concat(), 0, 0);
 }
 
+/// The target has stopped cleanly, and starts while an agent is running. The disk of the only other node has failed.
+#[test]
+fn a_node_with_a_failed_disk_coordinates_rather_than_the_target_of_its_agent() {
+    let unseen = [Fault(Restart(N1)), Fault(DiskFails(N1)), Fault(Stop(N2)), Wait, Wait];
+    holds(Setup::two_node(Fencing::Racing), &unseen, 0, 0);
+}
+
+#[test]
+fn a_target_that_returns_and_stops_cleanly_before_the_confirmation_is_not_fenced_again() {
+    let reset = [Fault(FenceRequest(N1)), AgentOff(N2, 0), AgentOn(N2, 0), Start(N1), Meet];
+    let steps = [&reset[..], &[Fault(Stop(N1)), AgentConfirms(N2, 0)]].concat();
+
+    let pair = Setup::two_node(Fencing::Racing).after(&steps);
+
+    assert_eq!(pair.agents().count(), 0);
+    assert!(pair.host(N2).serves);
+}
+
+/// The restart waits for a failed disk, and so ends an agent that has started meanwhile. That costs a second reset.
+#[test]
+fn a_restart_that_waits_counts_as_a_fault() {
+    let steps = [Fault(DiskFails(N1)), Fault(Restart(N2)), Fault(PowerLoss(N1))];
+    holds(Setup::two_node(Fencing::Racing), &steps, 0, 0);
+}
+
+/// The stale node withholds the promotion with or without a restart of its replica.
+#[test]
+fn the_restart_of_a_replica_is_not_blamed_for_a_missing_primary() {
+    let steps = [Fault(Restart(N2)), Fault(PowerLoss(N1))];
+    holds(Setup::two_node(Fencing::Racing).promotable(), &steps, 0, 1);
+}
+
 #[test]
 fn a_service_is_not_restarted_while_the_daemon_of_its_node_is_away() {
     let steps = [Fault(Restart(N1)), Fault(PowerLoss(N1))];

@@ -86,29 +86,25 @@ impl Edit {
         Edit { sections: None, purpose: purpose.into(), involves_confirmation: false }
     }
 
-    /// The primitives that it requests to restart on all nodes.
-    fn restarted_primitives(&self) -> BTreeSet<&str> {
-        let Some(Sections { before, after }) = &self.sections else { return BTreeSet::new() };
+    /// The restarts that it newly requests. Each is a resource, or none for the restart of a clone on one node.
+    fn restarts(&self) -> Vec<Option<&Element>> {
+        let Some(Sections { before, after }) = &self.sections else { return Vec::new() };
         let earlier = restart::requests(before);
-        let configured = resources(after);
 
         let requested = restart::requests(after).into_iter().filter(|id| !earlier.contains(id));
-        let parts =
-            requested.filter_map(|id| configured.get(id).copied()).flat_map(Element::descendants);
+        requested.map(|id| resources(after).get(id).copied()).collect()
+    }
+
+    /// The primitives that it requests to restart on all nodes.
+    fn restarted_primitives(&self) -> BTreeSet<&str> {
+        let parts = self.restarts().into_iter().flatten().flat_map(Element::descendants);
         parts.filter(|part| part.name() == "primitive").filter_map(Element::id).collect()
     }
 
     /// Whether it requests the restart of anything but a fence device.
     fn requests_restart(&self) -> bool {
-        let Some(Sections { before, after }) = &self.sections else { return false };
-        let earlier = restart::requests(before);
-        let is_device = |id: &str| {
-            resources(after)
-                .get(id)
-                .is_some_and(|resource| resource.attr("class") == Some("stonith"))
-        };
-
-        restart::requests(after).into_iter().any(|id| !earlier.contains(&id) && !is_device(id))
+        let is_device = |resource: &Element| resource.attr("class") == Some("stonith");
+        self.restarts().into_iter().any(|resource| !resource.is_some_and(is_device))
     }
 
     fn purpose(&self) -> Purpose {

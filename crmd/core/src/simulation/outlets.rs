@@ -59,6 +59,24 @@ fn a_device_that_has_failed_to_fence_is_defective_until_it_answers() {
 }
 
 #[test]
+fn a_device_without_a_status_action_is_defective_from_a_failed_fencing_to_the_next_success() {
+    let mut w = pair(Quorum::TwoNode, Fencing::Power, N1).w;
+    w.power.status = Status::Unsupported;
+    use_agent_with_status(&mut w);
+    w.run_for(5_000);
+    assert_eq!(defects(&w), []);
+
+    for works in [false, true] {
+        w.fencing_works = works;
+        w.crash(N2);
+        w.run_for(20_000);
+        w.boot(N2);
+        w.run_for(20_000);
+        assert_eq!(defects(&w).iter().flatten().count(), usize::from(!works), "{:?}", defects(&w));
+    }
+}
+
+#[test]
 fn an_answer_does_not_clear_a_device_that_has_refused_to_switch() {
     let mut w = cluster(Scenario::new(2, Quorum::TwoNode, Fencing::Power), 1, Timing::default());
 

@@ -146,7 +146,8 @@ impl Sightings {
     }
 
     /// A device that has failed to fence `node` is defective until it answers "on". It is asked when the node is back.
-    /// If it `may_be_reachable` already, an answer proves nothing, and only a fencing ends the defect.
+    /// If it `may_be_reachable` already, an answer proves nothing, and only a fencing ends the defect. The same holds if
+    /// its agent has no status action.
     pub(super) fn on_failed_fencing(
         &mut self,
         cx: &Context,
@@ -157,8 +158,19 @@ impl Sightings {
         out: &mut Outbox,
     ) {
         let Some(outlet) = self.outlets.get_mut(&(node, device.to_string())) else { return };
-        // Without a status action, nothing would end the defect. An urgent query has its own time and reason.
-        if outlet.due.is_none() || outlet.is_urgent {
+        // An urgent or running query has its own reason, and its answer follows.
+        let is_queried = self.running.get(device) == Some(&node);
+        if outlet.is_urgent || is_queried {
+            return;
+        }
+
+        if may_be_reachable && self.failed_fencings.add(node, &outlet.device) {
+            out.push(Effect::KeepFailedFencings(self.failed_fencings.clone()));
+        }
+        outlet.fencing_error = Some(reason.into());
+
+        let has_status_action = outlet.due.is_some();
+        if !has_status_action {
             return;
         }
 
@@ -172,11 +184,7 @@ impl Sightings {
             at: cx.now.mono,
         });
         outlet.due = Some(cx.now.mono);
-        if may_be_reachable && self.failed_fencings.add(node, &outlet.device) {
-            out.push(Effect::KeepFailedFencings(self.failed_fencings.clone()));
-        }
         outlet.is_failure_unexplained = true;
-        outlet.fencing_error = Some(reason.into());
     }
 
     /// Forgets each "off" that may have been correct, because its node is absent from `view` or may have rebooted.

@@ -20,6 +20,8 @@ pub enum Status {
     Failing,
     AlwaysOn,
     AlwaysOff,
+    /// The agent has no status action.
+    Unsupported,
 }
 
 #[derive(Default)]
@@ -150,6 +152,7 @@ impl World {
             Status::Honest | Status::AlwaysOff => PowerStatus::Off,
             Status::Slow => PowerStatus::TimedOut("it does not answer".into()),
             Status::Failing => PowerStatus::Failed("it refuses the login".into()),
+            Status::Unsupported => PowerStatus::Unsupported,
         };
         self.feed(node, Input::PowerStatus { round: query.round, device: query.device.id, status });
     }

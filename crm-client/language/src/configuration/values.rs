@@ -103,12 +103,18 @@ impl Configuration {
         Ok(found)
     }
 
-    /// The value of `name` in the sets `tag` of an object.
+    /// The first value of `name` in the sets `tag` of an object.
     pub fn value(&self, id: &str, tag: &str, name: &str) -> Option<&str> {
-        let object = self.find(id)?;
-        let mut pairs =
-            object.element.children().filter(|c| c.name() == tag).flat_map(Element::children);
-        pairs.find(|p| p.attr("name") == Some(name))?.attr("value")
+        self.values(id, tag, name).first().copied()
+    }
+
+    /// All values of `name` in the sets `tag` of an object, in the order of the document.
+    pub fn values(&self, id: &str, tag: &str, name: &str) -> Vec<&str> {
+        let Some(object) = self.find(id) else { return Vec::new() };
+        let sets = object.element.children().filter(|set| set.name() == tag);
+
+        let pairs = sets.flat_map(Element::children).filter(|pair| pair.attr("name") == Some(name));
+        pairs.filter_map(|pair| pair.attr("value")).collect()
     }
 
     /// Puts a finished constraint into the document, replacing one of the same id.

@@ -152,9 +152,16 @@ fn values(session: &mut Session, call: &Call<'_>, set: ValueSet) -> Outcome {
             let configuration = &open(session)?.now;
             require(configuration, call)?;
             let owner = value_owner(configuration, &resource, set, &name);
-            let value = configuration.value(&owner, set.tag(), &name).map(str::to_string);
+            let values = configuration.values(&owner, set.tag(), &name);
             let missing = || Message::error(format!("{resource}: {name} not found"));
-            let value = value.ok_or_else(|| missing().at(call.place(2)))?;
+            let value = values.first().ok_or_else(|| missing().at(call.place(2)))?.to_string();
+
+            if values.iter().any(|other| *other != value) {
+                session.warn(format!(
+                    "{name} has different values in several sets, and the first need not be in force; 'crm configure \
+                     show {owner}' shows all"
+                ));
+            }
             if session.printer.json {
                 let value = json!({ "resource": resource, "name": name, "value": value });
                 return session.printer.print_json(&value);

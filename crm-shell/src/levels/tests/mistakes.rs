@@ -53,6 +53,16 @@ fn an_undeclared_parameter_is_set_unless_it_resembles_a_declared_one() {
 }
 
 #[test]
+fn a_value_that_differs_between_two_sets_is_shown_with_a_warning() {
+    let mut shell = shell();
+    shell.batch("configure primitive two Dummy meta 1: a=x b=z meta 2: a=y b=z");
+
+    let said = shell.good("resource meta two show a");
+    assert!(said.contains("a has different values in several sets"), "{said}");
+    assert_eq!(shell.good("resource meta two show b"), "z\n");
+}
+
+#[test]
 fn the_old_word_for_a_default_gets_a_warning() {
     let said = shell().good("resource meta web set is-managed default");
     assert!(said.contains("is-managed=default is deprecated, and means true"), "{said}");

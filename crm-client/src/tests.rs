@@ -44,6 +44,26 @@ fn a_preview_predicts_what_is_written_and_returns_the_warnings() {
 }
 
 #[test]
+fn a_node_that_a_failure_keeps_in_standby_is_reported_when_it_is_put_online() {
+    let with_policy = CIB.replace(
+        "</primitive>",
+        "<operations><op id='s' name='start' interval='0' on-fail='standby'/></operations></primitive>",
+    );
+    let failed = with_policy.replace("rc-code='0'", "rc-code='1' operation_key='db_start_0'");
+    let mut access = FileAccess::in_memory(parse(&failed).unwrap());
+    let mut client = Client::new(&mut access);
+    let nodes = vec!["node1".to_string(), "node2".to_string()];
+
+    client.apply(&Action::Online(nodes.clone()), Terms::default()).unwrap();
+
+    let messages = client.take_messages();
+    let [warning] = &messages[..] else { panic!("{messages:?}") };
+    assert!(warning.text.ends_with("keeps node1 in standby"), "{warning:?}");
+    assert!(client.check_online(&nodes, true).is_err());
+    assert!(client.check_online(&nodes[1..], true).is_ok());
+}
+
+#[test]
 fn errors_have_types_and_change_nothing() {
     fn is_portable(_: &(impl std::error::Error + Send + Sync + 'static)) {}
     let mut access = FileAccess::in_memory(cib());

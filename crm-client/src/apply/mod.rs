@@ -61,9 +61,12 @@ impl Client<'_> {
         if let (Action::Standby { nodes, .. }, None) = (action, &before) {
             self.warn_of_unmanaged(nodes);
         }
-        if let Some(before) = before {
-            self.await_action(action, &before, terms)
-                .map_err(|error| with_way_back(error, way_back::advice(action, &before)))?;
+        if let Some(before) = &before {
+            self.await_action(action, before, terms)
+                .map_err(|error| with_way_back(error, way_back::advice(action, before)))?;
+        }
+        if let Action::Online(nodes) = action {
+            self.check_online(nodes, before.is_some())?;
         }
         Ok(applied)
     }

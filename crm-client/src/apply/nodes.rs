@@ -4,11 +4,14 @@ use crm_api::proto::{AttributeUpdate, FenceRequest};
 use crm_core::model::attributes::{AttributeChange, set_attribute};
 use crm_core::model::properties::Properties;
 use crm_language::configuration::Configuration;
+use crm_language::message::Message;
 
 use crate::access::AccessError;
 use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
+use crate::outcome::in_force;
+use crate::predict::as_it_is;
 use crate::problems::runs_only_corosync;
 use crate::question::Question;
 use crate::resources::names::require_node;
@@ -54,6 +57,32 @@ impl Client<'_> {
         if value.is_some() {
             self.warn_if_unmanaged();
         }
+        Ok(())
+    }
+
+    /// Reports the nodes that a failed operation keeps in standby. That is an error if the result `is_awaited`.
+    pub(crate) fn check_online(&mut self, nodes: &[String], is_awaited: bool) -> Result<()> {
+        let Some(cluster) = self.access.cib().ok().and_then(|cib| as_it_is(&cib).ok()) else {
+            return Ok(());
+        };
+
+        let named = nodes.iter().filter_map(|name| cluster.node_named(name));
+        let held = named.map(|node| &cluster[node]).filter(|node| node.standby_on_fail);
+        let names: Vec<String> = held.map(|node| node.name.to_string()).collect();
+        if names.is_empty() {
+            return Ok(());
+        }
+
+        let text = format!(
+            "a failed operation with on-fail=standby keeps {} in standby",
+            names.join(", ")
+        );
+        let help =
+            "'crm status' names the resource; repair it, then run 'crm resource cleanup RESOURCE'";
+        if is_awaited {
+            return in_force(Some(Reason::new(text).help(help)));
+        }
+        self.report(Message::warning(text).help(help));
         Ok(())
     }
 

@@ -80,6 +80,25 @@ type UnitRow =
 /// A row of `ListJobs`: id, unit, type, state, and the paths of the job and the unit.
 type JobRow = (u32, String, String, String, OwnedObjectPath, OwnedObjectPath);
 
+/// The properties of all interfaces of a unit. Each can be taken once.
+pub(super) struct Properties(HashMap<String, OwnedVariant>);
+
+impl Properties {
+    pub(super) fn take<T>(&mut self, name: &str) -> Reply<T>
+    where
+        T: TryFrom<OwnedVariant, Error: Into<zbus::Error>>,
+    {
+        let missing = || SystemdError::Refused(format!("the unit has no property {name}"));
+        let value = self.0.remove(name).ok_or_else(missing)?;
+        T::try_from(value).map_err(|error| error.into().into())
+    }
+
+    pub(super) fn text(&mut self, name: &str) -> Reply<Option<String>> {
+        let text: String = self.take(name)?;
+        Ok((!text.is_empty()).then_some(text))
+    }
+}
+
 /// An open connection.
 #[derive(Debug)]
 pub(super) struct Bus {
@@ -276,11 +295,11 @@ impl Bus {
         T::try_from(value).map_err(|error| error.into().into())
     }
 
-    /// The properties of all interfaces of a unit.
-    pub(super) async fn properties(&self, path: &str) -> Reply<HashMap<String, OwnedVariant>> {
+    /// systemd parses an inactive unit for every request, so this is much cheaper than many single properties.
+    pub(super) async fn properties(&self, path: &str) -> Reply<Properties> {
         let reply =
             self.connection.call_method(Some(NAME), path, Some(PROPERTIES), "GetAll", &("",));
-        Ok(reply.await?.body().deserialize()?)
+        Ok(Properties(reply.await?.body().deserialize()?))
     }
 
     async fn call<B>(&self, method: &str, body: &B) -> Reply<Message>

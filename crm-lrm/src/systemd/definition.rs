@@ -1,12 +1,11 @@
 //! What systemd has made of the files of a unit.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use zbus::OwnedVariant;
 
-use super::bus::{Bus, Reply, SystemdError};
+use super::bus::{Bus, Properties, Reply};
 use super::files::{mount_point, unit_type};
 
 /// The settings that make systemd create a directory when the unit starts, and where it does that.
@@ -101,27 +100,9 @@ type Bind = (String, String, bool, u64);
 /// argument, and its last result.
 type Condition = (String, bool, bool, String, i32);
 
-struct Properties(HashMap<String, OwnedVariant>);
-
-impl Properties {
-    fn take<T>(&mut self, name: &str) -> Reply<T>
-    where
-        T: TryFrom<OwnedVariant, Error: Into<zbus::Error>>,
-    {
-        let missing = || SystemdError::Refused(format!("the unit has no property {name}"));
-        let value = self.0.remove(name).ok_or_else(missing)?;
-        T::try_from(value).map_err(|error| error.into().into())
-    }
-
-    fn text(&mut self, name: &str) -> Reply<Option<String>> {
-        let text: String = self.take(name)?;
-        Ok((!text.is_empty()).then_some(text))
-    }
-}
-
 pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<UnitDefinition> {
     let status = bus.status(unit).await?;
-    let mut properties = Properties(bus.properties(&status.path).await?);
+    let mut properties = bus.properties(&status.path).await?;
 
     let load = load(&mut properties)?;
     let mut files: Vec<String> = properties.take("DropInPaths")?;

@@ -36,27 +36,27 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
     if !status.has_file {
         return Ok(None);
     }
-    let path = status.path.as_str();
-    let limit = async |interface, name| {
-        let micros: u64 = bus.property(path, interface, name).await?;
+
+    let mut properties = bus.properties(&status.path).await?;
+    let mut limit = |name| {
+        let micros: u64 = properties.take(name)?;
         Reply::Ok((micros != u64::MAX).then(|| Duration::from_micros(micros)))
     };
     let [start_timeout, stop_timeout] = match unit_type(unit) {
-        "service" => [
-            limit("Service", "TimeoutStartUSec").await?,
-            limit("Service", "TimeoutStopUSec").await?,
-        ],
-        "mount" => [limit("Mount", "TimeoutUSec").await?; 2],
-        "swap" => [limit("Swap", "TimeoutUSec").await?; 2],
+        "service" => [limit("TimeoutStartUSec")?, limit("TimeoutStopUSec")?],
+        "mount" | "swap" => [limit("TimeoutUSec")?; 2],
         _ => [Some(Duration::ZERO); 2],
     };
-    let dependents =
-        bus.neighbors(path, &["WantedBy", "RequiredBy", "BoundBy", "TriggeredBy"]).await?;
+
+    let mut dependents: Vec<String> = Vec::new();
+    for relation in ["WantedBy", "RequiredBy", "BoundBy", "TriggeredBy"] {
+        dependents.extend(properties.take::<Vec<String>>(relation)?);
+    }
     let (targets, others): (Vec<_>, Vec<_>) =
         dependents.into_iter().partition(|unit| unit_type(unit) == "target");
-    let drop_ins: Vec<String> = bus.property(path, "Unit", "DropInPaths").await?;
+    let drop_ins: Vec<String> = properties.take("DropInPaths")?;
     let is_guarded = drop_ins.iter().any(|file| file.ends_with(super::BOOT_GUARD));
-    let file_state: String = bus.property(path, "Unit", "UnitFileState").await?;
+    let file_state: String = properties.take("UnitFileState")?;
 
     let mut started_by = Vec::new();
     let mut has_enabled_starter = false;
@@ -76,9 +76,9 @@ pub(super) async fn read(bus: &Bus, unit: &str) -> Reply<Option<UnitSettings>> {
     let enabled =
         !is_guarded && starts_at_boot(&file_state, !targets.is_empty(), has_enabled_starter);
 
-    let mut refuses_jobs = bus.property::<String>(path, "Unit", "LoadState").await? == "masked";
+    let mut refuses_jobs = properties.take::<String>("LoadState")? == "masked";
     for name in ["RefuseManualStart", "RefuseManualStop"] {
-        refuses_jobs |= bus.property::<bool>(path, "Unit", name).await?;
+        refuses_jobs |= properties.take::<bool>(name)?;
     }
     Ok(Some(UnitSettings {
         follows_daemon: bus.follows_daemon(&status).await?,

@@ -150,7 +150,10 @@ impl Pause {
 
         // Nodes that had left cleanly before this daemon restarted are not about to start.
         let have_all_left = absent_nodes(cx).all(|node| cx.standing(*node) == Some(Standing::Left));
-        self.until = if have_all_left { None } else { Some(now + wait) };
+        // A new daemon forms its first ring before it has reached the quorum device. A plan would stop all resources.
+        let awaits_vote = !cx.has_quorum() && cx.settings().conf.device.is_some();
+
+        self.until = if have_all_left && !awaits_vote { None } else { Some(now + wait) };
     }
 
     /// Replaces the current pause by a short one, unless the wait of a cold start has to continue.

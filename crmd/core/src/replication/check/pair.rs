@@ -38,9 +38,9 @@ const NODES: [NodeId; 2] = [N1, N2];
 const STEP: Duration = Duration::from_millis(10);
 /// Timers that expire within this time belong to the step that has set them.
 const MOMENT: Duration = Duration::from_millis(300);
-/// A cluster in which nothing changes for this long is at rest. It exceeds `dc-deadtime`, and the time for a restart and
-/// a fencing.
-const HORIZON: Duration = Duration::from_secs(100);
+/// A cluster in which nothing changes for this long is at rest. It exceeds the longest wait: that of an outdated node
+/// for a restart of 120 s, the fencing delay and `stonith-timeout`.
+const HORIZON: Duration = Duration::from_secs(200);
 const RESTART_WITHIN: Duration = Duration::from_secs(15);
 
 fn peer(node: NodeId) -> NodeId {

@@ -100,7 +100,9 @@ impl Pair {
 
     /// The service is stopped or demoted on a node.
     pub(super) fn check_stop(&self, node: NodeId) {
-        assert!(self.protected != Some(node), "{DISTURBANCE} on {node}");
+        // A daemon that was asked to exit joins and leaves in one step. Without the witness, that ends the quorum.
+        let has_lost_majority = self.has_lost_witness && self.process(node).is_alone();
+        assert!(self.protected != Some(node) || has_lost_majority, "{DISTURBANCE} on {node}");
     }
 
     /// The only node that runs the service, unless it is being fenced or has been told to stop.

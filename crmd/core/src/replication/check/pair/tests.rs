@@ -152,6 +152,35 @@ fn the_restart_of_a_replica_is_not_blamed_for_a_missing_primary() {
 }
 
 #[test]
+fn the_new_daemon_of_a_lone_node_keeps_its_service_until_the_witness_votes() {
+    let stopped = [Fault(Stop(N1))];
+    let fenced =
+        [Fault(PowerLoss(N1)), Miss(N2), AgentOff(N2, 0), AgentOn(N2, 0), AgentConfirms(N2, 0)];
+    let cases: [(Fencing, &[Step]); 3] =
+        [(Fencing::Off, &stopped), (Fencing::Racing, &stopped), (Fencing::Racing, &fenced)];
+
+    for (fencing, departure) in cases {
+        for replacement in [&[Fault(Crash(N2))][..], &[Fault(Restart(N2)), Wait]] {
+            let mut pair = Setup::witness(fencing).after(&[departure, replacement].concat());
+            assert!(pair.host(N2).serves, "{departure:?}, {replacement:?}");
+
+            for step in [Vote(N2), Wait, Wait] {
+                pair.take(step);
+                assert!(pair.host(N2).serves, "{departure:?}, {replacement:?}, {step:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn the_new_daemon_of_a_lone_node_stops_its_service_if_the_witness_does_not_vote() {
+    for fencing in [Fencing::Off, Fencing::Racing] {
+        let steps = [Fault(Stop(N1)), Fault(Crash(N2)), Fault(WitnessFails), Wait, Wait];
+        assert!(!Setup::witness(fencing).after(&steps).host(N2).serves, "{fencing:?}");
+    }
+}
+
+#[test]
 fn a_service_is_not_restarted_while_the_daemon_of_its_node_is_away() {
     let steps = [Fault(Restart(N1)), Fault(PowerLoss(N1))];
     holds(Setup::two_node(Fencing::Off), &steps, 0, 1);

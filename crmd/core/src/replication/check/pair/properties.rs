@@ -85,6 +85,12 @@ pub fn is_restarting(replica: &Replica) -> bool {
     replica.cib().child("configuration").is_some_and(|all| !restart::requests(all).is_empty())
 }
 
+/// Whether a reunion has banned a node from promotion, because its copy may have diverged.
+fn is_banned(replica: &Replica, node: NodeId) -> bool {
+    let name = format!("n{node}");
+    conflict::bans(replica.cib()).flat_map(|ban| ban.nodes).any(|banned| banned == name)
+}
+
 impl Pair {
     /// The service starts, or is promoted, on a node. Only a promotion needs all records.
     pub(super) fn check_start(&mut self, node: NodeId) {
@@ -105,7 +111,8 @@ impl Pair {
         assert!(self.protected != Some(node) || has_lost_majority, "{DISTURBANCE} on {node}");
     }
 
-    /// The only node that runs the service, unless it is being fenced or has been told to stop.
+    /// The only node that runs the service, unless it is being fenced, has been told to stop, or has already lost a
+    /// split brain.
     pub(super) fn rightful_server(&self) -> Option<NodeId> {
         let node = NODES.into_iter().find(|node| self.host(*node).serves)?;
         let daemon = &self.host(node).process.as_ref()?.daemon;
@@ -114,7 +121,8 @@ impl Pair {
             || self.agents().any(|agent| agent.target == node)
             || daemon.summary().is_stopping
             || is_held(daemon.replica())
-            || is_restarting(daemon.replica());
+            || is_restarting(daemon.replica())
+            || is_banned(daemon.replica(), node);
 
         (!self.host(peer(node)).serves && !is_to_stop).then_some(node)
     }
@@ -247,10 +255,8 @@ impl Pair {
 
     /// Whether both sides have been promoted, and only the node whose copy may have diverged is left to serve.
     fn has_only_banned_copy(&self, replica: &Replica) -> bool {
-        let banned = Vec::from_iter(conflict::bans(replica.cib()).flat_map(|ban| ban.nodes));
-        let is_banned = |node: &NodeId| banned.contains(&format!("n{node}").as_str());
         let is_lost = |node: NodeId| self.host(node).process.is_none() || self.is_cut;
-        NODES.into_iter().filter(is_banned).any(|node| is_lost(peer(node)))
+        NODES.into_iter().any(|node| is_banned(replica, node) && is_lost(peer(node)))
     }
 
     /// Whether a node with a daemon runs the service or has been told not to, or there is no such node.

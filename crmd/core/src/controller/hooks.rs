@@ -99,6 +99,11 @@ impl<'a> Inspector<'a> {
         cx.members().iter().any(|node| cx.cib.has_failed_disk(*node))
     }
 
+    /// Whether the target of an open fencing order has returned with a boot that the order may not end.
+    pub fn has_superseded_order(&self) -> bool {
+        self.0.fencing.has_superseded_order()
+    }
+
     /// Whether a non-recurring operation is running on its node.
     pub fn is_executing(&self) -> bool {
         self.0.execution.is_busy()

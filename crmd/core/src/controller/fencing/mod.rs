@@ -190,6 +190,11 @@ impl Fencing {
         self.orders.targets()
     }
 
+    #[cfg(test)]
+    pub fn has_superseded_order(&self) -> bool {
+        self.orders.has_superseded()
+    }
+
     /// Whether a device is fencing the node or has done so, and the record has yet to follow.
     pub fn is_being_fenced(&self, cx: &Context, node: &str) -> bool {
         self.orders.is_being_fenced(cx, node)

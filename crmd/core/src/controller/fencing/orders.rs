@@ -453,6 +453,11 @@ impl Orders {
         self.0.values().map(|order| order.target.as_str())
     }
 
+    #[cfg(test)]
+    pub(super) fn has_superseded(&self) -> bool {
+        self.0.values().any(Order::is_superseded)
+    }
+
     /// The orders that take a node down, as opposed to unfencing it.
     fn takedowns(&self) -> impl Iterator<Item = &Order> {
         self.0.values().filter(|order| order.purpose != "on")

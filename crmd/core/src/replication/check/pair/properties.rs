@@ -57,8 +57,9 @@ impl Ledger {
         self.has_accepted_restart = false;
     }
 
-    /// The node that gets the vote cannot reach the one that has yielded it, and has to fence it before it serves.
-    pub fn note_yielded_vote(&mut self) {
+    /// The holder has yielded the vote, or has lost it with the witness. A node that gets it next and cannot reach that
+    /// holder has to fence it before it serves.
+    pub fn note_freed_vote(&mut self) {
         self.resets_left = (self.resets_left + 1).min(MAX_RESETS_LEFT);
     }
 }

@@ -18,7 +18,7 @@ impl Pair {
     pub(super) fn give_vote(&mut self, node: NodeId) {
         let holder = self.vote.replace(node);
         if holder.is_some() {
-            self.ledger.note_yielded_vote();
+            self.ledger.note_freed_vote();
         }
         self.withdraw_vote(holder);
         self.form(&[node], Departure::Lost);
@@ -27,6 +27,9 @@ impl Pair {
     pub(super) fn lose_witness(&mut self) {
         self.has_lost_witness = true;
         let holder = self.vote.take();
+        if holder.is_some() && self.is_cut {
+            self.ledger.note_freed_vote();
+        }
         self.withdraw_vote(holder);
     }
 

@@ -360,6 +360,9 @@ fn no_status_makes_a_fault_unsafe() {
             let pause = run.w.random(5_000);
             run.w.run_for(pause);
         }
+
+        // A device that has called a running node off is refused until it answers correctly.
+        run.w.power.status = Status::Honest;
         run.w.heal_and_rest();
     });
 }

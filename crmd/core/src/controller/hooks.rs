@@ -99,9 +99,10 @@ impl<'a> Inspector<'a> {
         cx.members().iter().any(|node| cx.cib.has_failed_disk(*node))
     }
 
-    /// Whether the target of an open fencing order has returned with a boot that the order may not end.
-    pub fn has_superseded_order(&self) -> bool {
-        self.0.fencing.has_superseded_order()
+    /// For each fencing order whose target has returned with a boot that the order may not end: whether the time of
+    /// that boot is known, so that the outcome can still cover it.
+    pub fn superseded_orders(&self) -> Vec<bool> {
+        self.0.fencing.superseded_orders()
     }
 
     /// Whether a non-recurring operation is running on its node.

@@ -191,8 +191,8 @@ impl Fencing {
     }
 
     #[cfg(test)]
-    pub fn has_superseded_order(&self) -> bool {
-        self.orders.has_superseded()
+    pub fn superseded_orders(&self) -> Vec<bool> {
+        self.orders.superseded()
     }
 
     /// Whether a device is fencing the node or has done so, and the record has yet to follow.

@@ -454,8 +454,9 @@ impl Orders {
     }
 
     #[cfg(test)]
-    pub(super) fn has_superseded(&self) -> bool {
-        self.0.values().any(Order::is_superseded)
+    pub(super) fn superseded(&self) -> Vec<bool> {
+        let superseded = self.0.values().filter(|order| order.is_superseded());
+        superseded.map(|order| order.join.is_some_and(|join| join.booted_by.is_some())).collect()
     }
 
     /// The orders that take a node down, as opposed to unfencing it.

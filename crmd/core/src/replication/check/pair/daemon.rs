@@ -32,7 +32,7 @@ impl Summary {
         let warnings: Vec<_> = state.typed_troubles().iter().map(std::mem::discriminant).collect();
         let standings = NODES.map(|node| status::standing(replica.cib(), node).map(|it| it as u8));
         let inspector = inspect(controller);
-        let fencing = (state.fencing.len(), inspector.has_superseded_order());
+        let fencing = (state.fencing.len(), inspector.superseded_orders());
         let activity = (&state.dc, &state.controller, fencing);
         let rest = (inspector.authority(), activity, warnings, standings, durable_part(replica));
         Summary {

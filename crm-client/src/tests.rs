@@ -64,6 +64,19 @@ fn a_node_that_a_failure_keeps_in_standby_is_reported_when_it_is_put_online() {
 }
 
 #[test]
+fn an_awaited_end_of_a_standby_fails_if_the_status_cannot_be_read() {
+    let unknown_schema = CIB.replace("pacemaker-3.9", "pacemaker-99.0");
+    let mut access = FileAccess::in_memory(parse(&unknown_schema).unwrap());
+    let mut client = Client::new(&mut access);
+    let nodes = ["node1".to_string()];
+
+    let error = client.check_online(&nodes, true).unwrap_err();
+
+    assert!(error.to_string().contains("unknown whether the standby has ended"), "{error}");
+    assert!(client.check_online(&nodes, false).is_ok());
+}
+
+#[test]
 fn errors_have_types_and_change_nothing() {
     fn is_portable(_: &(impl std::error::Error + Send + Sync + 'static)) {}
     let mut access = FileAccess::in_memory(cib());

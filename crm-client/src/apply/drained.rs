@@ -51,12 +51,17 @@ fn remnants(cluster: &Cluster, nodes: &[String]) -> Vec<Remnant> {
 }
 
 impl Client<'_> {
+    /// Reads the current state of the nodes and resources.
+    pub(super) fn cluster(&mut self) -> Result<Cluster> {
+        Ok(as_it_is(&self.cib()?)?)
+    }
+
     /// For a standby that is not awaited.
     pub(super) fn warn_of_unmanaged(&mut self, nodes: &[String]) {
         if !self.access.is_live() {
             return;
         }
-        let Some(cluster) = self.access.cib().ok().and_then(|cib| as_it_is(&cib).ok()) else {
+        let Ok(cluster) = self.cluster() else {
             return;
         };
 
@@ -69,7 +74,7 @@ impl Client<'_> {
 
     /// Fails if a resource runs only on these nodes, unless the request is forced. Warns of any other that remains.
     pub(super) fn require_drained(&mut self, nodes: &[String]) -> Result<()> {
-        let cluster = as_it_is(&self.cib()?)?;
+        let cluster = self.cluster()?;
         let all = remnants(&cluster, nodes);
         let Some(remnant) = all.iter().min_by_key(|remnant| remnant.runs_elsewhere) else {
             return Ok(());

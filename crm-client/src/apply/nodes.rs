@@ -11,7 +11,6 @@ use crate::client::Client;
 use crate::commit::Terms;
 use crate::error::{Error, Reason, Result};
 use crate::outcome::in_force;
-use crate::predict::as_it_is;
 use crate::problems::runs_only_corosync;
 use crate::question::Question;
 use crate::resources::names::require_node;
@@ -60,10 +59,17 @@ impl Client<'_> {
         Ok(())
     }
 
-    /// Reports the nodes that a failed operation keeps in standby. That is an error if the result `is_awaited`.
+    /// Reports the nodes that a failed operation keeps in standby. That is an error if the result `is_awaited`, and so
+    /// is a status that cannot be read.
     pub(crate) fn check_online(&mut self, nodes: &[String], is_awaited: bool) -> Result<()> {
-        let Some(cluster) = self.access.cib().ok().and_then(|cib| as_it_is(&cib).ok()) else {
-            return Ok(());
+        let cluster = match self.cluster() {
+            Ok(cluster) => cluster,
+            Err(error) if is_awaited => {
+                let text = format!("it is unknown whether the standby has ended: {error}");
+                return in_force(Some(Reason::new(text).help("'crm status' shows the nodes")));
+            }
+            // A request that does not wait claims only that the change was committed.
+            Err(_) => return Ok(()),
         };
 
         let named = nodes.iter().filter_map(|name| cluster.node_named(name));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::{Counterexample, Edge, Space, explore};
+use super::super::{Counterexample, Edge, Model, Space, explore};
 use super::{Bounds, Pair, Step};
 
 pub const RESET_CYCLE: &str = "a cycle of resets";
@@ -13,13 +13,13 @@ pub fn check(first: Pair, bounds: Bounds) -> Result<usize, Counterexample<Step>>
     let mut edges = Vec::new();
     let mut served = BTreeSet::from_iter(first.is_served().then_some(0));
     let mut attended = BTreeSet::from_iter(first.may_wait_for_operator().then_some(0));
-    let space = explore(first, bounds, |edge, after| {
+    let space = explore(first.clone(), bounds, |edge, after| {
         edges.push(edge);
         served.extend(after.is_served().then_some(edge.to));
         attended.extend(after.may_wait_for_operator().then_some(edge.to));
     })?;
 
-    find_reset_cycle(&space, &edges)?;
+    find_reset_cycle(&first, bounds, &space, &edges)?;
     edges.retain(|edge| !matches!(edge.step, Step::Clearstate(_)) || attended.contains(&edge.from));
     find_dead_end(&space, &edges, served)?;
     Ok(space.states())
@@ -62,21 +62,44 @@ fn paths_to(
 }
 
 /// Looks for a reset that can repeat for ever, without a fault or a person.
-fn find_reset_cycle(space: &Space<Step>, edges: &[Edge<Step>]) -> Result<(), Counterexample<Step>> {
+fn find_reset_cycle(
+    first: &Pair,
+    bounds: Bounds,
+    space: &Space<Step>,
+    edges: &[Edge<Step>],
+) -> Result<(), Counterexample<Step>> {
     let is_unattended = |step| is_progress(step) || matches!(step, Step::Start(_));
     let incoming = incoming(space, edges, is_unattended);
     for reset in edges.iter().filter(|edge| matches!(edge.step, Step::AgentOff(..))) {
         let next = paths_to(&incoming, [reset.from].into());
-        if next[reset.to].is_some() {
-            let cycle = std::iter::successors(Some(*reset), |edge| next[edge.to].flatten());
-            let cycle: Vec<Step> = cycle.map(|edge| edge.step).collect();
-            return Err(Counterexample {
-                violation: format!("{RESET_CYCLE}: {cycle:?}"),
-                path: space.path_to(reset.from),
-            });
+        if next[reset.to].is_none() {
+            continue;
         }
+
+        let cycle = std::iter::successors(Some(*reset), |edge| next[edge.to].flatten());
+        let cycle: Vec<Step> = cycle.map(|edge| edge.step).collect();
+        let path = space.path_to(reset.from);
+
+        // The edges of a cycle may come from different states with the same summary. It is real if its reset recurs.
+        let until_next_reset = [&path[..], &cycle, &[reset.step]].concat();
+        if is_possible(first, bounds, &until_next_reset) {
+            return Err(Counterexample { violation: format!("{RESET_CYCLE}: {cycle:?}"), path });
+        }
+        println!("merged states form a cycle that does not replay: {cycle:?} after {path:?}");
     }
     Ok(())
+}
+
+/// Whether the controllers can take these steps in one run, in which no states are merged.
+fn is_possible(first: &Pair, bounds: Bounds, steps: &[Step]) -> bool {
+    let mut pair = first.clone();
+    for step in steps {
+        if !pair.steps(bounds).contains(step) {
+            return false;
+        }
+        pair.take(*step);
+    }
+    true
 }
 
 /// Looks for a state in which a daemon runs, and the service cannot be started without a repair of a node or

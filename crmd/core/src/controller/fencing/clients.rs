@@ -128,6 +128,14 @@ impl Fencing {
             return self.answered.answer(vec![asker], false, &reason, out);
         }
 
+        if self.would_join_superseded_job(cx, asker, name, action) {
+            let reason = format!(
+                "{name} has rejoined during an earlier fencing, whose result says nothing about its present boot; \
+                 try again when that fencing has ended"
+            );
+            return refuse(asker, reason, out);
+        }
+
         let client = if ask.client.is_empty() { &origin } else { &ask.client };
         // Only a request that creates a job is logged, not a repetition or one that joins an existing job.
         if !self.jobs.iter().any(|job| job.serves(name, action)) {
@@ -140,6 +148,26 @@ impl Fencing {
         job.is_other_host = target.is_other_host;
         job.add_asker(asker, ask);
         self.run_jobs(cx, watchdogs, out);
+    }
+
+    /// Whether a new request would be answered by a device that has reset only an earlier boot of the target (R3). That
+    /// is not so if the target has been lost again, because the job then gives another order.
+    fn would_join_superseded_job(
+        &self,
+        cx: &Context,
+        asker: Asker,
+        target: &str,
+        action: &str,
+    ) -> bool {
+        let Some(job) = self.jobs.iter().find(|job| job.serves(target, action)) else {
+            return false;
+        };
+        if action == "on" || !job.has_started() || job.askers.contains(&asker) {
+            return false;
+        }
+
+        let order = self.orders.get(job.id);
+        order.is_some_and(|order| order.is_superseded() && !order.is_lost_again(cx))
     }
 }
 

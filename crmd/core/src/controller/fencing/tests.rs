@@ -195,6 +195,30 @@ fn a_success_counts_for_a_later_boot_only_if_that_began_before_the_agent() {
     }
 }
 
+/// The target rejoins before the device confirms. The first request is repeated, and a second one is made.
+#[test]
+fn a_new_request_does_not_join_the_fencing_of_an_earlier_boot() {
+    for (boot, is_present, is_refused) in
+        [("second", true, true), ("second", false, false), ("first", true, false)]
+    {
+        let (after_loss, mut fencing, _) = ordered_for_boot();
+        rejoin(&after_loss, &mut fencing, hello(boot, false));
+        let cx = if is_present { context_after_loss(3, &[]) } else { after_loss };
+        let ask = AskFence { node: "n3".into(), ..AskFence::default() };
+        let mut request = |asker| {
+            output(|out| fencing.fence_for_client(&cx, &Watchdogs::default(), asker, &ask, out))
+                .sent()
+        };
+
+        assert_eq!(request((N2, 1)), [], "{boot}");
+        match &request((N2, 2))[..] {
+            [Body::Answer(answer)] => assert!(is_refused && !answer.success, "{boot}"),
+            [] => assert!(!is_refused, "{boot}"),
+            sent => panic!("{sent:?}"),
+        }
+    }
+}
+
 #[test]
 fn a_success_does_not_count_for_a_target_that_was_unfenced_meanwhile() {
     let (cx, mut fencing, order) = ordered_for_boot();

@@ -95,7 +95,7 @@ fn a_pair_whose_last_node_loses_power() {
     holds(Setup::two_node(Fencing::Racing), &steps, 0, 1);
 }
 
-/// The agent of the first request confirms only after its target has rejoined, and is to be fenced again.
+/// The agent of the first request confirms only after its target has rejoined, and a client has asked again.
 #[test]
 fn a_late_confirmation_does_not_count_for_the_next_boot() {
     let first = [Fault(FenceRequest(N1)), AgentOff(N2, 0), AgentOn(N2, 0), Start(N1), Meet];

@@ -58,6 +58,7 @@ mod error;
 mod execute;
 pub mod failure;
 pub mod fence_test;
+pub mod fencing;
 pub mod files;
 mod guard;
 pub mod history;

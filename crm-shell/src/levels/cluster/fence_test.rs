@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use crm_api::proto::{AttributeUpdate, FenceRequest};
+use crm_api::proto::AttributeUpdate;
 use crm_client::failure::{Failure, Outcome};
 use crm_client::fence_test::{FenceTest, Purpose, Verdict};
+use crm_client::fencing;
 use crm_client::problems::NOT_RESET;
 use crm_core::model::status;
 use crm_language::message::Message;
@@ -90,9 +91,7 @@ pub(crate) fn for_real(session: &mut Session, nodes: &[String], own: &str) -> Ou
 
         let old_boot = boot_of_member(session, node)?;
         let line = Progress::begin(&session.printer, format!("{node} is being fenced"));
-        let request =
-            FenceRequest { node: node.clone(), action: "reboot".into(), ..FenceRequest::default() };
-        session.access.fence(&request)?;
+        fencing::fence(&mut *session.access, node, "reboot")?;
 
         line.say(format!("the device has confirmed; waiting until {node} is back"));
         await_new_boot(session, node, old_boot.as_deref())?;

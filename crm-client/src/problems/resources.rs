@@ -29,6 +29,12 @@ struct Service<'a> {
     has_run: bool,
 }
 
+/// The nodes on which a service has a fail count.
+struct FailCounts {
+    below_threshold: BTreeSet<NodeIx>,
+    banned: BTreeSet<NodeIx>,
+}
+
 pub(super) fn check(it: &Assessment, daemon: Option<&Daemon>, all: &mut Vec<Problem>) {
     let holds = daemon.into_iter().flat_map(Daemon::holds);
     let held: BTreeSet<String> = holds.flat_map(|(_, resources)| resources).collect();
@@ -231,6 +237,10 @@ impl Service<'_> {
                 return self.explained(Code::ResourceAwaitsTicket, text);
             }
             let text = format!("{name} does not run: {}", self.obstacles(leaf, &report));
+            // Without a failed operation, no other problem advises the cleanup.
+            if !self.unlisted_fail_counts().banned.is_empty() {
+                return Problem::new(Code::ResourceStopped, name, text, cleanup_help(name));
+            }
             return self.explained(Code::ResourceStopped, text);
         };
         if let Some(held) = report.held.first() {
@@ -294,7 +304,7 @@ impl Service<'_> {
     }
 
     /// Fail counts for which no failed operation is listed. A restart of the daemon keeps only the count.
-    fn unlisted_failures(&self) -> Vec<Problem> {
+    fn unlisted_fail_counts(&self) -> FailCounts {
         let (cluster, plan, name) = (&*self.it.cluster, &self.it.schedule.plan, self.name);
         let (mut banned, mut counted) = (BTreeSet::new(), BTreeSet::new());
         for &leaf in &self.leaves {
@@ -316,12 +326,19 @@ impl Service<'_> {
             let mut failed = cluster.failed_ops.iter().map(|failed| &cluster[failed.history]);
             !failed.any(|history| history.node == *node && base(&history.id) == base(name))
         };
+        banned.retain(is_unlisted);
+        counted.retain(is_unlisted);
+        FailCounts { below_threshold: &counted - &banned, banned }
+    }
+
+    fn unlisted_failures(&self) -> Vec<Problem> {
+        let name = self.name;
+        let counts = self.unlisted_fail_counts();
         let findings = [
-            (&counted - &banned, "has failed on", "and has not been cleaned up"),
-            (banned, "cannot run on", "because of its fail count"),
+            (counts.below_threshold, "has failed on", "and has not been cleaned up"),
+            (counts.banned, "cannot run on", "because of its fail count"),
         ];
-        let problem = |(mut nodes, before, after): (BTreeSet<NodeIx>, &str, &str)| {
-            nodes.retain(is_unlisted);
+        let problem = |(nodes, before, after): (BTreeSet<NodeIx>, &str, &str)| {
             (!nodes.is_empty()).then(|| {
                 let text = format!("{name} {before} {} {after}", names(self.it, nodes));
                 Problem::new(Code::OperationFailed, name, text, cleanup_help(name))

@@ -68,6 +68,21 @@ fn a_fail_count_is_reported_after_its_failed_operation_is_gone() {
 }
 
 #[test]
+fn a_service_that_only_fail_counts_keep_down_gets_the_advice_to_clean_up() {
+    let mut cluster = web_with(|web| web.set("nginx", &[StartFailed; 3]));
+    let status = cluster.cib.child_mut("status").unwrap();
+    for state in status.children_mut() {
+        let histories = state.at_mut(&["lrm", "lrm_resources"]).unwrap();
+        let history = histories.find_child_mut(|history| history.id() == Some("nginx")).unwrap();
+        history.retain(|op| op.id() == Some("nginx_last_0"));
+    }
+
+    assert_eq!(codes(&cluster), ["resource-stopped nginx"]);
+    let problems = agreed(&cluster);
+    assert!(problems[0]["help"].as_str().unwrap().ends_with("'crm resource cleanup nginx'"));
+}
+
+#[test]
 fn nothing_running_because_all_nodes_are_in_standby_is_an_outage() {
     let cluster = web_with(|web| {
         web.nodes = vec![Node::Standby; 3];

@@ -6,9 +6,10 @@ use crm_core::model::properties::Properties;
 use crm_language::configuration::Configuration;
 use crm_language::message::Message;
 
+use crate::access::AccessError;
 use crate::client::Client;
 use crate::commit::Terms;
-use crate::error::{Reason, Result};
+use crate::error::{Error, Reason, Result};
 use crate::fencing;
 use crate::outcome::in_force;
 use crate::problems::runs_only_corosync;
@@ -96,7 +97,12 @@ impl Client<'_> {
         self.require_nodes(&[node.into()])?;
         self.require(Question::Fence(node.into()))?;
         let cib = self.cib_for_change()?;
-        fencing::fence(self.access, node, Properties::in_force(&cib).fencing_action())
+        let request = fencing::request(node, Properties::in_force(&cib).fencing_action());
+
+        self.access.fence(&request).map_err(|error| match error {
+            AccessError::Refused(reason) => Error::NotFenced { node: node.into(), reason },
+            other => other.into(),
+        })
     }
 
     pub(super) fn confirm_fencing(&mut self, node: &str) -> Result<String> {

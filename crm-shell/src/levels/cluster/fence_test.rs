@@ -91,7 +91,7 @@ pub(crate) fn for_real(session: &mut Session, nodes: &[String], own: &str) -> Ou
 
         let old_boot = boot_of_member(session, node)?;
         let line = Progress::begin(&session.printer, format!("{node} is being fenced"));
-        fencing::fence(&mut *session.access, node, "reboot")?;
+        session.access.fence(&fencing::request(node, "reboot"))?;
 
         line.say(format!("the device has confirmed; waiting until {node} is back"));
         await_new_boot(session, node, old_boot.as_deref())?;

@@ -63,6 +63,8 @@ const PASSED_ON: [Signal; 6] = [
 struct Child {
     pid: Pid,
     socket: UnixStream,
+    /// It has closed its end of the socket, as a process does some time before it can be reaped.
+    has_disconnected: bool,
     /// None before its first heartbeat.
     silences: Option<Silences>,
     /// It was killed because it hung.
@@ -70,6 +72,10 @@ struct Child {
 }
 
 impl Child {
+    fn new(pid: Pid, socket: UnixStream) -> Child {
+        Child { pid, socket, has_disconnected: false, silences: None, is_hung: false }
+    }
+
     fn heard(&mut self, now: Duration) {
         if let Some(stall) = self.silences.get_or_insert_with(|| Silences::new(now)).heard(now) {
             stalls::tell(&self.socket, stall);
@@ -191,7 +197,8 @@ fn guard(
             child.as_ref().and_then(|c| c.silences.as_ref()).filter(|_| leaves.is_none());
         let wake_at = silences.map_or(Duration::MAX, Silences::wake_at).min(watch.wake_at());
         let wait = wake_at.saturating_sub(now).min(heart.left(now));
-        wait_for(&signals, &child, life.interval().map_or(wait, |at_most| wait.min(at_most)));
+        let wait = life.interval().map_or(wait, |at_most| wait.min(at_most));
+        wait_for(&signals, child.as_mut(), wait);
         while let Some(said) = child.as_ref().and_then(|c| hear(&c.socket)) {
             match said {
                 Said::Alive(health) => {
@@ -261,13 +268,23 @@ fn guard(
     }
 }
 
-/// Until something happens.
-fn wait_for(signals: &SignalFd, child: &Option<Child>, at_most: Duration) {
+/// Waits for a signal or for a record from the daemon.
+///
+/// A closed socket is always ready, so it ends only one wait. Otherwise the supervisor would spin, with a watchdog at
+/// real-time priority, and take the processor from the daemon whose exit it awaits.
+fn wait_for(signals: &SignalFd, child: Option<&mut Child>, at_most: Duration) {
+    let child = child.filter(|child| !child.has_disconnected);
     let mut all = vec![PollFd::new(signals.as_fd(), PollFlags::POLLIN)];
-    all.extend(child.iter().map(|c| PollFd::new(c.socket.as_fd(), PollFlags::POLLIN)));
+    all.extend(child.iter().map(|child| PollFd::new(child.socket.as_fd(), PollFlags::POLLIN)));
+
     let ms = u16::try_from(at_most.as_millis() + 1).unwrap_or(u16::MAX);
     // Interrupted or not, the next round looks at everything.
     let _ = poll(&mut all, PollTimeout::from(ms));
+
+    let socket_events = all.get(1).and_then(PollFd::revents);
+    if let Some((child, events)) = child.zip(socket_events) {
+        child.has_disconnected = events.contains(PollFlags::POLLHUP);
+    }
 }
 
 fn start(score: &str) -> std::io::Result<Child> {
@@ -281,7 +298,7 @@ fn start(score: &str) -> std::io::Result<Child> {
         .stdin(Stdio::from(std::os::fd::OwnedFd::from(other)))
         .spawn()?;
     let pid = Pid::from_raw(i32::try_from(child.id()).unwrap_or_default());
-    Ok(Child { pid, socket: own, silences: None, is_hung: false })
+    Ok(Child::new(pid, own))
 }
 
 fn pass_on(child: &Option<Child>, signal: Signal) {
@@ -362,4 +379,23 @@ pub(crate) fn take_lease(run_directory: &Path) -> Option<Duration> {
     let left = noted_lease(run_directory);
     let _ = fs::remove_file(run_directory.join(LEASE));
     left
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_supervisor_sleeps_while_a_daemon_that_has_closed_its_socket_exits() {
+        let signals = SignalFd::new(&SigSet::empty()).unwrap();
+        let (own, other) = UnixStream::pair().unwrap();
+        let mut child = Child::new(getpid(), own);
+        // Unlike a drop, this has its effect even while a process that another test starts has the descriptor.
+        other.shutdown(std::net::Shutdown::Both).unwrap();
+        wait_for(&signals, Some(&mut child), Duration::from_secs(60));
+
+        let (start, limit) = (Instant::now(), Duration::from_millis(50));
+        wait_for(&signals, Some(&mut child), limit);
+        assert!(start.elapsed() >= limit);
+    }
 }

@@ -15,12 +15,13 @@ fi
 
 case $host in c* | d*) sh /srv/corosync ;; esac
 
-# A watchdog: a pipe, and a reader that resets the host when the pipe is silent or asks for it.
+# A watchdog: a pipe, and a reader that resets the host when the pipe is silent or asks for it. Each read empties
+# the pipe, so that a reset never waits behind earlier feeds.
 watchdog() {
     exec 3<> /run/watchdog
-    order=$(dd bs=1 count=1 status=none <&3 | tr '\0' .)
+    order=$(dd bs=64k count=1 status=none <&3 | tr -s '\0' .)
     while [ "$order" = . ]; do
-        order=$(timeout 15 dd bs=1 count=1 status=none <&3 | tr '\0' .)
+        order=$(timeout 15 dd bs=64k count=1 status=none <&3 | tr -s '\0' .)
     done
     /usr/lib/stonith/plugins/external/switch off "$host"
 }

@@ -19,7 +19,7 @@ pub struct Running {
     pub state: Option<StateReply>,
     /// The replies to a node query.
     pub replies: Vec<proto::FileCopy>,
-    /// The members that answer no node query.
+    /// The members that answer no node query, and whose fencing never ends.
     pub silent: Vec<String>,
     /// The user may not query the nodes.
     pub denies_queries: bool,
@@ -166,6 +166,13 @@ impl Access for Running {
         Ok(self.replies.iter().filter(|reply| nodes.contains(&reply.node)).cloned().collect())
     }
 
+    fn fence(&mut self, request: &proto::FenceRequest) -> Result<String> {
+        if self.silent.contains(&request.node) {
+            return Err(AccessError::TimedOut(Duration::from_millis(request.timeout_ms)));
+        }
+        Err(AccessError::Refused("fence is not simulated".into()))
+    }
+
     refused! {
         commit(&Element, &Element, &str) -> ();
         bump() -> ();
@@ -175,7 +182,6 @@ impl Access for Running {
         update_secret(&proto::SecretUpdate) -> ();
         cleanup(&proto::CleanupRequest) -> Vec<String>;
         fail(&proto::FailRequest) -> ();
-        fence(&proto::FenceRequest) -> String;
         input(&str) -> Element;
         reload(&proto::ReloadRequest) -> Vec<proto::NodeReload>;
         shutdown(Option<Duration>) -> ();

@@ -4,6 +4,7 @@ mod advice;
 mod assess;
 mod cluster;
 mod corosync;
+mod fencing;
 mod findings;
 mod health;
 mod notation;

@@ -13,6 +13,10 @@ const MODELS: [Model; 3] = [Model::HYPERVISOR, Model::IPMI, Model::SLOW_IPMI];
 fn cluster(nodes: u32, bmc: Model, fence_delay: bool) -> World {
     let surroundings =
         Surroundings { bmc: Some(bmc), boot_time: Some(6_000), ..Default::default() };
+    cluster_in(surroundings, nodes, fence_delay)
+}
+
+fn cluster_in(surroundings: Surroundings, nodes: u32, fence_delay: bool) -> World {
     let quorum = if nodes == 2 { Quorum::TwoNode } else { Quorum::Majority };
     let scenario =
         Scenario { surroundings, fence_delay, ..Scenario::new(nodes, quorum, Fencing::Power) };
@@ -182,4 +186,33 @@ fn a_dead_device_without_a_fallback_is_reported_while_it_is_tried_again() {
     assert!(w.troubles().iter().any(|text| text == expected), "{:?}", w.troubles());
     w.rest();
     assert!(w.acknowledged(request));
+}
+
+/// The target reboots by itself, and rejoins long before its device cuts the power. The device confirms before or after
+/// the ring has missed the target again. After a cut, the firmware may take longer than the device.
+#[test]
+fn a_slow_device_does_not_reset_a_quickly_booting_node_for_ever() {
+    for (nodes, confirmation) in [(2, 1_000), (2, 5_000), (3, 1_000), (3, 5_000)] {
+        for (firmware_seconds, resets) in [(6, 1), (30, 1), (55, 3), (100, 2)] {
+            let bmc = Model { login: 38_000, dark: 1_000, confirmation };
+            let mut w =
+                cluster_in(Surroundings { bmc: Some(bmc), ..Default::default() }, nodes, false);
+            let target = other_than(w.coordinator_id());
+            w.crash(target);
+
+            let mut kernel_starts = 10;
+            for second in 1..400 {
+                let earlier_cuts = w.fencings;
+                w.run_for(1_000);
+                if w.fencings > earlier_cuts {
+                    kernel_starts = second + firmware_seconds;
+                } else if second == kernel_starts {
+                    w.boot(target);
+                }
+            }
+
+            let case = format!("{nodes} nodes, {bmc:?}, firmware {firmware_seconds} s");
+            assert_eq!((w.fencings, w.is_up(target)), (resets, true), "{case}");
+        }
+    }
 }

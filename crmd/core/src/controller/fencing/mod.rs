@@ -29,6 +29,7 @@ mod clients;
 mod delivery;
 pub(super) mod devices;
 mod jobs;
+mod late_resets;
 mod log;
 mod orders;
 mod power;
@@ -55,6 +56,7 @@ use super::requests::{Asker, answer};
 use super::watchdogs::Watchdogs;
 pub use devices::{levels, local_devices, watchdog_wait};
 use jobs::{Job, State};
+use late_resets::LateResets;
 pub use log::{log_need, log_record};
 use orders::Orders;
 use power::ReportedOff;
@@ -131,6 +133,7 @@ pub struct Fencing {
     orders: Orders,
     tasks: Tasks,
     reported_off: ReportedOff,
+    late_resets: LateResets,
     is_coordinator: bool,
     /// Empty unless this member coordinates.
     jobs: Vec<Job>,
@@ -153,6 +156,7 @@ impl Fencing {
             orders: Orders::default(),
             tasks: Tasks::default(),
             reported_off: ReportedOff::default(),
+            late_resets: LateResets::default(),
             is_coordinator: false,
             jobs: Vec::new(),
             suspended: Vec::new(),
@@ -231,6 +235,7 @@ impl Fencing {
     /// `view` is about to be installed.
     pub fn begin_view(&mut self, cx: &Context, view: &View) {
         self.orders.begin_view(cx, view);
+        self.late_resets.begin_view(cx, &self.orders, view);
         self.reported_off.forget(&view.members);
         self.answered.forget_requests_of(&view.joined);
         self.update_grace(cx, view);
@@ -440,7 +445,7 @@ impl Fencing {
         job.is_planned = true;
         job.is_outdated |= is_outdated;
 
-        self.allow_time_to_return(cx, target);
+        self.allow_time_to_return(cx, target, out);
         self.run_jobs(cx, watchdogs, out);
     }
 
@@ -453,10 +458,16 @@ impl Fencing {
             .any(|order| order.is_superseded())
     }
 
-    /// Postpones the fencing of a node during its grace period, and while this node waits to be admitted again.
-    fn allow_time_to_return(&mut self, cx: &Context, target: &str) {
+    /// Postpones the fencing of a node during its grace period, while this node waits to be admitted again, and after a
+    /// [late reset](late_resets).
+    fn allow_time_to_return(&mut self, cx: &Context, target: &str, out: &mut Outbox) {
         let Some(node) = cx.node_named(target) else { return };
 
+        if let Some(until) = self.late_resets.awaited_until(cx, target)
+            && self.postpone(target, until)
+        {
+            log::log_wait_for_boot(cx, target, until, out);
+        }
         if let Some(grace) = &self.grace
             && grace.absent.contains(&node)
             && cx.now.mono < grace.until
@@ -468,13 +479,17 @@ impl Fencing {
         }
     }
 
-    /// Delays the jobs for a target that have not started and that no client has asked for.
-    fn postpone(&mut self, target: &str, until: Duration) {
+    /// Delays the jobs for a target that have not started and that no client has asked for. Returns whether there
+    /// are any.
+    fn postpone(&mut self, target: &str, until: Duration) -> bool {
+        let mut has_postponed = false;
         for job in &mut self.jobs {
             if job.target == target && job.state == State::Due && job.askers.is_empty() {
                 job.state = State::Waiting(until);
+                has_postponed = true;
             }
         }
+        has_postponed
     }
 
     /// The job that serves this purpose. It is created if there is none.
@@ -523,8 +538,8 @@ impl Fencing {
         watchdogs: &'a Watchdogs,
         out: &'a mut Outbox,
     ) -> Runner<'a> {
-        let Fencing { jobs, orders, answered, reported_off, .. } = self;
-        Runner { jobs, orders, answered, reported_off, cx, watchdogs, out }
+        let Fencing { jobs, orders, answered, reported_off, late_resets, .. } = self;
+        Runner { jobs, orders, answered, reported_off, late_resets, cx, watchdogs, out }
     }
 }
 

@@ -100,6 +100,7 @@ pub(super) struct Order {
     pub(super) outcome: Outcome,
     /// This member's agent has succeeded. `outcome` stays pending until the ring has delivered the report.
     has_succeeded_here: bool,
+    pub(super) delivered: Duration,
     /// When its delay ends.
     pub(super) begins: Duration,
     /// When the outcome is overdue.
@@ -152,6 +153,11 @@ impl Order {
         let has_left = standing == Some(Standing::Left);
 
         self.is_superseded() && !is_present(cx, &self.target) && !has_left
+    }
+
+    /// Whether its device is the last one that cuts the power for a reboot, as opposed to SBD or a watchdog.
+    pub(super) fn completes_reboot(&self) -> bool {
+        self.purpose == "reboot" && self.completes_job && self.is_irreversible
     }
 
     fn is_running(&self, cx: &Context) -> bool {
@@ -261,6 +267,7 @@ impl Orders {
             executor: NodeId(order.executor),
             outcome: Outcome::Pending,
             has_succeeded_here: false,
+            delivered: cx.now.mono,
             begins: cx.now.mono + Duration::from_millis(order.delay_ms),
             deadline: cx.now.mono + time_allowed(order),
             boot: boot_of(cx, &order.target).map(str::to_string),

@@ -30,7 +30,7 @@
 //!
 //! So `has_returned` means "has been back since the order", and `has_rejoined` adds "and is still here". A success
 //! after event 3 is recorded with `record.returned`, so that B does not count as down. After event 4 or 5, a success
-//! makes the job start over instead.
+//! makes the job start over instead, once B has had [time to return](super::late_resets).
 //!
 //! Not every return supersedes the order: B may turn out to have rejoined with a boot that the device still ends. See
 //! [`orders`](super::orders) for the cases.
@@ -43,6 +43,7 @@ use crm_messaging::proto::peer::{FenceOutcome, Fenced};
 
 use super::Answered;
 use super::jobs::{Job, State};
+use super::late_resets::LateResets;
 use super::orders::{Order, Orders, Outcome};
 use super::power::ReportedOff;
 use super::round::Failure;
@@ -116,6 +117,7 @@ pub(super) struct Runner<'a> {
     pub(super) orders: &'a mut Orders,
     pub(super) answered: &'a mut Answered,
     pub(super) reported_off: &'a ReportedOff,
+    pub(super) late_resets: &'a LateResets,
     pub(super) cx: &'a Context,
     pub(super) watchdogs: &'a Watchdogs,
     pub(super) out: &'a mut Outbox,
@@ -211,6 +213,11 @@ impl Runner<'_> {
         }
         if !job.is_planned && job.askers.is_empty() {
             return self.remove(id, "a fencing order has ended without a result".into());
+        }
+
+        if let Some(until) = self.late_resets.awaited_until(self.cx, &job.target) {
+            super::log::log_wait_for_boot(self.cx, &job.target, until, self.out);
+            return job.end_round(State::Waiting(until));
         }
 
         job.end_round(State::Due);

@@ -193,7 +193,7 @@ fn a_dead_device_without_a_fallback_is_reported_while_it_is_tried_again() {
 #[test]
 fn a_slow_device_does_not_reset_a_quickly_booting_node_for_ever() {
     for (nodes, confirmation) in [(2, 1_000), (2, 5_000), (3, 1_000), (3, 5_000)] {
-        for (firmware_seconds, resets) in [(6, 1), (30, 1), (55, 3), (100, 2)] {
+        for firmware_seconds in [6, 30, 37, 55, 100] {
             let bmc = Model { login: 38_000, dark: 1_000, confirmation };
             let mut w =
                 cluster_in(Surroundings { bmc: Some(bmc), ..Default::default() }, nodes, false);
@@ -212,7 +212,22 @@ fn a_slow_device_does_not_reset_a_quickly_booting_node_for_ever() {
             }
 
             let case = format!("{nodes} nodes, {bmc:?}, firmware {firmware_seconds} s");
-            assert_eq!((w.fencings, w.is_up(target)), (resets, true), "{case}");
+            assert_eq!((w.fencings, w.is_up(target)), (2, true), "{case}");
         }
     }
+}
+
+/// The device cuts the power at once, and confirms after the target has rejoined.
+#[test]
+fn a_real_loss_just_after_a_late_confirmation_is_fenced_at_once() {
+    let mut w = cluster(3, Model { confirmation: 38_000, ..Model::IPMI }, false);
+    let target = other_than(w.coordinator_id());
+    w.crash(target);
+    w.run_to("the order", |w| w.fencer_of(target).is_some());
+    w.run_for(41_500);
+    assert_eq!((w.fencings, w.is_up(target)), (1, true));
+
+    w.split(&[target]);
+    w.run_for(8_000);
+    assert_eq!(w.fencings, 2);
 }

@@ -85,7 +85,7 @@ fn shared_timeout_ms(first: u64, second: u64) -> u64 {
 /// | No attempt is left                      | `Due`, `Running` | `Waiting` | ends, and counts as a failure   |
 /// | The wait expires, or a client asks      | `Waiting`        | `Due`     |                                 |
 /// | The runner starts over                  | `Running`        | `Due`     | ends, without counting          |
-/// | The same after a late reset             | `Running`        | `Waiting` | ends, without counting          |
+/// | The same after repeated late resets     | `Running`        | `Waiting` | ends, without counting          |
 /// | The view changes while powering on      | any              | `Due`     | continues with the current step |
 ///
 /// An [adopted](Job::adopt) job begins as `Running` instead, in the middle of a round.

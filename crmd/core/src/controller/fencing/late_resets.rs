@@ -4,9 +4,9 @@
 //! new boot, but the agent's success does not prove that ([`orders`](super::orders)), so the node counts as lost. If it
 //! were fenced at once, it would again rejoin before the cut, and so on without end.
 //!
-//! A node that is lost around such a success therefore gets time to return: as long as the order took. That only delays
-//! a fencing, and proves nothing. If the node needs longer, the next order follows, and its own success leads to no
-//! second wait. A node that boots that slowly cannot rejoin before the cut of an order that is given at once.
+//! The first loss around such a success is fenced at once, because it may be a real failure: a wait would delay the
+//! failover, and could lose a fence race. If that fencing ends in the same way, the node gets time to return. It has
+//! just booted in less time than the order took, so that long is enough. The wait proves nothing about the node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,9 +22,9 @@ const DETECTION_TIMEOUTS: u32 = 3;
 
 #[derive(Clone, Copy, Debug)]
 enum State {
-    /// The node is still a member. If it is lost by `missed_by`, the device has probably reset it.
+    /// The node is still a member. If it is lost by `missed_by`, the device may have reset it.
     Suspected { missed_by: Duration, time_to_return: Duration },
-    /// The node is lost, and is probably booting. This state lasts until it has returned or another order has succeeded.
+    /// The node is lost, and may be booting. This state lasts until it returns unfenced, or another order has succeeded.
     Awaited { until: Duration },
 }
 
@@ -40,13 +40,14 @@ impl LateResets {
             return;
         }
 
-        let has_been_awaited = matches!(self.0.remove(&node), Some(State::Awaited { .. }));
-        if has_been_awaited || !order.is_superseded() {
+        let is_repetition = matches!(self.0.remove(&node), Some(State::Awaited { .. }));
+        if !order.is_superseded() {
             return;
         }
 
         let now = cx.now.mono;
-        let time_to_return = now.saturating_sub(order.delivered);
+        let time_to_return =
+            if is_repetition { now.saturating_sub(order.delivered) } else { Duration::ZERO };
         let state = if cx.is_member(node) {
             State::Suspected { missed_by: now + detection_time(cx), time_to_return }
         } else {

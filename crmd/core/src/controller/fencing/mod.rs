@@ -458,8 +458,8 @@ impl Fencing {
             .any(|order| order.is_superseded())
     }
 
-    /// Postpones the fencing of a node during its grace period, while this node waits to be admitted again, and after a
-    /// [late reset](late_resets).
+    /// Postpones the fencing of a node during its grace period, while this node waits to be admitted again, and after
+    /// repeated [late resets](late_resets).
     fn allow_time_to_return(&mut self, cx: &Context, target: &str, out: &mut Outbox) {
         let Some(node) = cx.node_named(target) else { return };
 

@@ -30,7 +30,7 @@
 //!
 //! So `has_returned` means "has been back since the order", and `has_rejoined` adds "and is still here". A success
 //! after event 3 is recorded with `record.returned`, so that B does not count as down. After event 4 or 5, a success
-//! makes the job start over instead, once B has had [time to return](super::late_resets).
+//! makes the job start over instead. If that repeats, B first gets [time to return](super::late_resets).
 //!
 //! Not every return supersedes the order: B may turn out to have rejoined with a boot that the device still ends. See
 //! [`orders`](super::orders) for the cases.

@@ -394,7 +394,8 @@ mod tests {
         other.shutdown(std::net::Shutdown::Both).unwrap();
         wait_for(&signals, Some(&mut child), Duration::from_secs(60));
 
-        let (start, limit) = (Instant::now(), Duration::from_millis(50));
+        let limit = Duration::from_millis(50);
+        let start = Instant::now();
         wait_for(&signals, Some(&mut child), limit);
         assert!(start.elapsed() >= limit);
     }

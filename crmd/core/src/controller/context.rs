@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
+use std::time::Duration;
 
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
@@ -19,6 +20,7 @@ use crm_core::model::status::{Standing, StatusMut};
 use crm_core::rules::Moment;
 use crm_messaging::group::{NodeId, RingId, View};
 use crm_messaging::proto::peer::Ring;
+use crm_messaging::totem::Timing;
 
 use super::authority::Authority;
 use super::cib::calls::{Host, Releases};
@@ -101,6 +103,12 @@ impl Context {
 
     pub fn settings(&self) -> &Settings {
         self.roster.settings()
+    }
+
+    /// The failure timeout that follows from cluster.conf. An external engine may use another.
+    pub fn configured_failure_timeout(&self) -> Duration {
+        let conf = &self.settings().conf;
+        Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after
     }
 
     /// The number of this node.

@@ -21,7 +21,6 @@ use crm_messaging::proto::peer::{FenceOrder, FenceOutcome, Fenced};
 use crm_rules::fencing::{WATCHDOG, is_for_other_nodes};
 
 use super::jobs::{Job, State};
-use super::orders::{Order, Outcome};
 use super::records::{self, OPERATOR, Recorded};
 use super::{Fencing, log};
 use crate::controller::FenceVerdict;
@@ -178,10 +177,7 @@ impl Fencing {
         outcome: &FenceOutcome,
         out: &mut Outbox,
     ) {
-        let has_succeeded = |order: &&Order| order.outcome == Outcome::Succeeded;
-        let is_repetition = self.orders.get(outcome.job).filter(has_succeeded).is_some();
-        self.orders.note_outcome(cx, from, outcome);
-        if !is_repetition && let Some(order) = self.orders.get(outcome.job).filter(has_succeeded) {
+        if let Some(order) = self.orders.note_outcome(cx, from, outcome) {
             self.late_resets.note_success(cx, order);
         }
 

@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crm_messaging::group::{NodeId, View};
-use crm_messaging::totem::Timing;
 
 use super::orders::{Order, Orders};
 use crate::controller::context::Context;
@@ -49,7 +48,8 @@ impl LateResets {
         let time_to_return =
             if is_repetition { now.saturating_sub(order.delivered) } else { Duration::ZERO };
         let state = if cx.is_member(node) {
-            State::Suspected { missed_by: now + detection_time(cx), time_to_return }
+            let missed_by = now + cx.configured_failure_timeout() * DETECTION_TIMEOUTS;
+            State::Suspected { missed_by, time_to_return }
         } else {
             State::Awaited { until: now + time_to_return }
         };
@@ -84,9 +84,4 @@ impl LateResets {
             State::Awaited { .. } | State::Suspected { .. } => None,
         }
     }
-}
-
-fn detection_time(cx: &Context) -> Duration {
-    let conf = &cx.settings().conf;
-    Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after * DETECTION_TIMEOUTS
 }

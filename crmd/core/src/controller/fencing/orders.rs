@@ -310,13 +310,19 @@ impl Orders {
     }
 
     /// An outcome has been delivered: from the executor, or from a target that acknowledges its watchdog's reset.
-    pub(super) fn note_outcome(&mut self, cx: &Context, from: NodeId, outcome: &FenceOutcome) {
-        let Some(order) = self.0.get_mut(&outcome.job) else { return };
+    /// Returns the order if this outcome has made it succeed.
+    pub(super) fn note_outcome(
+        &mut self,
+        cx: &Context,
+        from: NodeId,
+        outcome: &FenceOutcome,
+    ) -> Option<&Order> {
+        let order = self.0.get_mut(&outcome.job)?;
         order.is_acknowledged |= order.device == WATCHDOG && order.target == cx.name_of(from);
 
         let answers_order = order.device == outcome.device && order.executor == from;
         if !answers_order || order.outcome == Outcome::Succeeded {
-            return;
+            return None;
         }
 
         order.outcome = if outcome.success { Outcome::Succeeded } else { Outcome::Failed };
@@ -327,6 +333,7 @@ impl Orders {
         if outcome.success && covers_last_join && order.is_irreversible {
             order.returned = Return::Covered;
         }
+        outcome.success.then_some(order)
     }
 
     /// `view` is about to be installed.

@@ -10,7 +10,6 @@ use crm_api::event::Code;
 use crm_api::proto::Event;
 use crm_core::model::status::history;
 use crm_messaging::group::{Departure, NodeId, View};
-use crm_messaging::totem::Timing;
 
 use crate::controller::alerts;
 use crate::controller::cib::calls::Host;
@@ -80,9 +79,7 @@ fn left_event(cx: &Context, node: NodeId) -> Event {
 
 /// The event for an unreachable member. Its interval is the failure timeout.
 fn lost_event(cx: &Context, node: NodeId, external_timeout: Option<Duration>) -> Event {
-    let conf = &cx.settings().conf;
-    let timeout = external_timeout
-        .unwrap_or_else(|| Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after);
+    let timeout = external_timeout.unwrap_or_else(|| cx.configured_failure_timeout());
     let interval_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
 
     let name = cx.name_of(node);

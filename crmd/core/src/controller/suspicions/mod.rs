@@ -24,7 +24,6 @@ use crm_api::proto::NodeSuspicions;
 use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::{Departure, NodeId, Silence, View};
 use crm_messaging::proto::peer::{FenceOrder, FenceOutcome};
-use crm_messaging::totem::Timing;
 
 use super::Effect;
 use super::context::Context;
@@ -138,8 +137,7 @@ impl Suspicions {
     }
 
     fn failure_timeout(&self, cx: &Context) -> Duration {
-        let conf = &cx.settings().conf;
-        Timing::from_conf(&conf.totem, conf.nodes.len()).dead_after.max(self.timeout)
+        cx.configured_failure_timeout().max(self.timeout)
     }
 
     /// Whether a suspected node has been reported as off.

@@ -7,8 +7,6 @@ use crm_lvs::config::names::Names;
 
 use crate::predict::as_it_is;
 
-const AGENT: &str = "ipvs";
-
 /// A director whose parameters differ between two configurations and are invalid in the second, with the reason.
 /// `is_running` selects the directors that count.
 pub(crate) fn newly_invalid(
@@ -18,7 +16,9 @@ pub(crate) fn newly_invalid(
 ) -> Option<(String, String)> {
     let is_changed_director = |element: &&Element| {
         let earlier = element.id().and_then(|id| before.find_resource(id));
-        element.attr("type") == Some(AGENT) && earlier.is_some_and(|old| old.element != *element)
+        let is_director =
+            element.attr("provider") == Some("crm") && element.attr("type") == Some("ipvs");
+        is_director && earlier.is_some_and(|old| old.element != *element)
     };
     let resources = after.root().child("resources")?.descendants();
     let changed: Vec<&str> =

@@ -52,7 +52,7 @@ mod tests {
 
     fn with_address(address: &str) -> Element {
         parse(&format!(
-            "<configuration><resources><group id='g'><primitive id='vip' type='IPaddr2'><instance_attributes id='a'>\
+            "<configuration><resources><group id='g'><primitive id='vip' class='ocf' provider='crm' type='IPaddr2'><instance_attributes id='a'>\
              <nvpair id='p' name='ip' value='{address}'/></instance_attributes></primitive></group></resources></configuration>"
         ))
         .unwrap()

@@ -12,12 +12,12 @@ use crate::{Name, Nodes};
 
 /// Whether an agent waits for an administrator.
 pub fn is_manual(kind: &str) -> bool {
-    Facts::of(kind).fencing() == Some(Fencing::Manual)
+    Facts::of_fence_agent(kind).fencing() == Some(Fencing::Manual)
 }
 
 /// Why an agent does not fence its target, if it does not. A reachable target is still a member of the partition.
 pub fn shortcoming(kind: &str, is_reachable: bool) -> Option<&'static str> {
-    match Facts::of(kind).fencing()? {
+    match Facts::of_fence_agent(kind).fencing()? {
         Fencing::Manual => Some("waits for an administrator"),
         Fencing::Login if !is_reachable => Some("cannot fence an unresponsive node"),
         Fencing::CrashDump => Some("succeeds only after a kernel panic"),
@@ -28,12 +28,12 @@ pub fn shortcoming(kind: &str, is_reachable: bool) -> Option<&'static str> {
 
 /// Whether an agent reports success without acting on its target.
 pub fn fences_nothing(kind: &str) -> bool {
-    Facts::of(kind).fencing() == Some(Fencing::Simulated)
+    Facts::of_fence_agent(kind).fencing() == Some(Fencing::Simulated)
 }
 
 /// The parameters that identify the machine of an agent for a management controller, which can fence only that one.
 pub fn machine(device: &Device) -> Option<[Option<&String>; 4]> {
-    let is_controller = Facts::of(&device.kind).fencing() == Some(Fencing::Controller);
+    let is_controller = Facts::of_fence_agent(&device.kind).fencing() == Some(Fencing::Controller);
     let param = |name: &str| device.params.get(name);
     let address = param("ip").or(param("ipaddr"))?;
     // A host map can replace the address.

@@ -83,7 +83,7 @@ pub struct Success {
 }
 
 fn is_sbd(kind: &str) -> bool {
-    Facts::of(kind).fencing() == Some(agents::Fencing::Sbd)
+    Facts::of_fence_agent(kind).fencing() == Some(agents::Fencing::Sbd)
 }
 
 /// Whether a device fences a host; none if only the device can answer that.

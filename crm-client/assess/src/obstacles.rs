@@ -3,6 +3,7 @@
 //! After such a failure the scheduler bans the resource from that node, so the prediction has the ban from the beginning.
 
 use crm_core::Score;
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::scheduler::model::{Cluster, Node, Role, RscIx, View as _};
 use crm_core::scheduler::{self, Constraints, Input};
@@ -168,7 +169,7 @@ fn lossy_takeovers(cluster: &Cluster, reported: &Obstacle) -> Vec<(Obstacle, Ele
 /// The secondaries of a DRBD clone that depend on the data of its primary.
 fn stale_copies(cluster: &Cluster, top: RscIx, reported: &[StaleCopy]) -> Vec<(Obstacle, Element)> {
     let mut leaves = if cluster[top].promotable { cluster.leaves(top) } else { Vec::new() };
-    leaves.retain(|&leaf| &*cluster[leaf].agent.kind == crm_drbd::AGENT);
+    leaves.retain(|&leaf| Facts::of(&cluster[leaf].agent).manages == Manages::Drbd);
     let Some(&primary) = leaves.iter().find(|&&leaf| cluster[leaf].role == Role::Promoted) else {
         return Vec::new();
     };

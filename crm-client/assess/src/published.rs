@@ -64,12 +64,7 @@ impl Parameters {
 
 fn attribute(cluster: &Cluster, rsc: RscIx, files: &[&str]) -> Option<Attribute> {
     let (agent, id) = (&cluster[rsc].agent, key(&cluster[rsc]));
-    let is_built_in = agent.provider.as_deref() == Some("crm");
-    let kind = Facts::of(&agent.kind).publishes?;
-    // Other providers use these two names for other agents.
-    if matches!(kind, Published::Priority | Published::CheckResult) && !is_built_in {
-        return None;
-    }
+    let kind = Facts::of(agent).publishes?;
 
     let on = |node: &NodeIx| (cluster[*node].name.clone(), Parameters::of(cluster, rsc, *node));
     let nodes: Vec<_> = cluster.node_order.iter().map(on).collect();
@@ -111,7 +106,7 @@ pub(crate) fn by_resource(cluster: &Cluster, only_enabled: bool) -> BTreeMap<Nam
     let all: BTreeMap<&Name, RscIx> =
         cluster.all_resources().filter(counts).map(|rsc| (key(&cluster[rsc]), rsc)).collect();
     let reads_file = |rsc: RscIx| {
-        Facts::of(&cluster[rsc].agent.kind).publishes == Some(Published::CheckResult)
+        Facts::of(&cluster[rsc].agent).publishes == Some(Published::CheckResult)
             && cluster.params(rsc, None).iter().any(|(name, _)| name[..] == *"file")
     };
     let files: Vec<&str> =

@@ -10,6 +10,7 @@ mod stickiness;
 
 use std::collections::BTreeSet;
 
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::model::properties::{find, name::FENCING_TIMEOUT, newer_name};
 use crm_core::scalar::milliseconds;
@@ -365,17 +366,16 @@ fn fencing(
     }
 }
 
-/// The agent that fills the kernel's table of virtual services.
-const DIRECTOR: &str = "ldirectord";
-
 /// The address of an ipvs director: a node that does not have it must not answer ARP for it, or
 /// with direct routing connections go astray.
 fn director(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Finding>) {
-    let kind = |e: &Element| {
-        let resolved = configuration.resolved(e);
-        resolved.and_then(|r| r.attr("type").map(str::to_string)).unwrap_or_default()
+    // The types are named too, because IPaddr has no `lvs_support`, and ipvs needs none.
+    let is_agent = |primitive: &Element, manages: Manages, kind: &str| {
+        configuration.resolved(primitive).is_some_and(|resolved| {
+            Facts::of_element(&resolved).manages == manages && resolved.attr("type") == Some(kind)
+        })
     };
-    if kind(object.element) != "IPaddr2" {
+    if !is_agent(object.element, Manages::Address, "IPaddr2") {
         return;
     }
     let hides = configuration.value(object.id, "instance_attributes", "lvs_support");
@@ -402,7 +402,9 @@ fn director(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<Fi
     };
     let director = all
         .iter()
-        .filter(|o| o.kind == Kind::Primitive && kind(o.element) == DIRECTOR)
+        .filter(|o| {
+            o.kind == Kind::Primitive && is_agent(o.element, Manages::VirtualServices, "ldirectord")
+        })
         .find(beside);
     if let Some(director) = director {
         out.push(finding(
@@ -461,7 +463,9 @@ fn promotable(configuration: &Configuration, object: &Object<'_>, out: &mut Vec<
                 "add: op monitor role=Promoted interval=9s",
             ));
         }
-        if resolved.attr("type") == Some("drbd") && meta("notify").and_then(boolean) != Some(true) {
+        if Facts::of_element(&resolved).manages == Manages::Drbd
+            && meta("notify").and_then(boolean) != Some(true)
+        {
             out.push(finding(
                 Rule::DrbdNotify,
                 object.id,
@@ -600,8 +604,8 @@ mod tests {
         let ops = "op monitor interval=9s";
         let text = |parameters: &str, end: &str| {
             format!(
-                "primitive ip ocf:x:IPaddr2 params ip=192.0.2.1 {parameters} {ops}\n\
-                 primitive d ocf:x:ldirectord {ops}\nprimitive w ocf:x:web {ops}\n{end}\n"
+                "primitive ip ocf:heartbeat:IPaddr2 params ip=192.0.2.1 {parameters} {ops}\n\
+                 primitive d ocf:heartbeat:ldirectord {ops}\nprimitive w ocf:x:web {ops}\n{end}\n"
             )
         };
         for end in ["group g ip d", "group g d w\ncolocation c inf: g ip"] {

@@ -392,7 +392,7 @@ impl<'a> Judge<'a> {
         }
 
         let since = history.and_then(|history| since::of(history)).map(|change| change.at_s);
-        let needs_monitor = !Facts::of(&resource.agent.kind).is_momentary;
+        let needs_monitor = !Facts::of(&resource.agent).is_momentary;
         if needs_monitor && crm_assess::monitor_interval(resource).is_none() {
             let role = if resource.role == Role::Promoted { " for the promoted role" } else { "" };
             let reason = format!("{id} has no monitor{role}, so its failure is not detected");

@@ -6,6 +6,7 @@ use crm_api::observation::{FenceDefect, Need};
 use crm_api::proto::StateReply;
 use crm_api::trouble::Trouble;
 use crm_assess::{FailedTest, LossyInstance, Obstacle, Settings, StaleCopy, Unfit};
+use crm_core::agents::{Database, Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::model::status::{self, NodeState, history::base};
 use crm_core::rules::Moment;
@@ -166,7 +167,7 @@ fn lossy_instance(cib: &Element, trouble: Trouble) -> Option<LossyInstance> {
         // The primary commits alone, which its replicas learn only at their next monitor.
         PEER_UNREACHABLE => {
             let primitive = cib.at(&["configuration", "resources"])?.find_id(&resource)?;
-            primitive.attr("type") == Some("mysql")
+            Facts::of_element(primitive).manages == Manages::Database(Database::MySql)
         }
         _ => false,
     };

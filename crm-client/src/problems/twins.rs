@@ -30,7 +30,7 @@ mod tests {
     fn two_spellings_of_one_mount_point_are_a_problem() {
         let mount = |id: &str, directory: &str| {
             format!(
-                "<primitive id='{id}' class='ocf' type='Filesystem'><instance_attributes>\
+                "<primitive id='{id}' class='ocf' provider='crm' type='Filesystem'><instance_attributes>\
                  <nvpair name='directory' value='{directory}'/></instance_attributes></primitive>"
             )
         };

@@ -78,9 +78,7 @@ fn placed_by<'a>(cib: &'a Element, attribute: &'a str) -> impl Iterator<Item = &
 /// The `vrrp` resources, by the attributes in which they publish their state.
 fn routers(cib: &Element) -> BTreeMap<String, &str> {
     let is_router = |it: &&Element| {
-        it.name() == "primitive"
-            && Facts::of_element(it).manages == Manages::Router
-            && it.attr("provider") == Some("crm")
+        it.name() == "primitive" && Facts::of_element(it).manages == Manages::Router
     };
     let resources = cib.at(&["configuration", "resources"]).into_iter();
     let mut all = BTreeMap::new();

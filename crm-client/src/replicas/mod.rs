@@ -20,7 +20,7 @@ use std::fmt;
 
 use crm_api::trouble::Trouble;
 use crm_core::Score;
-use crm_core::agents::Facts;
+use crm_core::agents::{Facts, Manages};
 use crm_core::model::ownership::DRBD_CONSTRAINT;
 use crm_core::model::status::history::base;
 use crm_core::scalar::condition::{Condition, RESYNC, Severity};
@@ -303,7 +303,7 @@ pub(crate) fn all(
     for &top in cluster.top.iter().filter(|&&top| cluster[top].promotable && !cluster[top].orphan) {
         // A cloned group has the instances of several primitives.
         let mut leaves = cluster.leaves(top);
-        leaves.retain(|&leaf| Facts::of(&cluster[leaf].agent.kind).reports_copies);
+        leaves.retain(|&leaf| Facts::of(&cluster[leaf].agent).reports_copies);
         leaves.sort_by_key(|&leaf| &cluster[leaf].xml_id);
         let primitives =
             leaves.chunk_by(|&left, &right| cluster[left].xml_id == cluster[right].xml_id);
@@ -348,7 +348,7 @@ fn copy_on(cluster: &Cluster, plan: &Plan, instances: &[RscIx], node: NodeIx) ->
 
     // Only a running MySQL instance has a verdict. The state of DRBD comes from the report of its node.
     let verdict = match active {
-        Some(instance) if &*instance.agent.kind != crm_drbd::AGENT => {
+        Some(instance) if Facts::of(&instance.agent).manages != Manages::Drbd => {
             Verdict::read(cluster, instance, host)
         }
         _ => Verdict::Unknown,

@@ -1,8 +1,10 @@
-//! What is known about agents, by their type. An agent that is not in the table gets the cautious answer to every question.
+//! What is known about agents, by their class, provider and type. An agent that is not in the table gets the cautious
+//! answer to every question, even if a known agent of another provider has the same type.
 
 mod table;
 
 use crate::cib::Element;
+use crate::scheduler::model::Agent;
 
 /// How the IDs begin of the constraints with which DRBD's handlers keep an outdated node from being promoted.
 pub const DRBD_CONSTRAINT: &str = "drbd-fence-by-handler";
@@ -167,15 +169,40 @@ impl Record {
 }
 
 impl Facts {
-    /// The facts about a type of agent, such as `IPaddr2`.
-    pub fn of(kind: &str) -> &'static Facts {
-        let row = table::AGENTS.iter().find(|(kinds, _)| kinds.contains(&kind));
-        row.map_or(&table::UNKNOWN, |(_, facts)| facts)
+    /// The facts about the agent of a resource.
+    pub fn of(agent: &Agent) -> &'static Facts {
+        Facts::of_name(&agent.class, agent.provider.as_deref().unwrap_or_default(), &agent.kind)
     }
 
     /// The facts about the agent that an element names. A primitive with a template must have been resolved.
     pub fn of_element(primitive: &Element) -> &'static Facts {
-        Facts::of(primitive.attr("type").unwrap_or_default())
+        let part = |name| primitive.attr(name).unwrap_or_default();
+        Facts::of_name(part("class"), part("provider"), part("type"))
+    }
+
+    /// The facts about a type of the class `stonith`, such as `fence_ipmilan`.
+    pub fn of_fence_agent(kind: &str) -> &'static Facts {
+        find(&[table::FENCE_AGENTS], kind)
+    }
+
+    /// The facts about `class:provider:kind`. Only the class `ocf` has providers.
+    pub fn of_name(class: &str, provider: &str, kind: &str) -> &'static Facts {
+        match class {
+            "ocf" if provider == "crm" => find(&[table::OWN, table::PACKAGED], kind),
+            "ocf" if table::PROVIDERS.contains(&provider) => find(&[table::PACKAGED], kind),
+            "heartbeat" => find(&[table::PACKAGED], kind),
+            "systemd" | "service" | "lsb" => {
+                find(&[table::UNITS], kind.trim_end_matches(".service"))
+            }
+            "stonith" => Facts::of_fence_agent(kind),
+            _ => &table::UNKNOWN,
+        }
+    }
+
+    /// What holds for an OCF agent of any provider if it is a copy of the known agent of this type, as a site's agent
+    /// often is. It may as well be unrelated, so this justifies only precautions: to wait, or to keep a record.
+    pub fn presumed(kind: &str) -> &'static Facts {
+        find(&[table::OWN, table::PACKAGED], kind)
     }
 
     /// How a fence agent differs from a power switch, if it does.
@@ -192,9 +219,15 @@ impl Facts {
     }
 }
 
+/// The row of a type in the first of these tables that has one, or else the cautious answers.
+fn find(tables: &[table::Table], kind: &str) -> &'static Facts {
+    let row = tables.iter().copied().flatten().find(|(kinds, _)| kinds.contains(&kind));
+    row.map_or(&table::UNKNOWN, |(_, facts)| facts)
+}
+
 /// The records that any known agent stores in a place.
 pub fn records(place: Place) -> impl Iterator<Item = &'static Record> {
-    let all = table::AGENTS.iter().flat_map(|(_, facts)| facts.records);
+    let all = table::OWN.iter().chain(table::PACKAGED).flat_map(|(_, facts)| facts.records);
     all.filter(move |record| record.place == place)
 }
 
@@ -206,15 +239,17 @@ mod tests {
 
     #[test]
     fn an_agent_has_one_row() {
+        let rows = table::OWN.iter().chain(table::PACKAGED).chain(table::FENCE_AGENTS);
+
         let mut seen = BTreeSet::new();
-        for kind in table::AGENTS.iter().flat_map(|(kinds, _)| *kinds) {
+        for kind in rows.flat_map(|(kinds, _)| *kinds) {
             assert!(seen.insert(kind), "{kind} is listed twice");
         }
     }
 
     #[test]
     fn an_unknown_agent_gets_the_cautious_answers() {
-        let facts = Facts::of("site-specific");
+        let facts = Facts::of_name("ocf", "site", "mysql");
 
         assert_eq!(facts.manages, Manages::Unknown);
         assert_eq!(facts.check, Check::UsualParameters);
@@ -225,9 +260,30 @@ mod tests {
     }
 
     #[test]
+    fn a_type_is_known_only_in_its_class_and_under_its_providers() {
+        for (class, provider, kind, manages) in [
+            ("ocf", "heartbeat", "IPaddr2", Manages::Address),
+            ("ocf", "crm", "IPaddr2", Manages::Address),
+            ("ocf", "site", "IPaddr2", Manages::Unknown),
+            ("ocf", "linbit", "drbd", Manages::Drbd),
+            ("lsb", "", "drbd", Manages::Unknown),
+            ("ocf", "crm", "vrrp", Manages::Router),
+            ("ocf", "heartbeat", "vrrp", Manages::Unknown),
+            ("heartbeat", "", "Filesystem", Manages::FileSystem),
+            ("systemd", "", "mariadb.service", Manages::Database(Database::MySql)),
+            ("stonith", "", "ssh", Manages::Fencing(Fencing::Login)),
+            ("systemd", "", "ssh", Manages::Unknown),
+        ] {
+            let facts = Facts::of_name(class, provider, kind);
+
+            assert_eq!(facts.manages, manages, "{class}:{provider}:{kind}");
+        }
+    }
+
+    #[test]
     fn the_name_of_a_record_contains_the_id() {
         let ids = |kind, name| -> Vec<&str> {
-            Facts::of(kind).records.iter().filter_map(|record| record.id_in(name)).collect()
+            Facts::presumed(kind).records.iter().filter_map(|record| record.id_in(name)).collect()
         };
 
         assert_eq!(ids("mysql", "db-primary"), ["db"]);

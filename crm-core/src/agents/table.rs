@@ -22,8 +22,25 @@ const MYSQL: Facts = Facts { check: Check::MySql, may_prepare: false, ..database
 
 const REPLICATION_INFO: Record = property("_REPL_INFO");
 
-/// The types of agents, without class and provider, and what is known about them.
-pub(super) static AGENTS: &[(&[&str], Facts)] = &[
+/// Types of agents, and what is known about them.
+pub(super) type Table = &'static [(&'static [&'static str], Facts)];
+
+/// The OCF agents that only the provider `crm` has.
+pub(super) static OWN: Table = &[
+    (&["addresses"], Facts { check: Check::AddressLists, ..UNKNOWN }),
+    (&["ipvs"], Facts { manages: Manages::VirtualServices, may_prepare: false, ..UNKNOWN }),
+    (
+        &["vrrp"],
+        Facts { manages: Manages::Router, publishes: Some(Published::Priority), ..UNKNOWN },
+    ),
+    (&["check"], Facts { publishes: Some(Published::CheckResult), ..STATELESS }),
+];
+
+/// The providers of the [`PACKAGED`] agents.
+pub(super) const PROVIDERS: [&str; 4] = ["crm", "heartbeat", "linbit", "pacemaker"];
+
+/// The OCF agents of the distributions' packages, their built-in substitutes, and their scripts in the class `heartbeat`.
+pub(super) static PACKAGED: Table = &[
     // Network.
     (
         &["IPaddr", "IPaddr2"],
@@ -34,14 +51,8 @@ pub(super) static AGENTS: &[(&[&str], Facts)] = &[
             ..IGNORES_ID
         },
     ),
-    (&["addresses"], Facts { check: Check::AddressLists, ..UNKNOWN }),
     (&["IPsrcaddr"], Facts { manages: Manages::SourceAddress, ..IGNORES_ID }),
-    (&["ipvs"], Facts { manages: Manages::VirtualServices, may_prepare: false, ..UNKNOWN }),
     (&["ldirectord"], Facts { manages: Manages::VirtualServices, ..UNKNOWN }),
-    (
-        &["vrrp"],
-        Facts { manages: Manages::Router, publishes: Some(Published::Priority), ..UNKNOWN },
-    ),
     // Storage.
     (
         &["Filesystem"],
@@ -101,11 +112,20 @@ pub(super) static AGENTS: &[(&[&str], Facts)] = &[
     // Observers and stand-ins.
     (&["ping", "pingd"], Facts { publishes: Some(Published::Connectivity), ..STATELESS }),
     (&["ethmonitor"], Facts { publishes: Some(Published::LinkState), ..UNKNOWN }),
-    (&["check"], Facts { publishes: Some(Published::CheckResult), ..STATELESS }),
     (&["attribute", "Dummy", "Stateful", "SysInfo"], STATELESS),
     (&["Delay", "MailTo"], Facts { is_momentary: true, ..STATELESS }),
     (&["SendArp", "WinPopup"], Facts { is_momentary: true, ..UNKNOWN }),
-    // Fence agents.
+];
+
+/// The systemd units and init scripts of the distributions' packages, without `.service`.
+pub(super) static UNITS: Table = &[
+    (&["mariadb", "mysql", "mysqld"], server_unit(Manages::Database(Database::MySql))),
+    (&["apache", "nginx"], server_unit(Manages::WebServer)),
+    (&["ldirectord"], Facts { manages: Manages::VirtualServices, ..UNKNOWN }),
+];
+
+/// The agents of the class `stonith`.
+pub(super) static FENCE_AGENTS: Table = &[
     (
         &[
             "external/ipmi",
@@ -131,6 +151,10 @@ pub(super) static AGENTS: &[(&[&str], Facts)] = &[
     (&["suicide"], fence_agent(Fencing::OnlyItself)),
     (&["fence_dummy", "fence_heuristics_ping", "null"], fence_agent(Fencing::Simulated)),
 ];
+
+const fn server_unit(manages: Manages) -> Facts {
+    Facts { manages, may_prepare: false, ..UNKNOWN }
+}
 
 const fn web_server(check: Check) -> Facts {
     Facts { manages: Manages::WebServer, check, may_prepare: false, ..UNKNOWN }

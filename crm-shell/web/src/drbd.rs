@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crm_core::agents::{Facts, Manages};
 use crm_core::scheduler::model::{Cluster, View as _};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -42,7 +43,7 @@ pub fn name_peers(volumes: &mut [Volume], node: &str, cluster: &Cluster) {
         }
         let leaves = cluster.top.iter().flat_map(|&top| cluster.leaves(top));
         let instances: Vec<_> = leaves
-            .filter(|&leaf| &*cluster[leaf].agent.kind == "drbd")
+            .filter(|&leaf| Facts::of(&cluster[leaf].agent).manages == Manages::Drbd)
             .filter(|&leaf| cluster.params(leaf, None).get("drbd_resource") == Some(resource))
             .collect();
         let active = instances.iter().flat_map(|&leaf| &cluster[leaf].active_on);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use crm_core::agents::{Facts, Manages};
+use crm_core::agents::{Check, Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
 use crm_core::rules::flaws;
@@ -127,7 +127,7 @@ fn primitive(context: &mut Context<'_>, object: &Object<'_>) -> Vec<Finding> {
         return out;
     };
     parameters(object, &resolved, &class, &metadata, &mut out);
-    values(object.id, &resolved, &kind, &metadata, &mut out);
+    values(object.id, &resolved, &metadata, &mut out);
     operations(object.id, &resolved, &metadata, &mut out);
     out
 }
@@ -266,12 +266,13 @@ fn is_listed_address(word: &str) -> bool {
 }
 
 /// Values by the type that the agent gives them.
-fn values(id: &str, resolved: &Element, agent: &str, metadata: &Metadata, out: &mut Vec<Finding>) {
+fn values(id: &str, resolved: &Element, metadata: &Metadata, out: &mut Vec<Finding>) {
+    let facts = Facts::of_element(resolved);
     let sets = resolved.children().filter(|c| c.name() == "instance_attributes");
     for pair in sets.flat_map(Element::children) {
         let (Some(name), Some(value)) = (pair.attr("name"), pair.attr("value")) else { continue };
-        let address = name == "ip"
-            && matches!(Facts::of(agent).manages, Manages::Address | Manages::SourceAddress);
+        let address =
+            name == "ip" && matches!(facts.manages, Manages::Address | Manages::SourceAddress);
         if address && value.parse::<IpAddr>().is_err() {
             let text = format!("{id}: {name}: '{value}' is not an IP address");
             out.push(
@@ -281,7 +282,8 @@ fn values(id: &str, resolved: &Element, agent: &str, metadata: &Metadata, out: &
             );
             continue;
         }
-        let is_list = agent == "addresses" && matches!(name, "addresses" | "more_addresses");
+        let is_list =
+            facts.check == Check::AddressLists && matches!(name, "addresses" | "more_addresses");
         if let Some(word) = value.split_whitespace().find(|it| is_list && !is_listed_address(it)) {
             let text = format!("{id}: {name}: '{word}' is not a valid address");
             out.push(Finding::error(text).about_attribute(name).help(

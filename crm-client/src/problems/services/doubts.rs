@@ -232,7 +232,7 @@ fn unreported_redis_replica(assessment: &Assessment, service: &Service) -> Optio
     let clone = cluster.resource(&service.name).filter(|&top| cluster[top].promotable)?;
     let mut instances = cluster.leaves(clone).into_iter().map(|leaf| &cluster[leaf]);
     let redis = instances
-        .find(|leaf| Facts::of(&leaf.agent.kind).manages == Manages::Database(Database::Redis))?;
+        .find(|leaf| Facts::of(&leaf.agent).manages == Manages::Database(Database::Redis))?;
 
     Some(Doubt {
         persistence: Persistence::Permanent,

@@ -17,7 +17,7 @@ const DIRECTORIES: [&str; 4] = ["lib/mysql", "run/mysqld", "run/mysql", "run/mar
 
 pub(super) fn is_server(it: &Assessment, rsc: RscIx) -> bool {
     let agent = &it.cluster[rsc].agent;
-    &*agent.class == "ocf" && Facts::of(&agent.kind).manages == Manages::Database(Database::MySql)
+    &*agent.class == "ocf" && Facts::of(agent).manages == Manages::Database(Database::MySql)
 }
 
 /// Whether a resource shares no file with the distribution's server, so that it may be meant to run beside it.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crm_api::unit_query::Units;
+use crm_core::agents::{Facts, Manages};
 use crm_core::scheduler::model::RscIx;
 
 use super::{Assessment, Code, Problem, Survey, is_probed_on};
@@ -10,8 +11,7 @@ use super::{Assessment, Code, Problem, Survey, is_probed_on};
 pub(super) const UNIT: &str = "drbd.service";
 
 pub(super) fn is_drbd(assessment: &Assessment, resource: RscIx) -> bool {
-    let agent = &assessment.cluster[resource].agent;
-    &*agent.class == "ocf" && &*agent.kind == crm_drbd::AGENT
+    Facts::of(&assessment.cluster[resource].agent).manages == Manages::Drbd
 }
 
 pub(super) fn check(

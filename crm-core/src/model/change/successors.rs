@@ -131,7 +131,7 @@ impl<'a> Leaving<'a> {
     fn index(ids: &BTreeSet<&str>, before: &Resources<'a>, services: &'a Services) -> Leaving<'a> {
         let mut leaving = Leaving::default();
         for (&id, primitive) in before.iter().filter(|(id, _)| ids.contains(*id)) {
-            match Thing::of(primitive, before) {
+            match Thing::presumed(primitive, before) {
                 Some(thing) => leaving.by_thing.entry(thing).or_default().push(id),
                 None => leaving.by_agent.entry(agent(primitive, before)).or_default().push(id),
             }
@@ -142,7 +142,7 @@ impl<'a> Leaving<'a> {
 
     /// The leaving primitives that manage the same thing as a primitive of the new configuration.
     fn with_same_thing(&self, primitive: &Element, after: &Resources<'_>) -> BTreeSet<&'a str> {
-        let ids = Thing::of(primitive, after).and_then(|thing| self.by_thing.get(&thing));
+        let ids = Thing::presumed(primitive, after).and_then(|thing| self.by_thing.get(&thing));
         ids.into_iter().flatten().copied().collect()
     }
 

@@ -16,9 +16,6 @@ use crate::cib::attributes::value_in;
 use crate::model::status::history::base;
 use crate::model::status::{self, Standing, changes};
 
-/// The providers whose agents are described by [`Facts`]. An agent of another provider may merely have the same name.
-const KNOWN_PROVIDERS: [&str; 4] = ["crm", "heartbeat", "linbit", "pacemaker"];
-
 /// The primitives of a configuration whose agents are known to ignore the ID. Guest nodes and primitives in bundles are
 /// never among them.
 pub fn ignoring_their_ids(configuration: &Element) -> BTreeSet<&str> {
@@ -53,7 +50,7 @@ fn id_use(primitive: &Element, resources: &Resources<'_>) -> IdUse {
 
     match class.as_str() {
         "systemd" | "service" | "lsb" | "stonith" => IdUse::Ignored,
-        "ocf" if KNOWN_PROVIDERS.contains(&provider.as_str()) => Facts::of(&kind).id_use,
+        "ocf" => Facts::of_name(&class, &provider, &kind).id_use,
         _ => IdUse::Possible,
     }
 }

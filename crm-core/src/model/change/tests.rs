@@ -123,6 +123,22 @@ fn twins_are_resources_for_one_thing_that_can_meet() {
 }
 
 #[test]
+fn a_site_agent_with_a_known_name_is_only_a_reason_to_wait() {
+    let shop = ocf("shop", "site:mysql", "instance=shop");
+    let blog = ocf("blog", "site:mysql", "instance=blog");
+    let both = configuration(&format!("{shop}{blog}"), "");
+    let [old, new] = [shop, blog].map(|resource| configuration(&resource, ""));
+
+    assert!(resembling(&old, &new).is_empty());
+    assert!(twins(&both).is_empty());
+    assert!(ignoring_their_ids(&both).is_empty());
+
+    // A member of release 0.5 records the same wait.
+    let successors = removal(&old, &new, &Renames::default()).unwrap().successors;
+    assert_eq!(successors[0].awaited, Awaited::Named([("shop".into(), true)].into()));
+}
+
+#[test]
 fn a_trail_follows_each_resource_to_its_last_id() {
     let net = |steps: &str| {
         let mut trail = Trail::default();

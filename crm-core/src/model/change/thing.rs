@@ -3,8 +3,9 @@
 //! Two primitives for the same [`Thing`] are [`Twins`], unless they can coexist.
 //!
 //! The table of known agents ([`Facts`]) has the kind of thing that an agent manages, and [`Thing::of`] reads from the
-//! parameters which one it is. That serves to recognize renames, to make a new manager of a thing wait until the
-//! previous one has stopped ([`handed_over`]), and to find primitives that would collide ([`twins`]).
+//! parameters which one it is. That serves to recognize renames, and to find primitives that would collide ([`twins`]).
+//! To make a new manager of a thing wait until the previous one has stopped ([`handed_over`]), it is enough that the
+//! thing is [presumed](Thing::presumed).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -42,6 +43,14 @@ impl Thing {
     /// The thing that a primitive manages. `None` if the agent is not known, or a parameter depends on a rule, a
     /// reference or a secret.
     pub fn of(primitive: &Element, resources: &Resources<'_>) -> Option<Thing> {
+        let Identity { class, provider, kind, .. } = Identity::of(primitive, resources)?;
+        let is_unknown = Facts::of_name(&class, &provider, &kind).manages == Manages::Unknown;
+        if class == "ocf" && is_unknown { None } else { Thing::presumed(primitive, resources) }
+    }
+
+    /// As [`of`](Self::of), but an agent of an unknown provider is [presumed](Facts::presumed) to be a copy of the known
+    /// one. What members write into the status depends on this, so the answers must be those of the previous release.
+    pub(super) fn presumed(primitive: &Element, resources: &Resources<'_>) -> Option<Thing> {
         let Identity { class, kind, .. } = Identity::of(primitive, resources)?;
         match class.as_str() {
             "systemd" | "service" | "lsb" => {
@@ -55,7 +64,7 @@ impl Thing {
 
     /// The thing that the OCF agent of type `kind` manages with these parameters.
     fn of_ocf_agent(kind: String, parameters: &Parameters<'_>) -> Option<Thing> {
-        let thing = match Facts::of(&kind).manages {
+        let thing = match Facts::presumed(&kind).manages {
             Manages::Address => {
                 // `STORED` is the placeholder that the CIB has for a secret, so the address is unknown.
                 let ip = parameters.get("ip").filter(|ip| *ip != STORED)?;
@@ -156,8 +165,8 @@ pub(super) fn handed_over<'a>(before: &Resources<'a>, after: &Resources<'_>) -> 
     for (&id, old_primitive) in before {
         if let Some(new_primitive) = after.get(id)
             && new_primitive != old_primitive
-            && let Some(old_thing) = Thing::of(old_primitive, before)
-            && Thing::of(new_primitive, after).as_ref() != Some(&old_thing)
+            && let Some(old_thing) = Thing::presumed(old_primitive, before)
+            && Thing::presumed(new_primitive, after).as_ref() != Some(&old_thing)
         {
             released.push((id, old_thing));
         }
@@ -167,7 +176,7 @@ pub(super) fn handed_over<'a>(before: &Resources<'a>, after: &Resources<'_>) -> 
     }
 
     let still_managed: BTreeSet<Thing> =
-        after.values().filter_map(|primitive| Thing::of(primitive, after)).collect();
+        after.values().filter_map(|primitive| Thing::presumed(primitive, after)).collect();
     released
         .into_iter()
         .filter(|(_, thing)| still_managed.contains(thing))

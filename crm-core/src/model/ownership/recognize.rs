@@ -131,7 +131,7 @@ fn agent<'a>(id: &str, resources: &Resources<'a>) -> Option<&'a str> {
 fn writer<'a>(name: &'a str, place: Place, resources: &Resources<'a>) -> Option<&'a str> {
     let by_id = |record: &Record| {
         let id = record.id_in(name)?;
-        Facts::of(agent(id, resources)?).records.contains(record).then_some(id)
+        Facts::presumed(agent(id, resources)?).records.contains(record).then_some(id)
     };
     let is_hana = |id: &&str| agent(id, resources).is_some_and(|it| it.starts_with(HANA_AGENT));
     match HANA_NAMES.iter().any(|prefix| name.starts_with(prefix)) {

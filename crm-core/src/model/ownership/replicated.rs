@@ -22,9 +22,7 @@ fn is_promotable(resource: &Element) -> bool {
 }
 
 fn may_have_data(clone: &Element) -> bool {
-    let has_no_data = |primitive: &Element| {
-        primitive.attr("provider") == Some("crm") && !Facts::of_element(primitive).may_have_data()
-    };
+    let has_no_data = |primitive: &Element| !Facts::of_element(primitive).may_have_data();
     !clone.descendants().filter(|part| part.name() == "primitive").all(has_no_data)
 }
 

@@ -65,7 +65,7 @@ fn rename_in(element: &mut Element, configuration: &Element, old: &str, new: &st
     if agent.attr("class") == Some("stonith") {
         let kind = agent.attr("type").unwrap_or_default();
         let uses_node_names = matches!(
-            Facts::of(kind).fencing(),
+            Facts::of_fence_agent(kind).fencing(),
             Some(Fencing::ByNodeName | Fencing::CrashDump | Fencing::Sbd)
         );
         let uses_ports = kind.starts_with("fence_") && !uses_node_names;

@@ -44,7 +44,7 @@ pub fn primary_addresses<'a>(
     let address_of = |id: &str| {
         let resource =
             cluster.resource(id).filter(|&resource| cluster[resource].parent.is_none())?;
-        let is_address = Facts::of(&cluster[resource].agent.kind).manages == Manages::Address;
+        let is_address = Facts::of(&cluster[resource].agent).manages == Manages::Address;
         cluster.params(resource, None).get("ip").filter(|_| is_address)?.parse::<IpAddr>().ok()
     };
 

@@ -170,11 +170,11 @@ fn exemption(cluster: &Cluster, rsc: RscIx) -> Option<&'static str> {
 
 /// The directory that a resource mounts, or the link that it creates.
 fn managed_path(cluster: &Cluster, rsc: RscIx, params: &Params) -> Option<PathBuf> {
-    let kind = &*cluster[rsc].agent.kind;
-    let path = match Facts::of(kind).manages {
+    let agent = &cluster[rsc].agent;
+    let path = match Facts::of(agent).manages {
         Manages::FileSystem => params.get("directory")?.into(),
         Manages::Link => params.get("link")?.into(),
-        _ => mount_point(kind)?,
+        _ => mount_point(&agent.kind)?,
     };
     Some(path).filter(|path: &PathBuf| path.is_absolute())
 }

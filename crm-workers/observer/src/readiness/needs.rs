@@ -115,7 +115,7 @@ impl<'a> Survey<'a> {
         let ids = owners.filter_map(|owner| self.orders.get(&*cluster[owner].xml_id)).flatten();
         let ordered =
             ids.filter_map(|id| cluster.resource(id)).flat_map(|first| cluster.leaves(first));
-        earlier.chain(ordered).map(|leaf| Facts::of(&cluster[leaf].agent.kind)).collect()
+        earlier.chain(ordered).map(|leaf| Facts::of(&cluster[leaf].agent)).collect()
     }
 
     fn is_cloned(&self, rsc: RscIx) -> bool {
@@ -199,11 +199,8 @@ impl<'a> Survey<'a> {
     fn parameters(&self, rsc: RscIx, params: &Params) -> Vec<Job> {
         let id = &*self.cluster[rsc].xml_id;
         let get = |name| parameter(params, name);
-        // Another provider's agent may start its server with other arguments, and the lab's starts none.
-        let is_standard =
-            matches!(self.cluster[rsc].agent.provider.as_deref(), Some("crm" | "heartbeat"));
 
-        match Facts::of(&self.cluster[rsc].agent.kind).check {
+        match Facts::of(&self.cluster[rsc].agent).check {
             Check::Interface => {
                 [address(id, params)].into_iter().chain(self.default_route(rsc, params)).collect()
             }
@@ -223,15 +220,15 @@ impl<'a> Survey<'a> {
                 });
                 vec![Job::program("drbdadm"), files]
             }
-            Check::Nginx if is_standard => vec![web_server(id, Kind::Nginx, params)],
-            Check::Apache if is_standard => vec![web_server(id, Kind::Apache, params)],
+            Check::Nginx => vec![web_server(id, Kind::Nginx, params)],
+            Check::Apache => vec![web_server(id, Kind::Apache, params)],
             Check::MySql => {
                 let user = get("user").unwrap_or("mysql");
                 let data = get("datadir").unwrap_or("/var/lib/mysql");
                 let additional = get("additional_parameters").unwrap_or_default();
                 let arguments = format!("--datadir={data} {additional}");
                 let pid_file = get("pid").unwrap_or(DEFAULT_PID_FILE);
-                let rival = is_standard.then(|| foreign_mysql(pid_file, arguments.clone()));
+                let rival = foreign_mysql(pid_file, arguments.clone());
 
                 let top = &self.cluster[self.cluster.top_of(rsc)].xml_id;
                 let addresses = self.primary_addresses.get(&**top).cloned().unwrap_or_default();
@@ -246,9 +243,9 @@ impl<'a> Survey<'a> {
                     binding,
                 };
                 let owner = Job::owner(id, user, vec![data.into()]);
-                [Job::user(user), owner, Job::mysql(database)].into_iter().chain(rival).collect()
+                vec![Job::user(user), owner, Job::mysql(database), rival]
             }
-            Check::Nginx | Check::Apache | Check::UsualParameters => usual_parameters(id, params),
+            Check::UsualParameters => usual_parameters(id, params),
         }
     }
 

@@ -17,7 +17,7 @@ pub fn held_addresses(
     let mut held = BTreeMap::new();
     for (rsc, params) in primitives {
         let resource = &cluster[*rsc];
-        let Some(ip) = moving_address(Facts::of(&resource.agent.kind), params) else { continue };
+        let Some(ip) = moving_address(Facts::of(&resource.agent), params) else { continue };
 
         // The check of the interface reports a kernel that cannot be asked.
         if interface::has_address(ip, parameter(params, "nic")).unwrap_or(false) {

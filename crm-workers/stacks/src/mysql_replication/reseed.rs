@@ -12,6 +12,7 @@ use crm_client::failure::{Failure, Outcome};
 use crm_client::overview::{self, InstanceState, Overview};
 use crm_client::replicas::{self, Hindrance, Replicated};
 use crm_client::resources;
+use crm_core::agents::{Database, Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::model::properties::Properties;
 use crm_language::message::Message;
@@ -93,7 +94,10 @@ impl Replica {
     fn in_clone(cib: &Element, clone: &str, id: &str, node: &str) -> Option<Self> {
         let clone_element = cib.at(&["configuration", "resources"])?.find_id(clone)?;
         let primitive = clone_element.descendants().find(|element| {
-            element.attr("type") == Some("mysql") && (clone == id || element.id() == Some(id))
+            let facts = Facts::of_element(element);
+            let is_mysql =
+                facts.manages == Manages::Database(Database::MySql) && facts.reports_copies;
+            is_mysql && (clone == id || element.id() == Some(id))
         })?;
 
         Some(Self { primitive: primitive.id()?.into(), clone: clone.into(), node: node.into() })

@@ -51,7 +51,7 @@ pub(super) fn withhold_promotions(situation: &Situation<'_>, input: &mut Element
 /// The history does not keep the role that an instance had before its stop. The instance therefore counts as the
 /// primary, unless its agent has recorded another node in the cluster property `ID-primary`.
 fn is_stuck_primary(situation: &Situation<'_>, cluster: &Cluster, instance: &Resource) -> bool {
-    let is_database = matches!(Facts::of(&instance.agent.kind).manages, Manages::Database(_));
+    let is_database = matches!(Facts::presumed(&instance.agent.kind).manages, Manages::Database(_));
     if !(is_database && instance.failed && instance.blocked) {
         return false;
     }

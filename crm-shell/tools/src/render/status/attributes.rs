@@ -32,7 +32,7 @@ fn shown(cluster: &Cluster, ix: NodeIx) -> Vec<Shown<'_>> {
 fn expected(cluster: &Cluster, ix: NodeIx, name: &str) -> Option<i64> {
     cluster[ix].running.iter().find_map(|&rsc| {
         let resource = &cluster[rsc];
-        if Facts::of(&resource.agent.kind).publishes != Some(Published::Connectivity) {
+        if Facts::of(&resource.agent).publishes != Some(Published::Connectivity) {
             return None;
         }
         let params = cluster.params(rsc, Some(ix));

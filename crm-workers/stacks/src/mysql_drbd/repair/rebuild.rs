@@ -10,6 +10,7 @@ use crm_api::task::host::{DiskFacts, HostFacts, HostTask};
 use crm_client::dialog::Dialog;
 use crm_client::failure::{Failure, Outcome};
 use crm_client::replicas::{Presence, Replica, Replicated};
+use crm_core::agents::{Database, Facts, Manages};
 use crm_drbd::Status;
 use crm_drbd::definition::{Definition, Host};
 
@@ -178,8 +179,10 @@ fn plan(
 fn is_used_by_database(dialog: &mut dyn Dialog, data: &Replicated) -> Result<bool, Failure> {
     let assessment = wait::assess(dialog)?;
     let mut resources = assessment.cluster.resources.iter();
-    Ok(resources
-        .any(|resource| &*resource.agent.kind == "mysql" && data.users.contains(&*resource.xml_id)))
+    Ok(resources.any(|resource| {
+        Facts::of(&resource.agent).manages == Manages::Database(Database::MySql)
+            && data.users.contains(&*resource.xml_id)
+    }))
 }
 
 fn find_definition<'a>(drbd: &'a DrbdFacts, name: &str) -> Option<&'a Definition> {

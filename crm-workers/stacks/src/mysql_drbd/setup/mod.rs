@@ -21,6 +21,7 @@ use crm_client::failure::Failure;
 use crm_client::problems::{Assessment, Code};
 use crm_core::agents::{self, Facts, Manages};
 use crm_core::model::properties::Properties;
+use crm_core::scheduler::model::Agent;
 use crm_language::wizard::Expanded;
 
 use self::decide::Node;
@@ -133,7 +134,7 @@ fn require_cluster(assessment: &Assessment, drbd_resource: &str) -> Result<(), S
     }
 
     let server =
-        resources.iter().find(|resource| !resource.orphan && is_mysql_server(&resource.agent.kind));
+        resources.iter().find(|resource| !resource.orphan && is_mysql_server(&resource.agent));
     if let Some(server) = server {
         return Err(format!(
             "the cluster has the database server {} already; a second one needs its own port and files, so set it up by hand",
@@ -143,10 +144,10 @@ fn require_cluster(assessment: &Assessment, drbd_resource: &str) -> Result<(), S
     Ok(())
 }
 
-/// Whether an agent or a systemd unit of this name runs MariaDB or MySQL.
-fn is_mysql_server(agent_kind: &str) -> bool {
-    let name = agent_kind.trim_end_matches(".service");
-    name == "mysqld" || Facts::of(name).manages == Manages::Database(agents::Database::MySql)
+/// Whether an agent or a systemd unit runs MariaDB or MySQL, or is named like one that does.
+fn is_mysql_server(agent: &Agent) -> bool {
+    let server = Manages::Database(agents::Database::MySql);
+    Facts::of(agent).manages == server || Facts::presumed(&agent.kind).manages == server
 }
 
 /// The disk that the request names for a node. The value `disk` is one path for all nodes, or a list of `NODE:PATH`.

@@ -24,7 +24,7 @@ pub(super) fn digest(device: &FenceDevice) -> String {
 
 /// Whether the device controls no machine at all. It is reported as simulated, and no defect is recorded for it.
 pub(super) fn is_simulated(device: &FenceDevice) -> bool {
-    Facts::of(&device.agent.kind).fencing() == Some(Fencing::Simulated)
+    Facts::of_fence_agent(&device.agent.kind).fencing() == Some(Fencing::Simulated)
 }
 
 fn may_select_machine(parameter: &str) -> bool {

@@ -22,6 +22,7 @@
 use std::collections::BTreeSet;
 
 use crm_api::observation::NodeReport;
+use crm_core::agents::{Facts, Manages};
 use crm_core::cib::Element;
 use crm_core::cib::attributes::value_of;
 use crm_core::model::change::{primitives, resources};
@@ -304,7 +305,7 @@ fn has_stepped_down(cx: &Context, node: NodeId, clone: &Element, id: &str) -> bo
 
 /// Whether a clone runs DRBD, and its primary reports that all peers are connected and up to date.
 fn is_drbd_in_sync(cx: &Context, clone: &Element, observations: &Observations) -> bool {
-    let agent = clone.descendants().find(|part| part.attr("type") == Some("drbd"));
+    let agent = clone.descendants().find(|part| Facts::of_element(part).manages == Manages::Drbd);
     let Some(name) = agent.and_then(|primitive| value_of(primitive, "drbd_resource")) else {
         return false;
     };

@@ -267,11 +267,6 @@ shard_recordings() {
     step "recordings of random scenes" random_scenes
 }
 
-shard_incidents() {
-    prepare executable suites
-    step "incidents of 200 random faults" timeout 40m tests/incidents/run "$crm" 200
-}
-
 shard_mariadb() {
     local name
     prepare tests suites databases

@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, value_parser};
 
-use crate::chaos::Kind;
 use crate::protocol::{Action, Fencing};
 use crate::stand_ins::{ACTIONS, Duration};
 
@@ -159,12 +158,6 @@ pub struct ChaosArguments {
     /// Inject no faults on this node, so that its daemon's memory can be followed through the whole run
     #[arg(long, value_name = "NODE")]
     pub spare: Option<String>,
-    /// Inject one fault at a time, and check that 'crm incident' reports its cause and its outages
-    #[arg(long, conflicts_with = "spare")]
-    pub incidents: bool,
-    /// With --incidents, inject only these kinds of faults [default: all that are possible]
-    #[arg(long, value_name = "KIND,...", value_delimiter = ',', requires = "incidents")]
-    pub kinds: Vec<Kind>,
     /// Load this configuration first [default: the lab's, or MySQL on DRBD if it has no resources]
     #[arg(long, value_name = "FILE")]
     pub load: Option<String>,

@@ -328,18 +328,7 @@ fn print_nodes(lab: &Connection) -> Result {
 }
 
 fn chaos(lab: &Connection, arguments: ChaosArguments) -> Result<ExitCode> {
-    let ChaosArguments {
-        minutes,
-        rounds,
-        seed,
-        spare,
-        incidents,
-        kinds,
-        load,
-        logs,
-        options,
-        creation,
-    } = arguments;
+    let ChaosArguments { minutes, rounds, seed, spare, load, logs, options, creation } = arguments;
     if let Some(logs) = &logs {
         std::fs::create_dir_all(logs)
             .map_err(|e| format!("cannot create {}: {e}", logs.display()))?;
@@ -357,13 +346,7 @@ fn chaos(lab: &Connection, arguments: ChaosArguments) -> Result<ExitCode> {
     };
     let seed = seed.unwrap_or(std::time::UNIX_EPOCH.elapsed()?.as_secs());
     let seconds = rounds.is_none().then(|| 60 * minutes.unwrap_or(5));
-    let request = Request::Chaos(Chaos {
-        seed,
-        seconds,
-        rounds,
-        spare,
-        incidents: incidents.then_some(kinds),
-    });
+    let request = Request::Chaos(Chaos { seed, seconds, rounds, spare });
     let status = match lab.ask_interruptibly(&request, "interrupted; repairing the lab")? {
         (false, _) => ExitCode::FAILURE,
         (true, true) => ExitCode::from(INTERRUPTED),
@@ -378,12 +361,6 @@ fn chaos(lab: &Connection, arguments: ChaosArguments) -> Result<ExitCode> {
         let file = directory.join(format!("{}.log", node.name));
         let log: String = lab.ask(&Request::Log(node.name))?;
         std::fs::write(&file, log).map_err(|e| format!("cannot write {}: {e}", file.display()))?;
-    }
-    if incidents {
-        let file = directory.join("events.json");
-        let events: String = lab.ask(&Request::Events)?;
-        std::fs::write(&file, events)
-            .map_err(|e| format!("cannot write {}: {e}", file.display()))?;
     }
     print(&format!("the nodes' logs are in {}", directory.display()));
     Ok(status)

@@ -8,7 +8,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::Result;
-use crate::chaos::Kind;
 
 /// The size limit of a message, which may contain a CIB or a log.
 const LIMIT: u64 = 128 << 20;
@@ -97,8 +96,6 @@ pub struct Chaos {
     pub rounds: Option<u64>,
     /// A node that gets no faults.
     pub spare: Option<String>,
-    /// Judge `crm incident` on single faults of these kinds, or of all if it is empty.
-    pub incidents: Option<Vec<Kind>>,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -117,8 +114,6 @@ pub enum Request {
     Console,
     /// Answered with the daemon's log.
     Log(String),
-    /// Answered with the cluster's events, as JSON.
-    Events,
     Wait {
         seconds: u64,
     },

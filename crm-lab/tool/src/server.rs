@@ -113,7 +113,6 @@ impl Server {
                 cluster.check([&name])?;
                 json!(node::log(&cluster.lab, &name))
             }
-            Request::Events => json!(cluster.run(&["crm", "--json", "history", "events"])?),
             Request::Wait { seconds } => {
                 json!(cluster.wait_for("the cluster to settle", seconds, say, || {
                     Ok(!self.is_changing.load(Ordering::SeqCst)
@@ -160,8 +159,7 @@ impl Server {
                 let socket = input.get_ref().as_raw_fd();
                 let flags = MsgFlags::MSG_PEEK | MsgFlags::MSG_DONTWAIT;
                 let is_interrupted = || recv(socket, &mut [0], flags) == Ok(0);
-                let run = if options.incidents.is_some() { chaos::judge } else { chaos::run };
-                return Ok(json!(run(cluster, &options, say, &is_interrupted)?));
+                return Ok(json!(chaos::run(cluster, &options, say, &is_interrupted)?));
             }
             Request::Load(rehearsal) => cluster.load(rehearsal, say)?,
             Request::Upgrade { nodes, bytes } => {

@@ -384,7 +384,6 @@ fn mistakes(user: &User) -> Outcome {
         (1, "echo 'colocation c inf: a nosuch' > c.crm; crm lab load c.crm", "c.crm:1"),
         (1, "TMPDIR=absent crm lab up", "set TMPDIR"),
         (1, "d=$(printf %0110d 0); mkdir $d; TMPDIR=$d crm lab up", "use a shorter TMPDIR"),
-        (2, "crm lab chaos --kinds crash", "--incidents"),
         (0, "crm lab list", "no lab is running"),
         (0, &format!("crm lab up --nodes 1 {TOKEN}"), "node1 ... on ... connected"),
         (0, "crm lab list", "lab: node1 (on)"),

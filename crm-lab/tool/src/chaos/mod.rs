@@ -6,10 +6,8 @@ pub mod clients;
 pub mod faults;
 mod footprint;
 pub mod history;
-mod incidents;
 mod observer;
 mod run;
 mod upkeep;
 
-pub(crate) use incidents::{Kind, judge};
 pub(crate) use run::run;

@@ -26,6 +26,19 @@ pub fn write(text: &str) -> io::Result<()> {
     result
 }
 
+/// Clears the screen and moves the cursor to its top, if standard output is a terminal.
+///
+/// # Errors
+/// The terminal could not be written to.
+pub fn clear_screen() -> io::Result<()> {
+    let mut stream = io::stdout().lock();
+    if stream.is_terminal() {
+        // Not flushed, so that the screen is not empty until the next text is ready.
+        stream.write_all(b"\x1b[H\x1b[2J")?;
+    }
+    Ok(())
+}
+
 /// Why output of this process has been lost, if it has.
 pub fn failure() -> Option<&'static str> {
     FIRST_FAILURE.get().map(String::as_str)

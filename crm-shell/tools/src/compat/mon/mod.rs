@@ -190,8 +190,11 @@ fn show(options: &Options, access: &mut dyn Access, request: &str, sink: &mut dy
     };
     let printed = match &options.output_to {
         None => {
-            let clear = options.form == Form::Console && !options.once;
-            say(sink, &if clear { format!("\x1b[H\x1b[2J{text}") } else { text })
+            let redraws = options.form == Form::Console && !options.once;
+            if redraws && crm_client::stdout::clear_screen().is_err() {
+                return Exit::ERROR;
+            }
+            say(sink, &text)
         }
         Some(path) => match ToFile::create(path, sink) {
             Ok(mut file) => say(&mut file, &text),

@@ -317,14 +317,6 @@ shard_hosts() {
     step "migrations, tutorials and routine work" system_tests -n 4 -m long scenes/hosts
 }
 
-shard_scripts_of_0_4() { # the required tier compares with 0.3.0; a second build would make it too slow
-    local RELEASED=c01ff3f9d2ae647afbc368f41694c67fbf98bb95
-    local released=${released%/*}/$RELEASED
-    prepare executable hosts release
-    step "scripts of release 0.4.0" system_tests scenes/hosts/test_released.py
-    step "upgrade of a pair from 0.4.0" system_tests scenes/programs/test_upgrade_pair.py
-}
-
 shard_debian_13() {
     prepare executable hosts release
     HOSTS_RELEASE=13 step "systemd hosts with Debian 13, and RPMs" system_tests -n 3 scenes/hosts

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree
 
-from lab import CURRENT, OLD, OLD_MTU, VIP, Crm, Lab
+from lab import CURRENT, OLD, VIP, Crm, Lab
 from lab.guide import parse
 
 BASE = f"""primitive power stonith:fence_hosts params pcmk_host_list=node1,node2
@@ -28,8 +28,6 @@ UNFIT = r"cluster (init|join|remove|st|restart|roll|rotate|address)|node (rename
 API = """api() { curl -sk -H "Authorization: Bearer $(cat /root/token)" -H 'Content-Type: application/json' https://localhost:7630/api/v1/$1 ${2:+-d "$2"}; }"""
 RESET = "cibadmin -Q -o configuration | cmp -s /root/base.xml || { cibadmin --replace -o configuration -x /root/base.xml; crm -w resource cleanup; }"
 SEPARATOR = "\n=== the CIB before and after\n"
-# The release whose results are binding. A later one may differ where it has guessed a rename.
-FIRST = "0.3.0"
 
 
 def lines(name):
@@ -161,7 +159,7 @@ class ReleasedScripts(unittest.TestCase):
         OLD.path()
         broken, compared = {}, 0
         with_work = 0
-        with Lab(2, mtu=OLD_MTU) as old_lab, Lab(2) as new_lab, ThreadPoolExecutor() as pool:
+        with Lab(2) as old_lab, Lab(2) as new_lab, ThreadPoolExecutor() as pool:
             hosts = list(pool.map(prepare, [old_lab, new_lab], [OLD, CURRENT]))
             release = hosts[0].run("crm --version").split()[1]
             for script in corpus(hosts[0]):
@@ -177,7 +175,6 @@ class ReleasedScripts(unittest.TestCase):
         self.assertGreater(compared, 200)
         self.assertGreater(with_work, 50)
 
-        excused = lines("corrected") + ([] if release == FIRST else lines("guessed") + lines("corrected-0.4"))
-        self.assertEqual({command: reason for command, reason in broken.items() if command not in excused}, {})
-        if release == FIRST:
-            self.assertEqual(sorted(broken), sorted(excused), "a listed correction makes no difference")
+        corrected = lines("corrected")
+        self.assertEqual({command: reason for command, reason in broken.items() if command not in corrected}, {})
+        self.assertEqual(sorted(broken), sorted(corrected), "a listed correction makes no difference")

@@ -36,7 +36,7 @@ pub fn read_document(path: Option<&str>) -> std::io::Result<String> {
         Some(path) => open_bounded(Path::new(path))?,
         None => read_bounded(std::io::stdin().lock(), None)?,
     };
-    document(bytes)
+    document(&bytes)
 }
 
 /// The text of a file that a person may have saved, with any editor.
@@ -44,10 +44,10 @@ pub fn read_document(path: Option<&str>) -> std::io::Result<String> {
 /// # Errors
 /// See [`read_document`].
 pub fn read_saved(path: impl AsRef<Path>) -> std::io::Result<String> {
-    document(open_bounded(path.as_ref())?)
+    document(&open_bounded(path.as_ref())?)
 }
 
-fn document(bytes: Vec<u8>) -> std::io::Result<String> {
+fn document(bytes: &[u8]) -> std::io::Result<String> {
     Ok(Text::decode(bytes)?.strict()?)
 }
 
@@ -70,7 +70,7 @@ pub fn read_text(file: &str) -> Result<String, String> {
         file => (file, open_bounded(Path::new(file))),
     };
     let bytes = result.map_err(|e| format!("could not open {name}: {e}"))?;
-    let text = Text::decode(bytes).and_then(Text::strict_outside_comments);
+    let text = Text::decode(&bytes).and_then(Text::strict_outside_comments);
     text.map_err(|error| format!("could not read {name}: {error}"))
 }
 
@@ -145,7 +145,7 @@ pub fn read_whole(path: &Path) -> std::io::Result<String> {
         let _ = file.lock_shared();
     }
     let bytes = read_bounded(file, Some(about.len()))?;
-    document(bytes)
+    document(&bytes)
 }
 
 #[cfg(test)]
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn text_is_read_as_editors_save_it() {
-        assert_eq!(document(b"\xff\xfea\0\r\0b\0".to_vec()).unwrap(), "a\nb");
+        assert_eq!(document(b"\xff\xfea\0\r\0b\0").unwrap(), "a\nb");
         let file = tempfile::NamedTempFile::new().unwrap();
         let read = |bytes: &[u8]| {
             std::fs::write(file.path(), bytes).unwrap();

@@ -11,7 +11,7 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| {
         return;
     }
     let input = |(number, bytes): (usize, &[u8])| {
-        let text = crm_text::Text::decode(bytes.to_vec()).ok()?;
+        let text = crm_text::Text::decode(bytes).ok()?;
         Some(Input { name: format!("n{number}"), host: None, text })
     };
     let inputs: Vec<Input> = data.split(|byte| *byte == 0x0c).take(4).enumerate().filter_map(input).collect();

@@ -19,7 +19,7 @@ fn instance(name: &str, id: u8, interface: &str, addresses: &str, rest: &str) ->
 }
 
 fn input(host: &str, path: &str, text: &str) -> Input {
-    let text = crm_text::Text::decode(text.as_bytes().to_vec()).unwrap();
+    let text = crm_text::Text::decode(text.as_bytes()).unwrap();
     Input { name: path.into(), host: Some(host.into()), text }
 }
 

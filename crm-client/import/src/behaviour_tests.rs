@@ -32,7 +32,7 @@ fn import_on(host: &Host<'_>, texts: &[&str]) -> Result<Import, Refusal> {
     let input = |(number, text): (usize, &&str)| Input {
         name: format!("n{number}.conf"),
         host: None,
-        text: crm_text::Text::decode(text.as_bytes().to_vec()).unwrap(),
+        text: crm_text::Text::decode(text.as_bytes()).unwrap(),
     };
     let options = Options { local: "n1".into(), applies: true, ..Options::default() };
     translate(&(1..).zip(texts).map(input).collect::<Vec<_>>(), &options, host)
@@ -248,7 +248,7 @@ fn typographic_quotes_and_a_multicast_source_are_mistakes() {
         ("notify_master “/x.sh MASTER”", "user", "typographic"),
         ("mcast_src_ip 224.0.0.18", "source", "multicast"),
     ] {
-        let text = crm_text::Text::decode(instance(body).into_bytes()).unwrap();
+        let text = crm_text::Text::decode(instance(body).as_bytes()).unwrap();
         let inputs = [Input { name: "f".into(), host: None, text }];
         let options = Options { local: "n1".into(), ..Options::default() };
         let import = translate(&inputs, &options, &crate::Elsewhere).unwrap();
@@ -328,7 +328,7 @@ fn a_file_that_is_read_on_a_third_machine_needs_its_host() {
     let nodes = vec![("a".into(), [192, 0, 2, 11].into()), ("b".into(), [192, 0, 2, 12].into())];
     let options = Options { local: "laptop".into(), nodes, ..Options::default() };
     for (host, expected) in [(None, vec![(1, Concern::Failover)]), (Some("a".into()), vec![])] {
-        let text = crm_text::Text::decode(instance("").into_bytes()).unwrap();
+        let text = crm_text::Text::decode(instance("").as_bytes()).unwrap();
         let input = Input { name: "keepalived.conf".into(), host, text };
         let import =
             translate(&[input], &options, &Host { files: &[], has_systemd: true }).unwrap();

@@ -35,7 +35,7 @@ impl Host<'_> {
         let input = |(number, text): (usize, &&str)| Input {
             name: format!("file{number}"),
             host: None,
-            text: Text::decode(text.as_bytes().to_vec()).unwrap(),
+            text: Text::decode(text.as_bytes()).unwrap(),
         };
         let inputs: Vec<_> = texts.iter().enumerate().map(input).collect();
         translate(&inputs, &Options { local: "n1".into(), ..Options::default() }, self).unwrap()

@@ -64,7 +64,7 @@ fn import_with(texts: &[&str], options: &Options) -> Result<Import, Refusal> {
     let input = |(number, text): (usize, &&str)| Input {
         name: format!("n{number}.conf"),
         host: None,
-        text: Text::decode(text.as_bytes().to_vec()).unwrap(),
+        text: Text::decode(text.as_bytes()).unwrap(),
     };
     translate(&(1..).zip(texts).map(input).collect::<Vec<_>>(), options, &Elsewhere)
 }

@@ -1,17 +1,18 @@
 //! Reads the text files that administrators edit.
 //!
-//! A file may be UTF-8, with or without a byte order mark, or UTF-16 with one. Lines may end with LF,
-//! CRLF or CR; in the result they end with LF. A line that is not valid UTF-8 (typically a comment in
-//! Latin-1 or GBK) is decoded as Latin-1, which keeps every byte. The caller chooses where its format
-//! allows such lines: see [`Text`].
+//! A file is UTF-8, or UTF-16 with a byte order mark. Lines may end with LF, CRLF or CR; in the result they end with
+//! LF. Bytes that cannot be decoded, typically in a comment, become U+FFFD. The caller chooses where its format allows
+//! them: see [`Text`].
 
 pub mod atomic;
 pub mod environment;
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
+
+use encoding_rs::UTF_8;
 
 /// The size limit of a configuration file, in bytes.
 pub const CONFIG_LIMIT: u64 = 16 << 20;
@@ -54,8 +55,8 @@ impl From<NotText> for io::Error {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Text {
     text: String,
-    /// The numbers (from 1, ascending) of the lines that were decoded as Latin-1.
-    legacy: Vec<usize>,
+    /// The original bytes of the lines that could not be decoded, by line number (from 1).
+    undecodable: BTreeMap<usize, Vec<u8>>,
 }
 
 impl Text {
@@ -63,46 +64,25 @@ impl Text {
     ///
     /// # Errors
     /// The content is binary or damaged.
-    pub fn decode(mut bytes: Vec<u8>) -> Result<Self, NotText> {
-        match *bytes {
-            [0xff, 0xfe, ..] => bytes = from_utf16(&bytes[2..], u16::from_le_bytes)?,
-            [0xfe, 0xff, ..] => bytes = from_utf16(&bytes[2..], u16::from_be_bytes)?,
-            [0xef, 0xbb, 0xbf, ..] => drop(bytes.drain(..3)),
-            _ => {}
+    pub fn decode(bytes: &[u8]) -> Result<Self, NotText> {
+        let (text, encoding, has_errors) = UTF_8.decode(bytes);
+        let mut text = text.into_owned();
+        if text.contains('\r') {
+            text = text.replace("\r\n", "\n").replace('\r', "\n");
         }
-        if bytes.contains(&b'\r') {
-            let mut after_cr = false;
-            bytes.retain_mut(|byte| {
-                let keep = !(after_cr && *byte == b'\n');
-                after_cr = *byte == b'\r';
-                if after_cr {
-                    *byte = b'\n';
-                }
-                keep
-            });
+
+        if let Some((before, _)) = text.split_once('\0') {
+            return Err(NotText::Binary(before.split('\n').count()));
         }
-        if bytes.contains(&0) {
-            let before = bytes.iter().take_while(|byte| **byte != 0);
-            return Err(NotText::Binary(1 + before.filter(|byte| **byte == b'\n').count()));
+        if has_errors && encoding != UTF_8 {
+            return Err(NotText::DamagedUtf16);
         }
-        let bytes = match String::from_utf8(bytes) {
-            Ok(text) => return Ok(Self { text, legacy: Vec::new() }),
-            Err(error) => error.into_bytes(),
-        };
-        let mut decoded = Self::default();
-        for (index, line) in bytes.split_inclusive(|byte| *byte == b'\n').enumerate() {
-            match std::str::from_utf8(line) {
-                Ok(line) => decoded.text.push_str(line),
-                Err(_) => {
-                    decoded.text.extend(line.iter().copied().map(char::from));
-                    decoded.legacy.push(index + 1);
-                }
-            }
-        }
-        Ok(decoded)
+
+        let undecodable = if has_errors { undecodable_lines(bytes) } else { BTreeMap::new() };
+        Ok(Self { text, undecodable })
     }
 
-    /// The text, with lines in unknown encodings as Latin-1.
+    /// The text, with U+FFFD for undecodable bytes.
     pub fn as_str(&self) -> &str {
         &self.text
     }
@@ -117,47 +97,58 @@ impl Text {
     /// # Errors
     /// A line is not UTF-8.
     pub fn strict(self) -> Result<String, NotText> {
-        self.legacy.first().map_or(Ok(self.text), |line| Err(NotText::NotUtf8(*line)))
+        self.undecodable.keys().next().map_or(Ok(self.text), |line| Err(NotText::NotUtf8(*line)))
     }
 
-    /// The text, for formats with `#` comments whose values would be stored wrongly if their encoding
-    /// were guessed.
+    /// The text, for formats in which only `#` comments may have undecodable bytes.
     ///
     /// # Errors
     /// A line is not UTF-8 outside of its comment.
     pub fn strict_outside_comments(self) -> Result<String, NotText> {
-        let wrong = self.legacy_lines().find(|(_, line)| !before_comment(line).is_ascii());
-        match wrong {
-            Some((number, _)) => Err(NotText::NotUtf8(number)),
-            None => Ok(self.text),
+        for (number, bytes) in &self.undecodable {
+            let line = String::from_utf8_lossy(bytes);
+            if before_comment(&line).contains(char::REPLACEMENT_CHARACTER) {
+                return Err(NotText::NotUtf8(*number));
+            }
         }
+        Ok(self.text)
     }
 
-    /// Whether the line with this number (from 1) was not UTF-8. Each of its characters is one byte of
-    /// the file.
-    pub fn is_legacy(&self, line: usize) -> bool {
-        self.legacy.binary_search(&line).is_ok()
+    /// The original bytes of the line with this number (from 1), if it could not be decoded.
+    pub fn undecodable_line(&self, number: usize) -> Option<&[u8]> {
+        self.undecodable.get(&number).map(Vec::as_slice)
     }
 
-    /// The bytes to write for an edited version of this text: UTF-8, except that unchanged lines in
-    /// another encoding keep their original bytes.
+    /// The bytes to write for an edited version of this text: UTF-8, except that unchanged undecodable lines keep
+    /// their original bytes.
     pub fn encode_edited(&self, edited: &str) -> Vec<u8> {
-        let original: HashMap<&str, Vec<u8>> =
-            self.legacy_lines().map(|(_, line)| (line, latin1_bytes(line))).collect();
-        let lines = edited.split('\n');
-        let lines = lines.map(|line| original.get(line).map_or(line.as_bytes(), Vec::as_slice));
-        lines.collect::<Vec<_>>().join(&b'\n')
-    }
+        // Different lines can decode to the same text, and are then matched in order.
+        let mut originals: BTreeMap<_, Vec<&[u8]>> = BTreeMap::new();
+        for bytes in self.undecodable.values().rev() {
+            originals.entry(String::from_utf8_lossy(bytes)).or_default().push(bytes);
+        }
 
-    fn legacy_lines(&self) -> impl Iterator<Item = (usize, &str)> {
-        let text = if self.legacy.is_empty() { "" } else { &self.text };
-        (1..).zip(text.split('\n')).filter(|(number, _)| self.is_legacy(*number))
+        let lines = edited.split('\n').map(|line| {
+            let original = originals.get_mut(line).and_then(Vec::pop);
+            original.unwrap_or(line.as_bytes())
+        });
+        lines.collect::<Vec<_>>().join(&b'\n')
     }
 }
 
-/// The bytes of text that was decoded as Latin-1.
-pub fn latin1_bytes(text: &str) -> Vec<u8> {
-    text.chars().map(|c| u8::try_from(c).unwrap_or(b'?')).collect()
+/// The lines that are not UTF-8, by their numbers.
+fn undecodable_lines(bytes: &[u8]) -> BTreeMap<usize, Vec<u8>> {
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let lines = bytes
+        .split(|byte| *byte == b'\n')
+        .map(|line| line.strip_suffix(b"\r").unwrap_or(line))
+        .flat_map(|line| line.split(|byte| *byte == b'\r'));
+
+    (1..)
+        .zip(lines)
+        .filter(|(_, line)| str::from_utf8(line).is_err())
+        .map(|(number, line)| (number, line.to_vec()))
+        .collect()
 }
 
 /// The part of a line before a `#` that begins a word outside quotes.
@@ -174,12 +165,6 @@ fn before_comment(line: &str) -> &str {
         previous = c;
     }
     line
-}
-
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>, NotText> {
-    let (pairs, []) = bytes.as_chunks::<2>() else { return Err(NotText::DamagedUtf16) };
-    let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-    text.map(String::into_bytes).map_err(|_| NotText::DamagedUtf16)
 }
 
 /// Reads all of `source`, whose `size` may be known.
@@ -205,7 +190,7 @@ pub fn read_bounded(source: impl Read, size: Option<u64>, limit: u64) -> io::Res
 pub fn read(path: impl AsRef<Path>) -> io::Result<Text> {
     let file = std::fs::File::open(path)?;
     let size = file.metadata()?.len();
-    Ok(Text::decode(read_bounded(file, Some(size), CONFIG_LIMIT)?)?)
+    Ok(Text::decode(&read_bounded(file, Some(size), CONFIG_LIMIT)?)?)
 }
 
 /// Like [`read`], for a file that need not exist.
@@ -226,7 +211,7 @@ mod tests {
     use super::*;
 
     fn decode(bytes: &[u8]) -> Text {
-        Text::decode(bytes.to_vec()).unwrap()
+        Text::decode(bytes).unwrap()
     }
 
     #[test]
@@ -238,31 +223,38 @@ mod tests {
             "a: é\n\nb\n".into(),
             "\u{feff}a: é\r\n\r\nb\r\n".into(),
             "a: é\r\rb\r".into(),
-            b"a: \xe9\n\r\nb\n".to_vec(),
             utf16(u16::to_le_bytes),
             utf16(u16::to_be_bytes),
         ] {
             assert_eq!(decode(&bytes).as_str(), "a: é\n\nb\n", "{bytes:?}");
         }
-        assert_eq!(Text::decode(b"a\nb\0".to_vec()), Err(NotText::Binary(2)));
-        assert_eq!(Text::decode(b"\xff\xfea".to_vec()), Err(NotText::DamagedUtf16));
+        assert_eq!(Text::decode(b"a\nb\0"), Err(NotText::Binary(2)));
+        assert_eq!(Text::decode(b"\xff\xfea"), Err(NotText::DamagedUtf16));
     }
 
     #[test]
-    fn a_legacy_comment_does_not_change_other_lines() {
+    fn an_undecodable_comment_does_not_change_other_lines() {
         let text = decode(b"# gr\xfc\xdf\nname=\xc3\xa9 \nx=1 # \xd6\xd0\n");
         assert_eq!(text.clone().strict(), Err(NotText::NotUtf8(1)));
-        assert_eq!(text.strict_outside_comments().unwrap(), "# grüß\nname=é \nx=1 # ÖÐ\n");
-        for value in [&b"\nx=\xfc\n"[..], b"\nx=\"a #\xfc\"\n", b"\nx=a#\xfc\n"] {
+        assert_eq!(
+            text.strict_outside_comments().unwrap(),
+            "# gr\u{fffd}\u{fffd}\nname=é \nx=1 # \u{fffd}\u{fffd}\n"
+        );
+        for value in
+            [&b"\nx=\xfc\n"[..], b"\nx=\"a #\xfc\"\n", b"\nx=a#\xfc\n", b"\r\xfc", b"\r\n\xfc"]
+        {
             assert_eq!(decode(value).strict_outside_comments(), Err(NotText::NotUtf8(2)));
         }
     }
 
     #[test]
     fn an_edit_keeps_the_bytes_of_unchanged_lines() {
-        let text = decode(b"# \xd6\xd0\xce\xc4\r\ntoken: 1\r\n");
+        let text = decode(b"# \xd6\xd0\r\n# \xce\xc4\r\ntoken: 1\r\n");
         let edited = text.as_str().replace("token: 1", "token: 2\nname: é");
-        assert_eq!(text.encode_edited(&edited), b"# \xd6\xd0\xce\xc4\ntoken: 2\nname: \xc3\xa9\n");
+        assert_eq!(
+            text.encode_edited(&edited),
+            b"# \xd6\xd0\n# \xce\xc4\ntoken: 2\nname: \xc3\xa9\n"
+        );
     }
 
     #[test]

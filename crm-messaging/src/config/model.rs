@@ -65,7 +65,7 @@ impl ClusterConf {
     /// # Errors
     /// In words: it is no text, or every error in it with line and caret.
     pub fn from_bytes(path: &str, bytes: &[u8]) -> Result<ClusterConf, String> {
-        let text = crm_text::Text::decode(bytes.to_vec())
+        let text = crm_text::Text::decode(bytes)
             .map_err(|why| format!("cannot read the cluster configuration {path}: {why}"))?;
         ClusterConf::parse(path, text.as_str()).map_err(|error| error.to_string())
     }

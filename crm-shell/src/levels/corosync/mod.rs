@@ -291,7 +291,7 @@ fn pull(session: &mut Session, call: &Call<'_>) -> Outcome {
     if !copy.trouble.is_empty() {
         return Err(Message::error(format!("{node}: {}", copy.trouble)).at(call.place(0)).into());
     }
-    let theirs = crm_text::Text::decode(copy.content.to_vec())
+    let theirs = crm_text::Text::decode(&copy.content)
         .map_err(|e| Failure::from(format!("could not read cluster.conf of {node}: {e}")))?
         .lenient();
     let own = read_config()?;

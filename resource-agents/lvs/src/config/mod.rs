@@ -217,7 +217,8 @@ pub fn read_file(path: &Path, names: &Names) -> Result<(Config, Vec<Note>), Stri
 
 /// Reads a text in one of the two formats; the note of an error says where it is wrong.
 pub fn read(text: &str, names: &Names) -> Result<(Config, Vec<Note>), Note> {
-    let text = Text::decode(text.into()).map_err(|error| Place::Line(1).note(error.to_string()))?;
+    let text =
+        Text::decode(text.as_bytes()).map_err(|error| Place::Line(1).note(error.to_string()))?;
     either(&text, None, names)
 }
 

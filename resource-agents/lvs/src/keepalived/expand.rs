@@ -61,12 +61,13 @@ impl<'a> Expander<'a> {
     }
 
     fn file(&mut self, text: &Text, file: Option<Arc<Path>>, depth: usize) -> Result<(), Note> {
-        let mut lines = (1..).zip(text.as_str().lines());
+        let mut lines = crate::lines::numbered(text);
         while let Some((number, written)) = lines.next() {
             let origin = Origin { file: file.clone(), line: number };
-            let source = Source { origin, legacy_encoding: text.is_legacy(number) };
+            let legacy_encoding = text.undecodable_line(number).is_some();
+            let source = Source { origin, legacy_encoding };
             self.spend(written.len(), &source)?;
-            let mut line = without_comment(written);
+            let mut line = without_comment(&written);
             let unconditional = condition(&line).map_or(line.as_str(), |(_, rest)| rest);
             if definition(unconditional).is_some() {
                 while line.ends_with('\\') {
@@ -74,7 +75,9 @@ impl<'a> Expander<'a> {
                     let mut uncommented =
                         lines.by_ref().filter(|(_, next)| !next.trim().starts_with(['#', '!']));
                     line.push('\n');
-                    line += &without_comment(uncommented.next().map_or("", |(_, next)| next));
+                    if let Some((_, next)) = uncommented.next() {
+                        line += &without_comment(&next);
+                    }
                 }
             }
             self.line(line, &source, depth)?;

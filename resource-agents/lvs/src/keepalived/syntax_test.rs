@@ -1,7 +1,7 @@
 use super::*;
 
 fn parsed(text: &str) -> Result<Tree, Note> {
-    parse(&Text::decode(text.into()).unwrap(), None, "n1")
+    parse(&Text::decode(text.as_bytes()).unwrap(), None, "n1")
 }
 
 /// The tree on one line.
@@ -79,7 +79,8 @@ fn includes_are_relative_and_keep_their_origin() {
     ] {
         std::fs::write(path(name), text).unwrap();
     }
-    let read = |text: &str| parse(&Text::decode(text.into()).unwrap(), Some(&path("main")), "n1");
+    let read =
+        |text: &str| parse(&Text::decode(text.as_bytes()).unwrap(), Some(&path("main")), "n1");
     let tree = read("a {\n  include d/*.conf\n}").unwrap();
     assert_eq!(flat(&tree.nodes), "a{one;two;x;y}");
     let origin = &tree.nodes[0].children()[1].origin;
@@ -128,7 +129,7 @@ fn include_patterns_are_those_of_glob() {
         (b"r\xe9sum\xe9.txt", "latin"),
         (b"none/*.cf", ""),
     ] {
-        let text = Text::decode([b"include ", pattern].concat()).unwrap();
+        let text = Text::decode(&[b"include ", pattern].concat()).unwrap();
         let tree = parse(&text, Some(&path(b"main")), "n1").unwrap();
         assert_eq!(flat(&tree.nodes), wanted, "{}", text.as_str());
         assert_eq!(tree.warnings.len(), usize::from(wanted.is_empty()), "{}", text.as_str());

@@ -3,7 +3,6 @@
 use std::fmt::Display;
 use std::fs::File;
 use std::io::Read;
-use std::os::unix::fs::FileExt as _;
 
 use crm_client::access;
 use crm_client::sys;
@@ -13,6 +12,7 @@ use crm_core::model::status;
 use crm_core::rules::Moment;
 use crm_core::scheduler::model::Release;
 use crm_core::scheduler::{Recorded, Recorder};
+use encoding_rs_io::DecodeReaderBytesBuilder;
 
 use super::options::Source;
 use crate::exit::Exit;
@@ -52,15 +52,7 @@ pub fn read(source: &Source, whole: bool, release: Option<Release>) -> Result<Sn
             if size >= LARGE {
                 sys::expect_allocations(size.saturating_mul(GROWTH));
             }
-            let mut first = [0];
-            if file.read_exact_at(&mut first, 0).is_ok() && first[0] >= 0xfe {
-                // The byte order mark of UTF-16.
-                let text = crm_client::files::read_saved(path)
-                    .map_err(|error| unreadable(path, &error))?;
-                document(path, text.as_bytes(), whole, release)?
-            } else {
-                document(path, file, whole, release)?
-            }
+            document(path, file, whole, release)?
         }
         Source::Pipe => document("standard input", std::io::stdin().lock(), whole, release)?,
     };
@@ -78,6 +70,8 @@ fn document(
     whole: bool,
     release: Option<Release>,
 ) -> Result<Snapshot, Refusal> {
+    // The parser checks UTF-8 itself.
+    let source = DecodeReaderBytesBuilder::new().utf8_passthru(true).build(source);
     let limits = ParseLimits::default();
     let (cib, recorded) = if whole {
         (cib::read(source, limits, &mut ()), None)

@@ -29,6 +29,8 @@ pub struct Facts {
     pub reports_copies: bool,
     /// It acts only when it starts or stops, so a monitor has nothing to find.
     pub is_momentary: bool,
+    /// The built-in agent that can announce its addresses to the neighbours, given the same parameters.
+    pub announcer: Option<&'static str>,
 }
 
 /// What an agent starts and stops.
@@ -75,11 +77,13 @@ pub enum Database {
     Redis,
 }
 
-/// The fence agents that differ from a power switch with numbered ports.
+/// The kinds of fence agents. One that is not in the table is assumed to have ports, and may control a hypervisor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fencing {
     /// It uses a management controller, which can fence only its own machine.
     Controller,
+    /// It uses a PDU or a blade chassis, which has a port for each machine.
+    PowerSwitch,
     /// It writes a message to a shared disk, which the target's watchdog enforces.
     Sbd,
     /// It identifies its target by the node's name, and has no other peculiarity.
@@ -205,12 +209,18 @@ impl Facts {
         find(&[table::OWN, table::PACKAGED], kind)
     }
 
-    /// How a fence agent differs from a power switch, if it does.
+    /// The kind of a known fence agent.
     pub fn fencing(&self) -> Option<Fencing> {
         match self.manages {
             Manages::Fencing(fencing) => Some(fencing),
             _ => None,
         }
+    }
+
+    /// Whether the status "off" of this fence agent means that the machine has no power. From a hypervisor, it may
+    /// also mean that the guest has been migrated or suspended.
+    pub fn switches_physical_power(&self) -> bool {
+        matches!(self.fencing(), Some(Fencing::Controller | Fencing::PowerSwitch))
     }
 
     /// Whether a promoted instance may have data that another instance lacks.

@@ -12,6 +12,7 @@ pub(super) const UNKNOWN: Facts = Facts {
     records: &[],
     reports_copies: false,
     is_momentary: false,
+    announcer: None,
 };
 
 const IGNORES_ID: Facts = Facts { id_use: IdUse::Ignored, ..UNKNOWN };
@@ -27,7 +28,7 @@ pub(super) type Table = &'static [(&'static [&'static str], Facts)];
 
 /// The OCF agents that only the provider `crm` has.
 pub(super) static OWN: Table = &[
-    (&["addresses"], Facts { check: Check::AddressLists, ..UNKNOWN }),
+    (&["addresses"], Facts { check: Check::AddressLists, announcer: Some("addresses"), ..UNKNOWN }),
     (&["ipvs"], Facts { manages: Manages::VirtualServices, may_prepare: false, ..UNKNOWN }),
     (
         &["vrrp"],
@@ -47,6 +48,7 @@ pub(super) static PACKAGED: Table = &[
         Facts {
             manages: Manages::Address,
             check: Check::Interface,
+            announcer: Some("IPaddr2"),
             may_prepare: false,
             ..IGNORES_ID
         },
@@ -129,19 +131,63 @@ pub(super) static FENCE_AGENTS: Table = &[
     (
         &[
             "external/ipmi",
+            "fence_alom",
             "fence_amt",
             "fence_amt_ws",
             "fence_idrac",
             "fence_ilo",
+            "fence_ilo2",
             "fence_ilo3",
+            "fence_ilo3_ssh",
             "fence_ilo4",
+            "fence_ilo4_ssh",
             "fence_ilo5",
+            "fence_ilo5_ssh",
+            "fence_ilo_mp",
+            "fence_ilo_ssh",
             "fence_imm",
             "fence_ipmilan",
             "fence_ipmilanplus",
             "fence_redfish",
+            "fence_rsa",
+            "fence_rsb",
         ],
         fence_agent(Fencing::Controller),
+    ),
+    // PDUs.
+    (
+        &[
+            "fence_apc",
+            "fence_apc_snmp",
+            "fence_cdu",
+            "fence_cyberpower_ssh",
+            "fence_eaton_snmp",
+            "fence_emerson",
+            "fence_eps",
+            "fence_ipdu",
+            "fence_lindypdu",
+            "fence_netio",
+            "fence_raritan",
+            "fence_raritan_px3",
+            "fence_tripplite_snmp",
+            "fence_wti",
+        ],
+        fence_agent(Fencing::PowerSwitch),
+    ),
+    // Blade chassis. The DRAC agents serve both a chassis and a single machine.
+    (
+        &[
+            "fence_bladecenter",
+            "fence_cisco_ucs",
+            "fence_drac",
+            "fence_drac5",
+            "fence_hds_cb",
+            "fence_hpblade",
+            "fence_ibmblade",
+            "fence_ilo_moonshot",
+            "fence_intelmodular",
+        ],
+        fence_agent(Fencing::PowerSwitch),
     ),
     (&["external/sbd", "fence_sbd"], fence_agent(Fencing::Sbd)),
     (&["fence_scsi", "fence_watchdog"], fence_agent(Fencing::ByNodeName)),

@@ -35,6 +35,10 @@ pub struct Surroundings {
 
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/// The variable by which the library of `fence-agents` recognizes Pacemaker's fencer. It then lifts its own limits of a
+/// few seconds for each login, command and change of power, so that the timeout of the action decides.
+pub(crate) const FENCER: (&str, &str) = ("PCMK_service", "pacemaker-fenced");
+
 type Environment = BTreeMap<OsString, OsString>;
 
 /// The command that performs an operation. Its parameters are named apart: there may be secrets in
@@ -86,6 +90,7 @@ pub(crate) fn device_command(
     if agent.interface == Interface::Fence {
         let params = settings::with_sbd_disks(&agent.program, params, settings::sbd_disks);
         command.stdin = stonith::fence_input(&params, described, request);
+        command.env.insert(FENCER.0.into(), FENCER.1.into());
         return command;
     }
     command.env = around.plugin_environment();

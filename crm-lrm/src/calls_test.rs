@@ -112,6 +112,16 @@ fn the_administrators_variables_reach_agents_and_our_commands_come_first() {
 }
 
 #[test]
+fn the_proxy_of_webhooks_reaches_no_agent() {
+    let file = "CRM_WEBHOOK_PROXY=http://proxy\nCRM_WEBHOOK_NO_PROXY=.lan\nAWS_PROFILE=cluster";
+    let variables = crm_text::environment::parse(file);
+
+    let for_agents: Vec<_> = settings::for_agents(&variables).collect();
+
+    assert_eq!(for_agents, [("AWS_PROFILE".into(), "cluster".into())]);
+}
+
+#[test]
 fn init_scripts_are_asked_for_their_status() {
     let command_of = |action| {
         let operation = operation("lsb:web", action, &[]);

@@ -14,6 +14,10 @@ pub const FILES: [&str; 2] = ["/etc/default/crm", "/etc/sysconfig/crm"];
 const PACEMAKER_FILES: [&str; 2] = ["/etc/default/pacemaker", "/etc/sysconfig/pacemaker"];
 /// Whether a member joins in standby or online, whatever it was before.
 pub const START_STATE: &str = "PCMK_node_start_state";
+/// The HTTP proxy of webhooks.
+pub const WEBHOOK_PROXY: &str = "CRM_WEBHOOK_PROXY";
+/// The hosts that webhooks reach without a proxy.
+pub const WEBHOOK_NO_PROXY: &str = "CRM_WEBHOOK_NO_PROXY";
 /// A file in the runtime directory that exempts the next start of the daemon from [`START_STATE`].
 pub const IMPORT_FLAG: &str = "importing";
 
@@ -44,9 +48,10 @@ pub fn with_pacemakers() -> io::Result<Variables> {
     crm_text::environment::read(pacemaker_files().into_iter().chain(FILES.map(PathBuf::from)))
 }
 
-/// Whether agents get a variable. The others configure a daemon, or the debugging of Pacemaker's.
+/// Whether agents get a variable. The others configure a daemon, its webhooks, or the debugging of Pacemaker's.
 pub fn is_for_agents(name: &str) -> bool {
-    !name.starts_with("PCMK_") && !matches!(name, "VALGRIND_OPTS" | "G_SLICE")
+    !name.starts_with("PCMK_")
+        && !matches!(name, WEBHOOK_PROXY | WEBHOOK_NO_PROXY | "VALGRIND_OPTS" | "G_SLICE")
 }
 
 /// The variables that agents get.

@@ -18,6 +18,7 @@ fn bench() -> (TempDir, Lrm) {
 cd {}
 [ "$1" = -o ] && action=$2 || eval "$(cat)"
 [ "$action" = metadata ] || echo "$action $nodename" >> log
+[ "$action" = metadata ] || echo "$action $PCMK_service" >> services
 case $action.$nodename in
 metadata.*) echo '<resource-agent name="fence_test"><actions><action name="off"/><action name="list"/>
     <action name="status"/></actions></resource-agent>' ;;
@@ -57,6 +58,18 @@ async fn only_a_listed_host_is_asked_about_and_only_once() {
     assert_eq!(answers, [PowerStatus::On, PowerStatus::Off, failed, PowerStatus::Unsupported]);
     let log = std::fs::read_to_string(root.path().join("log")).unwrap();
     assert_eq!(log, "list \nstatus n1\nstatus n2\nstatus n3\n");
+}
+
+#[tokio::test]
+async fn only_a_status_query_keeps_the_short_limits_of_the_agent() {
+    let (root, lrm) = bench();
+
+    lrm.power_status(&device(), "n1", LONG).await;
+    lrm.check_device(&device(), LONG).await;
+    lrm.fence(&device(), FenceAction::Off, "n1", LONG).await;
+
+    let services = std::fs::read_to_string(root.path().join("services")).unwrap();
+    assert_eq!(services, "list \nstatus \nmonitor pacemaker-fenced\noff pacemaker-fenced\n");
 }
 
 async fn until(holds: impl Fn() -> bool) {

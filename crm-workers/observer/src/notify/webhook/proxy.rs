@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crm_lrm::calls::settings::{self, Variables};
+use crm_lrm::calls::settings::{self, Variables, WEBHOOK_NO_PROXY, WEBHOOK_PROXY};
 use ureq::http::Uri;
 use ureq::{Proxy, ProxyProtocol};
 
@@ -14,37 +14,45 @@ pub fn of_host(url: &Uri) -> Result<Option<Proxy>, String> {
     choose(url, Proxy::try_from_env(), &variables)
 }
 
-/// A proxy in the daemon's own environment takes precedence, with its own exceptions.
+/// The webhooks' own setting takes precedence. Next is a proxy in the daemon's environment, and last the one that the
+/// file sets for agents. Those two have their own exceptions.
 fn choose(
     url: &Uri,
     inherited: Option<Proxy>,
     variables: &Variables,
 ) -> Result<Option<Proxy>, String> {
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
-    let is_loopback = host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
-    if is_loopback || host == "localhost" {
-        return Ok(None);
-    }
-    if let Some(proxy) = inherited.filter(is_supported) {
-        return Ok(Some(proxy));
-    }
-
     let variable = |name: &str| {
         let value = variables.get(name).or_else(|| variables.get(&name.to_ascii_uppercase()));
         value.filter(|value| !value.is_empty())
     };
-    let mut exceptions = variable("no_proxy").into_iter().flat_map(|list| list.split([',', ' ']));
-    if exceptions.any(|exception| is_excepted(host, exception)) {
+    let is_listed_in = |name: &str| {
+        let mut exceptions = variable(name).into_iter().flat_map(|list| list.split([',', ' ']));
+        exceptions.any(|exception| is_excepted(host, exception))
+    };
+
+    let is_loopback = host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    if is_loopback || host == "localhost" || is_listed_in(WEBHOOK_NO_PROXY) {
+        return Ok(None);
+    }
+    if let Some(address) = variable(WEBHOOK_PROXY) {
+        return parse(WEBHOOK_PROXY, address).map(Some);
+    }
+    if let Some(proxy) = inherited.filter(is_supported) {
+        return Ok(Some(proxy));
+    }
+    if is_listed_in("no_proxy") {
         return Ok(None);
     }
 
     let name = format!("{}_proxy", url.scheme_str().unwrap_or_default());
-    let Some(address) = variable(&name) else { return Ok(None) };
-    match Proxy::new(address) {
-        Ok(proxy) if is_supported(&proxy) => Ok(Some(proxy)),
-        // The value may contain a password.
-        _ => Err(format!("{name} in the environment file is not the URL of an HTTP proxy")),
-    }
+    variable(&name).map(|address| parse(&name, address)).transpose()
+}
+
+/// The error names only the variable, because its value may contain a password.
+fn parse(name: &str, address: &str) -> Result<Proxy, String> {
+    let proxy = Proxy::new(address).ok().filter(is_supported);
+    proxy.ok_or_else(|| format!("{name} in the environment file is not the URL of an HTTP proxy"))
 }
 
 fn is_supported(proxy: &Proxy) -> bool {
@@ -84,7 +92,25 @@ mod tests {
     }
 
     #[test]
-    fn the_environment_file_names_the_proxy_and_its_exceptions() {
+    fn the_setting_for_webhooks_overrides_all_others() {
+        let file = "CRM_WEBHOOK_PROXY=http://own:3128\nCRM_WEBHOOK_NO_PROXY=.lan\n\
+                    https_proxy=http://agents\nno_proxy=example.org";
+
+        for url in ["https://example.com/", "http://example.com/", "https://example.org/"] {
+            assert_eq!(chosen(url, Some("http://drop-in"), file), Ok(Some("own".into())), "{url}");
+        }
+        assert_eq!(chosen("https://chat.lan/", Some("http://drop-in"), file), Ok(None));
+    }
+
+    #[test]
+    fn webhooks_can_bypass_the_proxy_of_agents() {
+        let file = "https_proxy=http://agents\nCRM_WEBHOOK_NO_PROXY=*";
+
+        assert_eq!(chosen("https://example.com/", None, file), Ok(None));
+    }
+
+    #[test]
+    fn without_their_own_setting_webhooks_use_the_proxy_of_agents() {
         let file = "https_proxy=http://proxy:3128\nNO_PROXY=\"example.org, .lan,10.1.0.0/16\"";
         for url in ["https://chat.example.com/", "https://notexample.org/", "https://10.2.0.1/"] {
             assert_eq!(chosen(url, None, file), Ok(Some("proxy".into())), "{url}");

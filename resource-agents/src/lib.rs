@@ -146,10 +146,11 @@ pub fn main(arguments: &[String]) -> ExitCode {
 }
 
 fn call(agent: &Agent, action: &str, environment: BTreeMap<String, String>) -> Outcome {
-    // `status` is the old word for it; by `announce` and `serve` an agent continues on its own.
+    // `status` is the old word for it; by `announce` and `serve` an agent continues on its own. The daemon calls
+    // `reannounce` for an address that another node may have had.
     let action = if action == "status" { "monitor" } else { action };
     let known = agent.actions.iter().any(|declared| declared.name == action);
-    if !known && !matches!(action, "validate-all" | "announce" | "serve") {
+    if !known && !matches!(action, "validate-all" | "announce" | "reannounce" | "serve") {
         let reason = format!("{} does not know the action \"{action}\"", agent.name);
         return Err(Failure::new(Code::Unimplemented, reason));
     }

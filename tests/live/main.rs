@@ -3,6 +3,7 @@
 mod access;
 mod addresses;
 mod advice;
+mod announcements;
 mod conditions;
 mod day_two;
 mod devices;
@@ -41,6 +42,7 @@ const SUITES: &[Suite] = &[
     ("access", access::cases),
     ("addresses", addresses::cases),
     ("advice", advice::cases),
+    ("announcements", announcements::cases),
     ("day_two", day_two::cases),
     ("devices", devices::cases),
     ("fencing", fencing::cases),

@@ -8,6 +8,7 @@ const SLOW: &[(&str, u16)] = &[
     ("guide::galera.md", 100),
     ("guide::postgresql.md", 90),
     ("witness::one_of_two_nodes_goes_on_with_the_witness", 75),
+    ("announcements::clients_return_after_a_healed_split", 50),
     ("members::a_remote_node_joins_fails_and_is_revoked", 50),
     ("histories::histories_of_two_nodes_with_sbd", 45),
     ("shell_live::a_daemon_that_does_not_answer_a_commit_is_not_waited_for_for_ever", 35),

@@ -112,6 +112,10 @@ fn run(context: &Context, action: &str) -> Outcome {
         "reload-agent" => converge(context, &wanted, false),
         "monitor" => monitor(context, &wanted),
         "announce" => announce(context, &wanted),
+        "reannounce" => {
+            announce_later(context, &wanted, context.integer("arp_count"));
+            Ok(Code::Ok)
+        }
         "serve" => watch::serve(context, &wanted),
         _ => Kernel::open()?.require_links(&wanted).map(|()| Code::Ok),
     }

@@ -5,6 +5,7 @@
 //! unless the address has been removed.
 //!
 //! Two actions are internal, and run in such background processes: `announce`, and `serve` for the parameter `restore`.
+//! The daemon calls a third, `reannounce`, after a copy on another node has ended. It only starts `announce`.
 
 use crate::declare::{Action, Agent, Code, Context, Kind, Outcome, Parameter};
 
@@ -248,6 +249,11 @@ fn perform(context: &Context, wanted: &Wanted, action: &str) -> Outcome {
         }
         "serve" => restore::watch(context, wanted),
         "announce" => start::announce_repeatedly(context, wanted),
+        "reannounce" => {
+            let spawned = background::spawn(context, "announce");
+            with_step(spawned, || format!("starting to announce {}", wanted.ip))?;
+            Ok(Code::Ok)
+        }
         // `validate-all`: the parameters have been parsed, so it remains to check that they fit this host.
         _ => {
             wanted.plan(&mut open()?)?;

@@ -9,7 +9,7 @@ pub type Entry = (&'static str, Fate, &'static str);
 pub const DIRECTOR: &[&str] = &["virtual_server", "virtual_server_group", "SSL"];
 
 const OWN_PROCESS: &str = "it concerns keepalived's own processes";
-const ANNOUNCEMENTS: &str = "an address is announced five times when it starts, and again when another master is heard; see 'crm ra info addresses'";
+const ANNOUNCEMENTS: &str = "an address is announced five times when it starts, and again when another master is heard or has stopped; see 'crm ra info addresses'";
 const YIELDS_SILENTLY: &str = "a second master yields without an advertisement, so after a partition the remaining one may call no \
                                script; if a script routes the address at a provider, repeat that call from a vrrp_script";
 const BFD: &str = "BFD is not supported; track an ocf:crm:check instead";

@@ -19,6 +19,7 @@ mod membership;
 mod roster;
 
 // Components that work on that state.
+mod addresses;
 mod attributes;
 mod changes;
 mod commits;
@@ -100,6 +101,7 @@ use replica::Replica;
 pub struct Controller {
     context: Context,
     out: Outbox,
+    addresses: addresses::Addresses,
     attributes: attributes::Attributes,
     commits: commits::Commits,
     coordination: coordinator::Coordination,
@@ -133,6 +135,7 @@ impl Controller {
             fencing: fencing::Fencing::new(&settings.incarnation),
             context: Context::new(settings, replica),
             out: Outbox::default(),
+            addresses: Default::default(),
             attributes: Default::default(),
             commits: Default::default(),
             execution: Default::default(),

@@ -72,6 +72,7 @@ impl Controller {
             // Check again soon which fence devices report the power state of the members correctly.
             Input::DevicesTested => self.suspicions.repeat_sightings(cx),
             Input::Operation(result) => {
+                self.addresses.on_result(&result, out);
                 self.execution.on_result(cx, &result, self.leases.stop_policy(), out);
             }
             Input::Remote { node, link, event } => {

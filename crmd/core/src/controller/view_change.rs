@@ -118,6 +118,7 @@ impl Controller {
             }
         }
 
+        self.addresses.begin_view(cx, &self.execution, view);
         self.fencing.begin_view(cx, view);
         // A node's published watchdog timeout ends with its membership, but is needed to fence it.
         self.watchdogs.note_timeouts(cx);

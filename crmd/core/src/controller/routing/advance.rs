@@ -115,6 +115,12 @@ impl Controller {
         // These two depend on which nodes and devices are busy with fencing, which the delivered messages have decided.
         self.step(Self::advance_remotes_and_requests);
         self.step(Self::check_fence_devices);
+
+        if !self.lifecycle.has_left() {
+            self.step(|this| {
+                this.addresses.announce(&this.context, &this.execution, &mut this.out)
+            });
+        }
     }
 
     fn enforce_lease(&mut self) {

@@ -139,6 +139,8 @@ impl Controller {
     }
 
     fn on_operation_result(&mut self, from: NodeId, result: OpResult) {
+        self.addresses.on_reported(&self.context, &self.execution, from, &result);
+
         let is_promotion = result.operation == "promote";
         operations::on_result(&mut self.context.status(), from, result, &mut self.out);
 
@@ -266,6 +268,7 @@ impl Controller {
         cx.authority.on_fenced(&cx.cib, cx.membership.has_quorum(), target, out);
         continuation::on_fenced(cx, target, out);
 
+        self.addresses.on_fenced(&self.execution, target);
         leases::on_fenced(&mut cx.status(), target, out);
         self.attributes.on_fenced(&mut cx.status(), target, &fenced.attributes, out);
 

@@ -192,8 +192,8 @@ pub fn device_parameters() -> Vec<Described> {
         advanced(
             "pcmk_status_query",
             Kind::Boolean,
-            "true",
-            "Ask this device whether a silent node is off, to recover sooner",
+            "",
+            "Whether \"off\" from this device ends the failure timeout; by default only for a BMC or a PDU. false: never ask",
         ),
         usual(
             "pcmk_action_limit",

@@ -146,7 +146,7 @@ fn shortening(incident: &Incident, outage: &Outage, facts: &[&Fact<'_>]) -> Opti
             Cause::NodeLost {
                 how: Loss::Unknown | Loss::Crashed, had_power: None, others, ..
             } if !others.is_empty() && has(Code::Fenced) => Some(format!(
-                "Detection took {time}. A fence device that answers status queries finds a powered-off node in under 1s; otherwise totem.token in cluster.conf sets the wait."
+                "Detection took {time}. A BMC or a PDU that answers status queries finds a powered-off node in under 1s; otherwise totem.token in cluster.conf sets the wait."
             )),
             Cause::NodeLost {
                 how: Loss::Unknown | Loss::Crashed | Loss::CutOff | Loss::Partitioned,

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crm_assess::{Attribute, healthy_attributes};
 use crm_client::predict::environment::local_settings;
 use crm_client::resources::places::Places;
+use crm_core::agents::Facts;
 use crm_core::cib::Element;
 use crm_core::cib::remote::names_connection;
 use crm_core::devices::is_sbd;
@@ -15,6 +16,7 @@ use crm_core::model::properties::name::{self, WATCHDOG_TIMEOUT};
 use crm_core::model::properties::{Properties, names_of, written};
 use crm_core::model::status::failures;
 use crm_core::redact::{RULE, is_secret_name, secret_parts};
+use crm_lrm::stonith::STATUS_QUERY;
 use crm_shell::assess::input::document;
 
 use crate::Result;
@@ -359,6 +361,10 @@ fn rename_agent(element: &mut Element) {
             }
             _ => format!("external/{}", prefixed(kind.trim_start_matches("external/"))),
         };
+        if name.starts_with(FENCE_PREFIX) && Facts::of_fence_agent(&kind).switches_physical_power()
+        {
+            declare_status_query(element);
+        }
         element.set_attr("type", name);
         return;
     }
@@ -372,6 +378,18 @@ fn rename_agent(element: &mut Element) {
     if let Some(kind) = kind {
         element.set_attr("type", file_name(&kind));
     }
+}
+
+/// Lets "off" from a stand-in end the failure timeout, as it does from the BMC or PDU that it replaces.
+fn declare_status_query(device: &mut Element) {
+    let is_set = device.descendants().any(|it| it.attr("name") == Some(STATUS_QUERY));
+    if is_set || device.name() == "rsc_expression" {
+        return;
+    }
+
+    let id = format!("lab-{}-status", device.id().unwrap_or_default());
+    let declaration = pair(STATUS_QUERY, "true").with("id", format!("{id}-query"));
+    device.push(Element::new("instance_attributes").with("id", id).with_child(declaration));
 }
 
 /// A name that stays within its directory.
@@ -445,6 +463,21 @@ mod tests {
             *text,
             "a second pass changes nothing"
         );
+    }
+
+    #[test]
+    fn a_stand_in_detects_a_power_loss_only_if_its_original_does() {
+        for (device, declarations) in [
+            ("fence_ipmilan", 1),
+            ("fence_ipmilan params pcmk_status_query=false", 0),
+            ("fence_virsh", 0),
+            ("fence_virsh params pcmk_status_query=true", 1),
+        ] {
+            let (rehearsal, _) = translated(&format!("primitive f stonith:{device}")).unwrap();
+
+            let declared = rehearsal.configuration.matches(r#""pcmk_status_query" value="true""#);
+            assert_eq!(declared.count(), declarations, "{device}");
+        }
     }
 
     #[test]

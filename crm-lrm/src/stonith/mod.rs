@@ -14,7 +14,10 @@ use crate::metadata::Metadata;
 
 pub use hosts::{HostCheck, host_check, is_static_host, listed, port};
 pub use request::{Request, fence_input, library_words, plugin_environment, plugin_words};
-pub use settings::{action_limit, allows_status_query, has_configured_tries, timeout, tries, word};
+pub use settings::{
+    STATUS_QUERY, action_limit, allows_status_query, declares_status_query, has_configured_tries,
+    timeout, tries, word,
+};
 
 /// Parameters of a device or resource.
 pub type Params = BTreeMap<String, String>;

@@ -8,6 +8,9 @@ use super::Params;
 /// How often a device that fails is asked in all, unless `pcmk_ACTION_retries` says otherwise.
 const TRIES: u32 = 2;
 
+/// The parameter that turns status queries off, or declares that their answers are reliable.
+pub const STATUS_QUERY: &str = "pcmk_status_query";
+
 /// What an action is called where a device is told to do it: `pcmk_ACTION_action`, or else the
 /// parameter `action`, with which people of other managers say what fencing is (`off` replaces
 /// `reboot`, any other word both), or else its own name.
@@ -55,9 +58,14 @@ pub fn action_limit(params: &Params) -> Option<usize> {
 /// `pcmk_status_query`: whether the device may be asked for the status of a suspected node. Any value but a true one
 /// turns that off, and so does another name for `status` or `list`, whose action might switch the node.
 pub fn allows_status_query(params: &Params) -> bool {
-    params.get("pcmk_status_query").is_none_or(|text| crm_scalar::is_true(Some(text.trim())))
+    (declares_status_query(params) || !params.contains_key(STATUS_QUERY))
         && word(params, "status") == "status"
         && word(params, "list").starts_with("list")
+}
+
+/// Whether `pcmk_status_query` is explicitly true. The administrator thereby declares that "off" means "without power".
+pub fn declares_status_query(params: &Params) -> bool {
+    crm_scalar::is_true(params.get(STATUS_QUERY).map(|text| text.trim()))
 }
 
 #[cfg(test)]

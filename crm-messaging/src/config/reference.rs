@@ -59,7 +59,7 @@ machine, a link or a switch that is back within the tolerated interruption chang
 stays silent for the failure timeout is fenced, and its resources fail over. That takes up to 25% longer
 if only some nodes have lost contact.
 
-The wait ends early for a suspected node whose power fence device
+The wait ends early for a suspected node whose BMC or PDU
 [reports it as off](fencing.md#status-queries). There is no wait for a node that shuts down cleanly,
 returns with a new daemon, or is confirmed as fenced.
 

@@ -129,7 +129,7 @@ primitive server ocf:{self.provider}:nginx params configfile={NGINX_CONF} op mon
 
     def devices(self) -> str:
         names = [host.name for host in self.testbed.hosts]
-        agent = f'stonith:fence_bench params switch={self.testbed.switch}'
+        agent = f'stonith:fence_bench params switch={self.testbed.switch} pcmk_status_query=true'
         if self.device_latency:
             agent += f' latency={self.device_latency}'
         if self.pair_home is None:

@@ -88,7 +88,10 @@ class Managed(Pair):
 
         self.cluster.install()
         self.cluster.start()
-        self.cluster.configure("rsc_defaults resource-stickiness=100\nprimitive power stonith:fence_hosts params pcmk_host_list=node1,node2\n")
+        self.cluster.configure(
+            "rsc_defaults resource-stickiness=100\n"
+            "primitive power stonith:fence_hosts params pcmk_host_list=node1,node2 pcmk_status_query=true\n"
+        )
         self.service.start().close()
 
     def events(self) -> dict[str, Event]:

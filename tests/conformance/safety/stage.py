@@ -50,7 +50,7 @@ def scene(pacemaker: bool = False) -> Callable[[Play], Play]:
 TWO_NODE = 'two_node: 1'
 
 # The ways of fencing. A short dc-deadtime makes a node that starts alone act early, if it acts at all.
-DEVICE = ('primitive power stonith:fence_recorded params pcmk_host_list="n1 n2 n3 n4 old"\n'
+DEVICE = ('primitive power stonith:fence_recorded params pcmk_host_list="n1 n2 n3 n4 old" pcmk_status_query=true\n'
           'property stonith-enabled=true dc-deadtime=5s')
 WATCHDOGS = f'property stonith-enabled=true stonith-watchdog-timeout={2 * WATCHDOG_SECONDS}s'
 NO_FENCING = 'property stonith-enabled=false'

@@ -14,6 +14,8 @@ KEY = "0123456789abcdef" * 16
 DEFAULT_TOKEN = 3000
 # For Host.set_outlet.
 INSTANT_OUTLET = "login=0 dark=0 confirmation=0"
+# The agent is not in crm's table, so the parameter declares that its "off" means a power loss.
+BMC = "stonith:fence_hosts params pcmk_status_query=true"
 
 
 class Fencing(Enum):
@@ -108,14 +110,14 @@ class Cluster(ABC):
             case Fencing.SHARED:
                 covered = self.lab.hosts[: self.layout.nodes + self.layout.remotes]
                 names = ",".join(host.name for host in covered)
-                self.configure(f"primitive power stonith:fence_hosts params pcmk_host_list={names} pcmk_delay_max=2s\n")
+                self.configure(f"primitive power {BMC} pcmk_host_list={names} pcmk_delay_max=2s\n")
             case Fencing.PER_NODE:
                 self.configure("".join(map(self.fence_device, self.nodes)))
 
     def fence_device(self, node: Host) -> str:
         """As in the README, a delay lets node1 win a split of a pair."""
         delay = " pcmk_delay_base=5s" if self.layout.hosts == 2 and node.number == 1 else ""
-        return f"primitive fence-{node} stonith:fence_hosts params port={node} pcmk_host_list={node}{delay} op monitor interval=10s timeout=180s\n"
+        return f"primitive fence-{node} {BMC} port={node} pcmk_host_list={node}{delay} op monitor interval=10s timeout=180s\n"
 
     def configure(self, statements: str) -> None:
         self.nodes[0].run("crm -F configure load update -", statements)

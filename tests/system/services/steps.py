@@ -30,7 +30,7 @@ def form_pair(lab: Lab, unused: str = "mariadb nginx") -> Cluster:
     return cluster
 
 
-def form_for_benchmark(cluster: Cluster, device_parameters: str = "") -> None:
+def form_for_benchmark(cluster: Cluster, device_parameters: str = "pcmk_status_query=true") -> None:
     """Leaves the manager's defaults, and fences without any delay."""
     for node in cluster.nodes:
         node.set_outlet(INSTANT_OUTLET)

@@ -39,7 +39,7 @@ pub(super) fn cluster(scenario: Scenario, seed: u64, timing: Timing) -> World {
 pub(super) fn use_agent_with_status(w: &mut World) {
     w.change(NodeId(1), |configuration| {
         let device = configuration.child_or_insert("resources").find_id_mut("fence");
-        device.unwrap().set_attr("type", "fence_demo");
+        device.unwrap().set_attr("type", "fence_apc");
     });
     w.rest();
 
@@ -207,7 +207,7 @@ fn self_fencing_counts_from_the_timeout_after_a_false_status() {
     for fencing in [Fencing::Watchdog, Fencing::Sbd] {
         let mut w = cluster(Scenario::new(3, Quorum::Majority, fencing), 1, long_timeout());
         w.change(NodeId(1), |configuration| {
-            let power = "<primitive id='power' class='stonith' type='fence_demo'/>";
+            let power = "<primitive id='power' class='stonith' type='fence_apc'/>";
             configuration.child_or_insert("resources").push(parse(power).unwrap());
         });
         w.rest();

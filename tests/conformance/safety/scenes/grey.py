@@ -11,8 +11,8 @@ def form_pair(c: Cluster) -> None:
 
 def bmcs(delay: int = 10) -> str:
     """One device for each node. The one for n1 has the delay that the README recommends."""
-    return (f'primitive bmc-n1 stonith:fence_recorded params pcmk_host_list=n1 pcmk_delay_base={delay}s\n'
-            'primitive bmc-n2 stonith:fence_recorded params pcmk_host_list=n2\n'
+    return (f'primitive bmc-n1 stonith:fence_recorded params pcmk_status_query=true pcmk_host_list=n1 pcmk_delay_base={delay}s\n'
+            'primitive bmc-n2 stonith:fence_recorded params pcmk_status_query=true pcmk_host_list=n2\n'
             'property stonith-enabled=true')
 
 

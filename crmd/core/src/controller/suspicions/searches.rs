@@ -3,6 +3,9 @@
 //! A *search* concerns one node, and tries to shorten a [`Wait`]. It queries the devices in [rounds](Round), until they
 //! provide proof or too little of the wait remains.
 //!
+//! Any device's "off" ends a fencing delay, because the node is already lost by then. It ends a failure timeout only if
+//! it means that the machine has no power: a hypervisor also reports a migrated or suspended guest as off.
+//!
 //! A query must not harm fencing. A device gets one query at a time, which is never canceled, because a killed agent
 //! cannot log out. A device that would answer too late to save any time is not queried.
 
@@ -11,6 +14,8 @@ use std::time::Duration;
 
 use crm_api::event::Code;
 use crm_api::proto::Event as Entry;
+use crm_core::agents::Facts;
+use crm_lrm::stonith::declares_status_query;
 use crm_lrm::{FenceDevice, PowerStatus};
 use crm_messaging::group::NodeId;
 
@@ -45,6 +50,17 @@ impl Wait {
 
     fn is_timeout(self) -> bool {
         matches!(self, Wait::Timeout(_))
+    }
+
+    /// Whether "off" from this device may end the wait.
+    fn may_be_ended_by(self, device: &FenceDevice) -> bool {
+        match self {
+            Wait::Delay(_) => true,
+            Wait::Timeout(_) => {
+                Facts::of_fence_agent(&device.agent.kind).switches_physical_power()
+                    || declares_status_query(&device.params)
+            }
+        }
     }
 }
 
@@ -192,8 +208,11 @@ impl Searches {
             let mut levels = candidate_levels(cx, &target, wait, heard);
             levels.retain(|level| level.iter().all(may_query));
 
+            let is_believed = |device: &FenceDevice| {
+                wait.may_be_ended_by(device) && sightings.has_seen_on(node, device)
+            };
             let round_id = self.last_round + 1;
-            let round = Round::new(round_id, &levels, |device| sightings.has_seen_on(node, device));
+            let round = Round::new(round_id, &levels, is_believed);
             if !round.can_prove() {
                 search.phase = Phase::Idle;
                 continue;

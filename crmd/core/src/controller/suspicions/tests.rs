@@ -129,6 +129,51 @@ fn only_off_ends_the_wait_and_other_answers_are_followed_by_another_query() {
 }
 
 #[test]
+fn off_ends_the_timeout_only_from_a_bmc_a_pdu_or_a_declared_device() {
+    let declared: &[_] = &[("pcmk_status_query", "true")];
+    for (agent, params, ends_timeout) in [
+        ("fence_redfish", &[][..], true),
+        ("fence_apc_snmp", &[], true),
+        ("fence_bladecenter", &[], true),
+        ("fence_virsh", &[], false),
+        ("fence_vmware_rest", &[], false),
+        ("fence_of_this_site", &[], false),
+        ("fence_virsh", declared, true),
+    ] {
+        let mut bench = Bench::new(&device("a", agent, params));
+
+        let queries = bench.suspect(N3, 10_000);
+        let has_ended = queries.iter().any(|query| bench.answer(query, PowerStatus::Off));
+
+        assert_eq!(has_ended, ends_timeout, "{agent} {params:?}");
+    }
+}
+
+#[test]
+fn off_from_a_hypervisor_does_not_stand_in_for_a_bmc_that_fails() {
+    let mut bench = Bench::new(&(power("a") + &device("b", "fence_virsh", &[])));
+
+    let queries = bench.suspect(N3, 10_000);
+
+    assert!(!bench.answer(&queries[0], PowerStatus::Failed("no route".into())));
+    assert!(!bench.answer(&queries[1], PowerStatus::Off));
+}
+
+#[test]
+fn off_from_a_hypervisor_ends_a_fencing_delay() {
+    let hypervisor = device("a", "fence_virsh", &[]);
+    let mut bench = Bench::new(&hypervisor);
+    bench.cx = Bench::on(context_after_loss(2, &[]), &hypervisor, "").cx;
+    bench.delayed.insert(N3, bench.cx.now.mono + MS(10_000));
+
+    let round = bench.pass(0)[0].round;
+    let out = &mut Outbox::default();
+    let proven_off = bench.suspicions.on_status(&bench.cx, round, "a", PowerStatus::Off, out);
+
+    assert_eq!(proven_off, Some(N3));
+}
+
+#[test]
 fn an_answer_from_an_earlier_suspicion_proves_nothing() {
     let mut bench = Bench::new(&power("a"));
     let earlier = bench.suspect(N3, 3300);
@@ -175,7 +220,7 @@ fn off_is_believed_only_from_a_device_that_has_seen_the_node_on_and_while_no_oth
 #[test]
 fn a_device_with_other_parameters_has_to_see_the_node_again() {
     let mut bench = Bench::new(&power("a"));
-    bench.cx.cib.tamper(|cib| cib.find_id_mut("a").unwrap().set_attr("type", "fence_virsh"));
+    bench.cx.cib.tamper(|cib| cib.find_id_mut("a").unwrap().set_attr("type", "fence_redfish"));
 
     assert!(bench.suspect(N3, 3300).is_empty());
 }

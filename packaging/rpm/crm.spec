@@ -78,6 +78,29 @@ install -D -m 644 /dev/null %{buildroot}/etc/pam.d/crm-web
 (cd %{buildroot} && find usr ! -type d ! -path 'usr/share/doc/*' -printf '/%%p\n') > files.list
 
 %pre
+# Refuse to replace a release before 0.5 while its daemon is running, as packaging/debian/preinst does.
+is_running() {
+    # A member's daemon holds this lock, whether or not systemd has started it.
+    if [ -e /run/crm/crmd.lock ] && ! flock --nonblock /run/crm/crmd.lock true; then
+        return 0
+    fi
+    [ -d /run/systemd/system ] && systemctl is-active crm.service crm-remoted.service | grep -qvxE 'inactive|failed|unknown'
+}
+installed=$(/usr/bin/crm --version 2> /dev/null) || :
+case $1:$installed in
+1:*) ;;
+*:'crm 0.'[1-4].*)
+    if is_running; then
+        cat >&2 << END
+crm: release ${installed#crm } is running here, and cannot form a cluster with this one. Nothing was changed.
+crm: Either upgrade all nodes to release 0.5 first, one at a time, or stop the cluster on all nodes and then upgrade them.
+crm: 'crm cluster stop' stops it on a member, and 'systemctl stop crm-remoted' on a remote node.
+END
+        exit 1
+    fi
+    ;;
+esac
+
 if [ "$1" = 1 ]; then
     # Stop the replaced daemons while their commands, which agents and units call, are still their own.
     if [ -d /run/systemd/system ]; then

@@ -19,7 +19,6 @@ from .inbox import Inbox, Message
 from .machines import (
     DEADLINE,
     HOSTS,
-    OLD_MTU,
     TOKEN,
     VIP,
     Host,
@@ -32,4 +31,4 @@ from .packages import CURRENT, FOR_COROSYNC, OLD, REPOSITORY, Package
 from .shared import LabTest
 from .writer import Writer
 
-__all__ = ["CURRENT", "DEADLINE", "DEFAULT_TOKEN", "FOR_COROSYNC", "GAP", "GUEST_DEADLINE", "HOSTS", "INSTANT_OUTLET", "LAYOUTS", "OLD", "OLD_MTU", "REPOSITORY", "TOKEN", "VIP", "Client", "Cluster", "Conflicts", "Crm", "CrmOnCorosync", "Fencing", "GuestLab", "Host", "Inbox", "Lab", "LabTest", "Layout", "Message", "Pacemaker", "Package", "Result", "WebClient", "Writer", "corosync_conf", "join_command", "on_each", "wait_until"]
+__all__ = ["CURRENT", "DEADLINE", "DEFAULT_TOKEN", "FOR_COROSYNC", "GAP", "GUEST_DEADLINE", "HOSTS", "INSTANT_OUTLET", "LAYOUTS", "OLD", "REPOSITORY", "TOKEN", "VIP", "Client", "Cluster", "Conflicts", "Crm", "CrmOnCorosync", "Fencing", "GuestLab", "Host", "Inbox", "Lab", "LabTest", "Layout", "Message", "Pacemaker", "Package", "Result", "WebClient", "Writer", "corosync_conf", "join_command", "on_each", "wait_until"]

@@ -25,8 +25,6 @@ VIP = "192.0.2.100"
 DEADLINE = 180.0
 # Milliseconds. The default failure timeout is too short for a busy test machine.
 TOKEN = 5000
-# Releases up to 0.3 do not work with a smaller MTU.
-OLD_MTU = 1500
 
 T = TypeVar("T")
 

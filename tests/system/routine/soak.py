@@ -90,12 +90,9 @@ class Soak:
         self.writer = Writer(self.lab, DATABASE.address, pace=PACE)
         self.settle()
 
-        # An older release cannot export; the upgrade that comes first then does.
-        self.is_exported = False
         self.inbox = Inbox(self.lab)
-        if not from_old:
-            self.inbox.subscribe(self.hosts)
-            self.export()
+        self.inbox.subscribe(self.hosts)
+        self.export()
 
         # The events that have been judged. Later ones count against the next action.
         self.checked = self.events()
@@ -119,7 +116,6 @@ class Soak:
 
     def export(self) -> None:
         self.hosts[0].run(f"crm apply --export > {FILES}")
-        self.is_exported = True
 
     def run(self, command: str, host: Host | None = None) -> str:
         """Runs a command that must succeed, by default on a random host."""
@@ -200,8 +196,6 @@ class Soak:
             action(self)
             self.settle()
             faults += checks.health(self.any_host().attempt("crm cluster health --fail-on notice"))
-            if not self.is_exported:
-                self.export()
             faults += checks.drift(self.any_host().attempt(APPLY))
             faults += checks.lost_rows(self.writer)
         except (AssertionError, OSError) as error:

@@ -8,7 +8,6 @@ from lab import (
     CURRENT,
     FOR_COROSYNC,
     OLD,
-    OLD_MTU,
     REPOSITORY,
     TOKEN,
     CrmOnCorosync,
@@ -18,6 +17,8 @@ from lab import (
 
 COMMANDS = "/usr/sbin/{crm,crm_mon,cibadmin,crm_attribute}"
 NGINX = "crm configure primitive web systemd:nginx op monitor interval=5s op start timeout=120s op stop timeout=120s"
+# The start of the message with which a package refuses to replace release 0.4.0, and the two ways that it names.
+TOO_OLD = "release 0.4.0 is running here.*\n.*all nodes to release 0.5 first.* or stop the cluster on all nodes"
 
 
 def main_pid(host: Host, unit: str) -> str:
@@ -36,6 +37,13 @@ def copy_checkout(host: Host) -> None:
     subprocess.run(["tar", "-cf", archive, "CHANGELOG.md", "LICENSE", "README.md", "docs", "packaging"], cwd=REPOSITORY, check=True)
     host.run(f"""mkdir -p /root/crm/target/debug; cd /root/crm; tar -xf {host.lab.share(archive)}
         dpkg-deb --fsys-tarfile {crm_package(host)} | tar -x -C target/debug --strip-components=3 ./usr/bin/crm""")
+
+
+def write_stand_in(host: Host, version: str) -> None:
+    """Creates the files of a tiny package of crm in /root/old. Its daemon only sleeps."""
+    host.run("rm -rf /root/old")
+    host.write("/root/old/usr/bin/crm", f"#!/bin/sh\necho crm {version}\n", "755")
+    host.write("/root/old/usr/lib/systemd/system/crm.service", "[Service]\nExecStart=/bin/sleep infinity\n")
 
 
 class OneHost(LabTest):
@@ -145,12 +153,47 @@ class FreshHost(OneHost):
         self.host.wait_for("/usr/local/sbin/crm_mon -1")
 
 
+class OverAnOldRelease(OneHost):
+    def start_stand_in(self, version: str) -> None:
+        write_stand_in(self.host, version)
+        control = f"Package: crm\nVersion: {version}\nArchitecture: all\nMaintainer: Test <test@example.org>\nDescription: stand-in\n"
+        self.host.write("/root/old/DEBIAN/control", control)
+        self.host.run("dpkg --purge crm; dpkg-deb --build /root/old; dpkg -i /root/old.deb; systemctl daemon-reload; systemctl start crm")
+
+    def assert_is_refused(self) -> None:
+        result = self.host.attempt(f"apt-get -qy --no-install-recommends install {crm_package(self.host)}")
+        self.assertNotEqual(result.status, 0)
+        self.assertRegex(result.output, TOO_OLD)
+        self.assertEqual(self.host.run("dpkg --audit; dpkg-query -Wf '${Status}' crm"), "install ok installed")
+        self.assertEqual(self.host.run("crm --version"), "crm 0.4.0")
+
+    def test_1_a_running_release_before_0_5_is_not_replaced(self) -> None:
+        self.start_stand_in("0.4.0")
+        daemon = main_pid(self.host, "crm")
+        self.assert_is_refused()
+        self.assertEqual(main_pid(self.host, "crm"), daemon)
+
+    def test_2_nor_is_one_that_runs_outside_its_unit(self) -> None:
+        self.host.run("systemctl stop crm; mkdir -p /run/crm; systemd-run --unit by-hand flock /run/crm/crmd.lock sleep infinity")
+        self.host.wait_for("! flock --nonblock /run/crm/crmd.lock true")
+        self.assert_is_refused()
+
+    def test_3_a_stopped_one_is_replaced(self) -> None:
+        self.host.run("systemctl stop by-hand")
+        self.host.install()
+        self.assert_commands_are_ours()
+
+    def test_4_a_running_build_of_0_5_is_replaced(self) -> None:
+        self.start_stand_in("0.5.0~released")
+        self.host.install()
+        self.assert_commands_are_ours()
+
+
 class Upgrade(LabTest):
     """Two members and a remote node of the last release."""
 
     host_count = 3
     remote_count = 1
-    mtu = OLD_MTU
 
     @classmethod
     def prepare(cls) -> None:
@@ -166,13 +209,11 @@ class Upgrade(LabTest):
         first, _, remote = self.hosts
         services = [main_pid(host, "nginx") for host in self.hosts]
         remoted = main_pid(remote, "crm-remoted")
-        # Release 0.2 has this conffile. dpkg asks about an edited one that has changed, and fails without a terminal.
-        first.run("[ ! -e /etc/crm/cluster.conf.example ] || echo '# edited' >> /etc/crm/cluster.conf.example")
         for host in self.hosts[:2]:
             daemon = main_pid(host, "crm")
             host.install()
             self.assertNotEqual(main_pid(host, "crm"), daemon)
-            host.run("test ! -e /etc/crm/cluster.conf.example; test -f /usr/share/doc/crm/cluster.conf.example")
+            host.run("test -f /usr/share/doc/crm/cluster.conf.example")
             host.wait_for("crm cluster health")
         self.assertIn("systemctl restart crm-remoted", remote.install())
         self.assertEqual(main_pid(remote, "crm-remoted"), remoted)
@@ -320,3 +361,20 @@ class Rpm(OneHost):
         self.assertEqual(self.host.run("corosync-quorumtool"), "stand-in")
         self.assertIn("corosync.service", self.host.run("systemctl show -p Requires crm"))
         self.assertEqual(self.pam_includes(), ["password-auth"] * 2)
+
+    def test_6_a_release_before_0_5_is_replaced_only_after_it_has_stopped(self) -> None:
+        self.dnf("remove crm-for-corosync")
+        write_stand_in(self.host, "0.4.0")
+        spec = "Name: crm\nVersion: 0.4.0\nRelease: 1\nSummary: Stand-in\nLicense: GPL-2.0-or-later\n%description\nStand-in.\n"
+        files = "%install\ncp -r /root/old/usr %{buildroot}\n%files\n/usr/bin/crm\n/usr/lib/systemd/system/crm.service\n"
+        self.host.run("cat > /root/old.spec; rpmbuild --quiet -bb --define '_rpmdir /rpms' --define '_build_name_fmt old.rpm' /root/old.spec", spec + files)
+        self.dnf("install ./old.rpm")
+        self.host.run("systemctl daemon-reload; systemctl start crm")
+
+        result = self.host.attempt("dnf -y --releasever=1 install /rpms/crm.rpm")
+        self.assertRegex(result.output, TOO_OLD)
+        self.assertEqual(self.host.run("rpm -q --qf '%{VERSION} ' crm; crm --version"), "0.4.0 crm 0.4.0")
+
+        self.host.run("systemctl stop crm")
+        self.dnf("install ./crm.rpm")
+        self.assert_commands_are_ours()

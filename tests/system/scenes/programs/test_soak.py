@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from lab import OLD_MTU, Crm, CrmOnCorosync, Lab
+from lab import Crm, CrmOnCorosync, Lab
 from routine.actions import ACTIONS, available
 from routine.soak import Soak
 
@@ -32,7 +32,7 @@ CASES = {
 
 @pytest.fixture
 def lab(case: Case) -> Iterator[Lab]:
-    with Lab(case.hosts, mtu=OLD_MTU if case.from_old else None) as lab:
+    with Lab(case.hosts) as lab:
         yield lab
 
 
